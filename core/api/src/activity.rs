@@ -21,7 +21,7 @@ use table::Table;
 
 /// A report covers the running window and the one before it.
 const WINDOW_MS: u64 = 5000;
-/// Likewise for the slowest calls.
+/// The length of a window of the slowest calls. A report covers two of these as well.
 const SLOW_WINDOW_MS: u64 = 60_000;
 const SLOW_CALLS_MAX: usize = 10;
 /// A faster call is never listed as slow: the clock cannot tell it from one that took no time.
@@ -32,7 +32,8 @@ const EXACT_PER_TURN: u32 = 4;
 const GAP_MAX: u64 = 48;
 /// A request of this many bytes is not small.
 const LARGE_BYTES: usize = 4096;
-/// Likewise for a part of a response. It is higher, because counting an event costs more than sharing it with a stream.
+/// A part of a response with this many bytes is not small. The limit is higher than a request's, because counting an
+/// event costs more than sharing it with a stream.
 const LARGE_PART_BYTES: u64 = 64 << 10;
 /// Only this many bytes of a key are kept.
 const KEY_BYTES_MAX: usize = 128;
@@ -93,9 +94,8 @@ impl Activity {
         match event {
             Event::Call { id, method, metadata, body } => {
                 let rpc = Rpc::ALL[*method];
-                if let Some(weight) =
-                    self.sampler.weigh(body.len() < LARGE_BYTES && subject::is_brief(rpc, body))
-                {
+                let is_small = body.len() < LARGE_BYTES && subject::is_brief(rpc, body);
+                if let Some(weight) = self.sampler.weigh(is_small) {
                     self.calls.insert(*id, Tracked::new(rpc, metadata, body, weight, tokens, now_ms));
                 }
             }
@@ -132,15 +132,18 @@ impl Activity {
                 _ => {}
             });
         }
+
         self.sampler.seen = 0;
     }
 
     pub fn tick(&mut self, now_ms: u64) {
         self.charge.set(self.calls.len() * (size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX));
+
         if now_ms >= self.windows[1].since_ms + WINDOW_MS {
             self.windows[0] =
                 mem::replace(&mut self.windows[1], Window { since_ms: now_ms, ..Window::default() });
         }
+
         if now_ms >= self.slow_since_ms + SLOW_WINDOW_MS {
             self.slowest[0] = mem::take(&mut self.slowest[1]);
             self.slow_since_ms = now_ms;
@@ -161,6 +164,7 @@ impl Activity {
             return;
         };
         let Some(call) = self.calls.get_mut(&id) else { return };
+
         let key = if call.rpc == Rpc::Watch { Some(key()) } else { None };
         call.pending += counts.times(weight);
         self.windows[1].add(call, key, tokens);
@@ -176,6 +180,7 @@ impl Activity {
     fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: u64) {
         call.pending.bytes_out += bytes as u64;
         self.windows[1].add(&mut call, None, tokens);
+
         let took_ms = now_ms - call.since_ms;
         let slowest = &mut self.slowest[1];
         let to_beat_ms = slowest.get(SLOW_CALLS_MAX - 1).map_or(SLOW_MS_MIN - 1, |(_, last)| last.took_ms);
@@ -200,6 +205,7 @@ impl Activity {
         let mut slowest: Vec<_> = self.slowest.iter().flatten().map(aged).collect();
         slowest.sort_by_key(|entry| Reverse(entry.took_ms));
         slowest.truncate(SLOW_CALLS_MAX);
+
         Report {
             member_id: member.settings().member_id,
             span_ms: now_ms - before.since_ms,
@@ -241,8 +247,10 @@ impl Window {
         if counts == Counts::default() {
             return;
         }
+
         self.clients.add(&(call.identity.name(tokens), call.address), Client::clone, counts);
         self.methods.add(&(call.rpc as usize), |index| *index, counts);
+
         let key = key.unwrap_or(&call.key);
         if !key.is_empty() {
             self.prefixes.add(
@@ -272,11 +280,14 @@ impl Sampler {
         if !is_small || self.seen <= EXACT_PER_TURN {
             return Some(1);
         }
+
         self.passed += 1;
-        (self.passed == self.gap).then(|| {
-            self.gap = self.random.between(1, GAP_MAX);
-            mem::take(&mut self.passed)
-        })
+        if self.passed != self.gap {
+            return None;
+        }
+
+        self.gap = self.random.between(1, GAP_MAX);
+        Some(mem::take(&mut self.passed))
     }
 }
 

@@ -74,6 +74,7 @@ impl Api {
     /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
     pub fn event(&mut self, event: Event, cx: &mut Context<'_>) -> Option<(CallId, Origin, HttpRequest)> {
         self.activity.on_event(&event, &self.shared.tokens, cx.now_ms);
+
         let env = &mut self.shared.env(cx);
         if !self.services.auth.may_defer(env) {
             return self.services.on_event(event, env);
@@ -177,6 +178,7 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.activity.tick(cx.now_ms);
         self.services.tick(&mut self.shared.env(cx));
+
         let Shared { waits, budget, backlogs, .. } = &self.shared;
         self.memory_waits.sample(cx.now_ms, |work| match work {
             Work::SlowClients => backlogs.has_waiting(),
@@ -186,6 +188,8 @@ impl Api {
                 lacks_room || self.services.ranges.has_waiting_scans()
             }
         });
+
+        // Withdraw the queued reads and proposals whose calls have ended.
         cx.member.forget(
             |token| !SERVER_TOKENS.contains(&token) && !waits.contains(token),
             |id| !waits.needs_proposal(id),

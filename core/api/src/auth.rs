@@ -70,6 +70,7 @@ impl Auth {
             }
             _ => self.deferred.intercept(event, env.budget),
         };
+
         match intercepted {
             Intercepted::NotDeferred(event) => Some(event),
             Intercepted::Queued => None,
@@ -91,20 +92,22 @@ impl Auth {
         let Some(token) = metadata::token(metadata) else { return Ok(None) };
         let token = std::str::from_utf8(&token).unwrap_or_default();
         let may_wait = || rpc != Rpc::Authenticate && metadata::check_leader(metadata, env.member).is_ok();
+
         let Some(signed) = &mut env.tokens.signed else {
             let index = env.tokens.required_index(token, env.member.state().members().version());
-            return Ok(index
-                .filter(|index| {
-                    *index > env.member.applied_index() && env.tokens.session(token).is_none() && may_wait()
-                })
-                .map(Awaited::Login));
+            let awaits_login = |index: &u64| {
+                *index > env.member.applied_index() && env.tokens.session(token).is_none() && may_wait()
+            };
+            return Ok(index.filter(awaits_login).map(Awaited::Login));
         };
+
         if !signed.needs_job(token) || !may_wait() {
             return Ok(None);
         }
         if let Some(ticket) = signed.job(token) {
             return Ok(Some(Awaited::Verification(ticket)));
         }
+
         let ticket = env.member.next_id();
         let token = signed.begin_job(token, ticket).ok_or_else(status::too_many_requests)?;
         self.new_jobs.push(SecretJob { ticket, secret: Secret::Verify { token } });
@@ -118,7 +121,10 @@ impl Auth {
 
     /// Updates the tokens after applied entries.
     pub fn observe(&mut self, events: Vec<state::auth::Event>, env: &mut Env<'_>) {
-        events.into_iter().for_each(|event| env.tokens.observe(event, env.now_ms));
+        for event in events {
+            env.tokens.observe(event, env.now_ms);
+        }
+
         // A token of etcd 3.5.2 or older names its own entry, and so waits for one entry too many.
         let is_known =
             |token: Bytes| str::from_utf8(&token).is_ok_and(|token| env.tokens.session(token).is_some());
@@ -154,7 +160,8 @@ impl Auth {
             }
             Rpc::AuthEnable => check_go_members(env).map(|()| Request::Enable)?,
             Rpc::AuthDisable => Request::Disable,
-            // This entry would end every member of etcd before 3.4.31, again at each start. A stranger makes no entry either.
+            // This entry would crash every member of etcd before 3.4.31, again at each start. A caller that is no user
+            // must not add to the log either.
             Rpc::AuthStatus
                 if env.member.state().members().version() < Some(V3_5)
                     || env.caller(&call.credentials).is_ok_and(|caller| env.is_stranger(&caller)) =>
@@ -177,12 +184,14 @@ impl Auth {
             Rpc::RoleRevokePermission => Request::RoleRevokePermission(call.decode()?),
             other => unreachable!("{other:?} is not a method of Auth"),
         };
+
         let Some(password) = take_password_to_hash(&mut request, env) else {
             return env.propose(&call, Payload::Auth(&request));
         };
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(status::new(status::UNKNOWN, "bcrypt: password length exceeds 72 bytes"));
         }
+
         let next = AuthStep::ProposeWithHash(Box::new((request, call.credentials)));
         self.start_job(call.id, Secret::Hash { password }, next, env)
     }
@@ -226,6 +235,7 @@ impl Auth {
         if self.jobs_in_flight == JOBS_MAX {
             return Err(status::too_many_requests());
         }
+
         self.jobs_in_flight += 1;
         let ticket = env.wait(id, WaitFor::Secret, next, env.server_deadline());
         self.new_jobs.push(SecretJob { ticket, secret });
@@ -241,13 +251,16 @@ impl Auth {
             if let Some(signed) = &mut env.tokens.signed {
                 signed.end_job(token, claims);
             }
-            return self.deferred.end_wait(Awaited::Verification(ticket), |_| true);
+            self.deferred.end_wait(Awaited::Verification(ticket), |_| true);
+            return;
         }
+
         self.jobs_in_flight -= 1;
         let Some(Wait { requester, next: Continuation::Auth(step), timing, .. }) = env.waits.take(ticket)
         else {
             return;
         };
+
         env.timer.current = timing;
         if let Err(status) = continue_after_job(requester.client(), step, result, env) {
             env.fail(requester.client(), &status);
@@ -283,10 +296,12 @@ impl Auth {
         simple_token: Option<String>,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
+        // The password may have changed between its comparison and the login's entry.
         if login.revision != env.member.state().auth().revision() {
             log::info!("revision when password checked became stale; retrying");
             return self.compare_password(id, login, env);
         }
+
         match (env.tokens.kind(), simple_token) {
             (Kind::Simple { .. }, Some(token)) => {
                 env.reply(id, &pb::AuthenticateResponse { header: headers::at(env.member, revision), token });
@@ -330,6 +345,7 @@ fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String>
         Request::UserChangePassword(change) if !change.password.is_empty() => &mut change.password,
         _ => return None,
     };
+
     // In a 3.4 cluster the password stays in the request, because etcd 3.4 ignores an entry's hash and hashes the
     // password field itself. An empty password is the exception: 3.4 sees an empty field either way. So is
     // one that is too long, which the caller refuses.
@@ -385,7 +401,7 @@ fn continue_after_job(
 fn refuse_login(login: &Login, refusal: Refusal) -> Status {
     if refusal != Refusal::NotEnabled {
         let user = login.request.name.as_str();
-        let error = refusal.status().1;
+        let (_, error) = refusal.status();
         log::warn!(user, error; "invalid authentication was requested");
     }
     status::of_auth(refusal)
@@ -413,8 +429,10 @@ fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>)
         respond(id, revision, Response::Done, env);
         return Ok(());
     };
+
     let revoke = pb::AuthRoleRevokePermissionRequest { role, key: granted.key, range_end: granted.range_end };
     let revoke_id = env.propose_as(&grant.caller, Payload::Auth(&Request::RoleRevokePermission(revoke)))?;
+    // If the grant is refused, withdraw the revocation, which alone would remove the permission.
     propose_grant(id, grant, env.server_deadline(), env)
         .map(|ticket| env.waits.add_prerequisite(revoke_id, ticket))
         .inspect_err(|_| env.member.forget(|_| false, |queued| queued == revoke_id))

@@ -107,6 +107,7 @@ impl Backlogs {
     pub fn pace(&self, id: CallId) -> usize {
         let Some(backlog) = self.streams.get(&id) else { return self.bytes_max };
         let sent = backlog.sent_in(self.period) + backlog.sent_in(self.period - 1);
+        // A stream resumes below half of its limit, so that half must suffice for a report.
         sent.max(2 * SENT_REPORT_BYTES).min(self.bytes_max)
     }
 
@@ -157,7 +158,8 @@ mod tests {
         assert!(backlogs.add(id, 200_000));
 
         backlogs.set_memory_short(true);
-        assert!(backlogs.is_over_limit(id) && backlogs.has_waiting());
+        assert!(backlogs.is_over_limit(id));
+        assert!(backlogs.has_waiting());
 
         backlogs.subtract(id, 100_000);
         backlogs.tick(PERIOD_MS);

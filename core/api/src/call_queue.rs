@@ -49,20 +49,25 @@ impl<T> CallQueue<T> {
 
     /// See [`FairQueue::pop_unless`].
     pub fn pop_unless(&mut self, must_wait: impl FnMut(u64) -> bool) -> Option<(CallId, T)> {
-        self.items.pop_unless(must_wait).inspect(|(id, _)| _ = self.places.remove(id))
+        let (id, item) = self.items.pop_unless(must_wait)?;
+        self.places.remove(&id);
+        Some((id, item))
     }
 
     /// Takes the next call that may add to its long response: memory has room, and its client need not wait.
     #[inline]
     pub fn pop_with_memory(&mut self, env: &mut Env<'_>) -> Option<(CallId, T)> {
-        self.may_pop(env).then(|| self.pop_unless(|connection| env.backlogs.must_wait(connection)))?
+        if !self.may_pop(env) {
+            return None;
+        }
+        self.pop_unless(|connection| env.backlogs.must_wait(connection))
     }
 
     /// Like [`CallQueue::pop_with_memory`], also for a congested connection. A call that holds the keys of a list must not
     /// be set aside, because other lists may be waiting for that memory.
     #[inline]
     pub fn pop_holder_with_memory(&mut self, env: &Env<'_>) -> Option<(CallId, T)> {
-        self.may_pop(env).then(|| self.pop())?
+        if self.may_pop(env) { self.pop() } else { None }
     }
 
     #[inline]

@@ -40,8 +40,13 @@ impl Clients {
                 None => self.add(version)?,
             },
         };
+
         let calls = &mut self.0[at];
-        *(if stream { &mut calls.streams } else { &mut calls.unary }) += 1;
+        if stream {
+            calls.streams += 1;
+        } else {
+            calls.unary += 1;
+        }
         Ok(())
     }
 
@@ -49,6 +54,8 @@ impl Clients {
         let Ok(version) = std::str::from_utf8(version) else {
             return Err(status::new(status::INVALID_ARGUMENT, "etcdserver: invalid client api version"));
         };
+
+        // The element at `VERSIONS_MAX` is the last, and counts for `OTHER`.
         if self.0.len() > VERSIONS_MAX {
             return Ok(VERSIONS_MAX);
         }

@@ -122,6 +122,7 @@ impl Cluster {
         {
             *self.promotions.failed.entry(status.message.clone()).or_default() += 1;
         }
+
         let cluster_id = env.member.settings().cluster_id;
         match (requester, result) {
             (Requester::Client(id), Ok(members)) => {
@@ -161,10 +162,12 @@ pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let peer_urls = membership::peer_urls(&request.peer_ur_ls).map_err(|_| status::bad_urls())?;
     access::check_role(Role::Root, &call.credentials, env)?;
     checks::peer_tls(&peer_urls, env)?;
+
     let unix_s = (env.config.unix_origin_ms + env.now_ms) / 1000;
     let id = membership::member_id(&peer_urls, "", Some(unix_s as i64));
     let added = membership::Member { id, peer_urls, is_learner: request.is_learner, ..Default::default() };
     checks::add(&added, env)?;
+
     let kind = match added.is_learner {
         true => ConfChangeType::ConfChangeAddLearnerNode,
         false => ConfChangeType::ConfChangeAddNode,
@@ -192,6 +195,7 @@ pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         });
     };
     checks::peer_tls(&peer_urls, env)?;
+
     let context = membership::update_context(request.id, request.peer_ur_ls);
     let change = conf_change(ConfChangeType::ConfChangeUpdateNode, request.id, Some(context));
     propose(call.id.into(), change, ClusterStep::Update, call.deadline.client_only(), env)
@@ -207,17 +211,20 @@ fn start_promotion(
         // The permission of a local client was checked when its call arrived.
         Requester::Client(_) => Deadline::NONE,
         Requester::Peer(_) => {
+            // Unless the peer port demands a certificate, anybody could name a user there. A token proves itself.
             let is_believed = env.config.verifies_peers || !matches!(caller, Forwarded::User(_));
             let proved = if is_believed { &caller } else { &Forwarded::Anonymous };
             access::check_role(Role::Root, &proved.credentials(env.tokens), env)?;
             env.server_deadline()
         }
     };
+
     let next = ClusterStep::Promote { id, caller };
     if !env.is_leader() {
         env.forward(requester, next);
         return Ok(());
     }
+
     checks::promote(id, env)?;
     let change = conf_change(ConfChangeType::ConfChangeAddNode, id, Some(membership::promote_context(id)));
     propose(requester, change, next, deadline, env)

@@ -97,6 +97,7 @@ impl Concurrency {
         if recipe.is_stream() {
             env.backlogs.open(call.id);
         }
+
         let (phase, step) = match recipe.lease() {
             0 => {
                 let grant = pb::LeaseGrantRequest { ttl: LEASE_TTL_S, id: 0 };
@@ -104,7 +105,9 @@ impl Concurrency {
             }
             lease => (Phase::Running, recipe.start(lease)),
         };
+
         self.runs_started += 1;
+        // The worker in this ID makes the outbox keep the responses for `advance`.
         let connection = CallId::INTERNAL_WORKER << CallId::WORKER_SHIFT | self.runs_started;
         self.by_call.insert(call.id, connection);
         let run = Run {
@@ -130,7 +133,8 @@ impl Concurrency {
             if responses.is_empty() {
                 return;
             }
-            responses.drain(|id, word, message| match word {
+
+            responses.drain(|id, part, message| match part {
                 ResponsePart::Fail(status) => self.on_response(id, Err(as_client_error(*status)), keys, env),
                 ResponsePart::Head { remaining, .. } => self.on_part(id, message, Some(remaining), keys, env),
                 ResponsePart::Shared(bytes) => self.on_part(id, &bytes, None, keys, env),
@@ -173,6 +177,7 @@ impl Concurrency {
         let Some(mut run) = self.take_run_if(subcall.connection, |run| run.subcall == subcall) else {
             return;
         };
+
         let step = match (&run.phase, response) {
             (Phase::CleaningUp(status), _) => Step::Fail(status.clone()),
             (Phase::GrantingLease, Err(status)) => Step::Fail(status),
@@ -190,18 +195,24 @@ impl Concurrency {
     fn execute(&mut self, mut run: Run, step: Step, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
         let call = run.call;
         match step {
-            Step::Request(request) => return self.suspend(run, Some(request), keys, env),
+            Step::Request(request) => {
+                self.suspend(run, Some(request), keys, env);
+                return;
+            }
             Step::Send(messages, request) => {
                 for message in messages {
                     env.backlogs.add(call, env.outbox.send(call, |out| out.put(message)));
                 }
-                return self.suspend(run, request, keys, env);
+                self.suspend(run, request, keys, env);
+                return;
             }
             Step::Abort(status) => {
                 let step = run.recipe.cleanup().map_or(Step::Fail(status.clone()), Step::Request);
                 run.phase = Phase::CleaningUp(status);
+                // As in etcd, the cleanup runs without the caller's credentials.
                 run.credentials = Credentials::default();
-                return self.execute(run, step, keys, env);
+                self.execute(run, step, keys, env);
+                return;
             }
             Step::Reply(message) => env.outbox.reply(call, |out| out.put(message)),
             Step::Finish => env.finish(call),
@@ -210,6 +221,7 @@ impl Concurrency {
             }
             Step::Fail(status) => env.fail(call, &status),
         }
+
         keys.watches.close(run.subcall, env);
         self.by_call.remove(&call);
         env.waits.take(run.ticket);
@@ -226,8 +238,10 @@ impl Concurrency {
         if let Some(request) = request
             && let Err(status) = run.send(request, keys, env)
         {
+            // The recipe gets this error from the outbox, like any other response.
             env.fail(run.subcall, &status);
         }
+
         if env.backlogs.is_over_limit(run.call) {
             keys.watches.set_blocked(run.subcall, true, env);
         }
@@ -240,6 +254,7 @@ impl Concurrency {
         let Some(run) = self.take_run_if(key, |run| !matches!(run.phase, Phase::CleaningUp(_))) else {
             return;
         };
+
         keys.ranges.cancel(run.subcall, env.waits.cancel(run.subcall), env);
         self.execute(run, Step::Abort(status.clone()), keys, env);
     }
@@ -274,10 +289,12 @@ impl Run {
     ) -> Result<(), Status> {
         keys.watches.close(self.subcall, env);
         self.subcall.stream = self.subcall.stream.wrapping_add(1);
+
         let (rpc, body) = request.encode();
         self.may_have_written |= !matches!(rpc, Rpc::Range | Rpc::Watch);
         env.timer.current = CallTiming::start(rpc, None, env.now_ms);
         access::check_role(rpc.role(), &self.credentials, env)?;
+
         let call = Call {
             id: self.subcall,
             body,

@@ -144,6 +144,7 @@ impl Services {
     ) -> Result<(), Status> {
         let credentials = self.admit(rpc, metadata, &body, env)?;
         env.timer.current = CallTiming::start(rpc, metadata.peer, env.now_ms);
+
         // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
         let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
         let deadline = Deadline { client_ms, ..env.server_deadline() };
@@ -218,6 +219,7 @@ impl Services {
     ) -> Result<(), Status> {
         let credentials = self.admit(rpc, metadata, &[], env)?;
         let requires_leader = metadata::requires_leader(metadata);
+
         match rpc {
             Rpc::Watch => {
                 env.backlogs.open(id);
@@ -233,6 +235,7 @@ impl Services {
     fn cancel(&mut self, id: CallId, env: &mut Env<'_>) {
         let (concurrency, mut keys) = self.concurrency();
         concurrency.abort(id, &status::canceled(), &mut keys, env);
+
         let wait = env.waits.cancel(id);
         env.backlogs.close(id);
         self.watches.close(id, env);

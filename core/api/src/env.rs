@@ -162,6 +162,7 @@ impl Env<'_> {
             self.postpone(call, payload);
             return Ok(());
         }
+
         let request_id = self.queue_proposal(&caller, payload)?;
         self.wait_for_proposal(request_id, call.id, Continuation::Respond, call.deadline);
         Ok(())

@@ -19,7 +19,7 @@ use call::{
 use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
 use state::Reject;
-use std::{mem, time::Duration};
+use std::time::Duration;
 
 /// Milliseconds before a failed request is repeated.
 const RETRY_MS: u64 = 50;
@@ -41,9 +41,11 @@ impl Forwarder {
         let status = env.member.consensus().status();
         // A new leader can answer lease requests only after it has taken over the lease deadlines.
         let has_lessor = status.leader != 0 && (!env.is_leader() || env.member.deadlines().is_primary());
-        if has_lessor && mem::replace(&mut self.lessor_term, status.term) != status.term {
+        if has_lessor && self.lessor_term != status.term {
+            self.lessor_term = status.term;
             env.waits.restart_forwards(is_about_lease);
         }
+
         let follower = Follower { id: env.member.settings().member_id, term: status.term };
         let mut local = Vec::new();
         for ticket in env.waits.take_due_forwards(env.now_ms) {
@@ -108,6 +110,7 @@ fn request(
         }
         other => unreachable!("the leader is not asked for {other:?}"),
     };
+
     Request {
         token: ticket,
         urls,
@@ -151,6 +154,7 @@ fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderRespons
         (Continuation::Cluster(ClusterStep::Promote { .. }), 412) => {
             let text = String::from_utf8_lossy(&answer.body);
             let refused = |part: &str| text.contains(part);
+            // The second text is a prefix of the first, so the order matters.
             if refused("can only promote a learner member which is in sync with leader") {
                 Some(LeaderResponse::Promoted(Err(status::learner_not_ready())))
             } else if refused("can only promote a learner member") {

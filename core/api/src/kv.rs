@@ -22,6 +22,7 @@ pub fn delete_range(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request =
         pb::DeleteRangeRequest::decode(call.body.clone()).map_err(|error| status::undecodable(&error))?;
     check::delete_range(&request).map_err(status::of_invalid)?;
+
     if request.encoded_len() != call.body.len() {
         call.body = reencode(&request);
     }
@@ -33,14 +34,19 @@ pub fn txn(mut call: Call, ranges: &mut Ranges, env: &mut Env<'_>) -> Result<(),
     let request = proto::txn::decode(call.body.clone()).map_err(|error| status::undecodable(&error))?;
     env.check_quota(&call, state::txn_cost(&request))?;
     check::txn(&request, env.config.txn_ops_max).map_err(status::of_invalid)?;
+
     if is_read_only(&request) {
         let serializable = is_serializable(&request);
         ranges.schedule(call.id, ReadStep::Txn(request, call.credentials), serializable, call.deadline, env);
         return Ok(());
     }
+
     if request.encoded_len() != call.body.len() || has_negative_enum(&request) {
         call.body = reencode(&request);
     }
+
+    // Older Go members may apply a read of a past revision with fewer checks. So this member checks it first, on a
+    // current state.
     if env.member.state().may_have_older_go() && state::past_reads(&request).next().is_some() {
         env.postpone(&call, Payload::Txn(&call.body));
         return Ok(());

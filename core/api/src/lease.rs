@@ -95,6 +95,7 @@ impl Leases {
         } else {
             env.member.next_confirmation()
         };
+
         match env.is_all_applied() {
             true => self.renew_for_peer(id, renewals, confirmation, env),
             false => env.wait_for_apply(id, LeaseStep::RenewForPeer(renewals, confirmation)),
@@ -124,6 +125,7 @@ impl Leases {
             if awaits && env.now_ms < since_ms + env.member.settings().request_timeout_ms {
                 break;
             }
+
             let Some((waiter, ..)) = self.unconfirmed.pop_front() else { break };
             match waiter {
                 waiter if !awaits => self.retry(waiter, env),
@@ -132,6 +134,7 @@ impl Leases {
                 Waiter::Peer(id, ..) => env.outbox.respond(id, peer::text(400, &status::timeout().message)),
             }
         }
+
         for waiter in mem::take(&mut self.expired) {
             self.retry(waiter, env);
         }
@@ -220,16 +223,21 @@ impl Leases {
                 env.now_ms,
             ));
         }
+
         let response = match env.member.renew(renewals.lease) {
             Renewal::Renewed { ttl } => renew_further(&renewals, ttl, env),
             Renewal::NotFound if renewals.further.is_empty() => peer::text(404, "lease not found"),
             Renewal::NotFound => renew_further(&renewals, 0, env),
             Renewal::NotPrimary => peer::text(400, "not a primary lessor"),
-            Renewal::Expired => return self.expired.push(Waiter::Peer(id, renewals, confirmation)),
+            Renewal::Expired => {
+                self.expired.push(Waiter::Peer(id, renewals, confirmation));
+                return;
+            }
             Renewal::ClearCheckpoint => match env.member.clear_checkpoint(renewals.lease) {
                 Ok(request_id) => {
                     let next = LeaseStep::RenewForPeer(renewals, confirmation);
-                    return env.wait_for_proposal(request_id, id, next, env.server_deadline());
+                    env.wait_for_proposal(request_id, id, next, env.server_deadline());
+                    return;
                 }
                 Err(refused) => peer::text(400, &refused.to_string()),
             },
@@ -255,7 +263,9 @@ fn renew_further(renewals: &Renewals, ttl: i64, env: &mut Env<'_>) -> HttpRespon
 pub fn grant(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let mut request: pb::LeaseGrantRequest = call.decode()?;
     env.check_quota(&call, state::lease_grant_cost())?;
+
     while request.id == 0 {
+        // As in etcd, an ID that the server chooses is positive.
         request.id = (env.member.next_id() & i64::MAX as u64) as i64;
     }
     env.propose(&call, Payload::LeaseGrant(&request))
@@ -269,6 +279,7 @@ pub fn revoke(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 pub fn list(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let _: pb::LeaseLeasesRequest = call.decode()?;
     access::check_leased_keys(&call.credentials, Access::Read, None, env)?;
+
     let ids = env.member.deadlines().by_remaining(env.member.state().leases());
     let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
     env.reply(call.id, &pb::LeaseLeasesResponse { header: headers::current(env.member), leases });
@@ -341,6 +352,7 @@ fn read_time_to_live(
             keys: if request.keys { lease.keys.iter().cloned().collect() } else { Vec::new() },
         })
     });
+
     match (requester, found) {
         // The lease exists but has no remaining time here, which means that this member is not the leader.
         (Requester::Client(id), None) if lease.is_some() => {
@@ -367,6 +379,7 @@ pub fn send_time_to_live(
     let mut response =
         found.unwrap_or(pb::LeaseTimeToLiveResponse { id: lease, ttl: -1, ..Default::default() });
     response.header = headers::current(env.member);
+
     let allowed = access::check(credentials, env, |state, caller| {
         state.auth().check_keys(caller, Access::Read, response.keys.iter())
     });

@@ -158,7 +158,8 @@ pub fn alarm(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         AlarmAction::Activate | AlarmAction::Deactivate => Role::Root,
     };
     access::check_role(role, &call.credentials, env)?;
-    // Any other type would end every member of etcd 3.5.
+
+    // Activating an alarm of any other type would crash every member of etcd 3.5.
     let is_known = request.action() != AlarmAction::Activate || request.alarm() != pb::AlarmType::None;
     if !is_known
         && matches!(env.member.state().members().version(), Some(state::version::V3_4 | state::version::V3_5))
@@ -168,6 +169,7 @@ pub fn alarm(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
             "etcdserver: the alarm must be NOSPACE or CORRUPT",
         ));
     }
+
     env.propose(&call, Payload::Alarm(&request))
 }
 
@@ -199,19 +201,21 @@ pub fn report_status(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 fn status_response(env: &Env<'_>) -> pb::StatusResponse {
     let member = &*env.member;
     let state = env.member.state();
-    let standing = member.consensus().status();
+    let raft = member.consensus().status();
+
     let mut errors = Vec::new();
-    if standing.leader == 0 {
+    if raft.leader == 0 {
         errors.push("etcdserver: no leader".to_owned());
     }
     errors.extend(state.alarms().list(pb::AlarmType::None as i32).iter().map(alarm_text));
+
     let downgrade = state.members().downgrade();
     pb::StatusResponse {
         header: headers::current(member),
         version: env.config.version.clone(),
         db_size: state.read_tx().size() as i64,
-        leader: standing.leader,
-        raft_index: standing.commit,
+        leader: raft.leader,
+        raft_index: raft.commit,
         raft_term: state.applied_term(),
         raft_applied_index: member.applied_index(),
         errors,

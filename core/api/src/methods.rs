@@ -62,6 +62,7 @@ pub fn check_learner(rpc: Rpc, body: &[u8], member: &Member) -> Result<(), Statu
     if member.state().members().get(own).is_none_or(|member| !member.is_learner) {
         return Ok(());
     }
+
     let allowed = match rpc {
         Rpc::Status | Rpc::Snapshot => true,
         Rpc::Range => RangeRequest::decode(body).is_ok_and(|request| request.serializable),

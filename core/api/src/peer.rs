@@ -63,8 +63,11 @@ fn promote_request(id: &str, request: &HttpRequest, cluster_id: u64) -> Result<P
     if request.method != "POST" {
         return Err(method_not_allowed("POST"));
     }
-    let unsigned = id.bytes().all(|b| b.is_ascii_digit());
-    let Some(id) = id.parse().ok().filter(|_| unsigned) else {
+
+    // Rust's parser accepts a leading `+`, which Go's `ParseUint` refuses.
+    let is_unsigned = id.bytes().all(|b| b.is_ascii_digit());
+    let parsed = if is_unsigned { id.parse().ok() } else { None };
+    let Some(id) = parsed else {
         let text = format!("member {id} not found in cluster");
         return Err(with_cluster_id(text_error(404, &text), cluster_id));
     };
@@ -78,6 +81,7 @@ fn lease_request(request: &HttpRequest) -> Result<PeerRequest, HttpResponse> {
     if request.body.len() > LEASE_BODY_BYTES_MAX {
         return Err(text_error(413, "request body too large"));
     }
+
     let body = request.body.clone();
     let parsed = match request.path.as_str() {
         "/leases" => leases::Renewals::decode(body).map(PeerRequest::Renew),
@@ -94,6 +98,7 @@ fn hash_kv_request(request: &HttpRequest, cluster_id: u64) -> Result<PeerRequest
     if header(request, "X-Etcd-Cluster-ID").is_some_and(|id| id != own) {
         return Err(text_error(412, "cluster ID mismatch"));
     }
+
     let revision = requested_revision(&request.body);
     let rests =
         serde_json::from_slice(&request.body).is_ok_and(|body: serde_json::Value| body["rests"] == true);
@@ -215,6 +220,7 @@ pub fn members(members: Vec<pb::Member>, cluster_id: u64) -> HttpResponse {
             client_urls: member.client_ur_ls,
         })
         .collect();
+
     members.sort_by_key(|member| member.id);
     with_cluster_id(plain(200, "application/json", json_text(&members) + "\n"), cluster_id)
 }

@@ -67,6 +67,7 @@ impl Ranges {
     pub fn range(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         let request: pb::RangeRequest = call.decode()?;
         check::range(&request).map_err(status::of_invalid)?;
+
         let serializable = request.serializable;
         if !serializable {
             env.member.state_mut().expect_read(&request.key);
@@ -78,6 +79,7 @@ impl Ranges {
     pub fn range_stream(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         let request: pb::RangeRequest = call.decode_for_stream()?;
         check::range_stream(&request).map_err(status::of_invalid)?;
+
         let serializable = request.serializable;
         let step = ReadStep::Stream(request, call.credentials);
         match serializable {
@@ -112,8 +114,10 @@ impl Ranges {
     #[inline]
     pub fn read(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
         if env.backlogs.must_wait(id.connection) {
-            return self.postpone(id, step, env);
+            self.postpone(id, step, env);
+            return;
         }
+
         let allowed = match step {
             ReadStep::Range(request, credentials) => self.read_range(id, request, &credentials, env),
             ReadStep::Stream(request, credentials) => self.open_stream(id, request, &credentials, env),
@@ -128,7 +132,8 @@ impl Ranges {
     fn postpone(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
         let charge = env.budget.charge(step.bytes());
         if env.budget.used_for(Purpose::Requests) > env.budget.waiting_request_bytes_max() {
-            return env.fail(id, &status::too_many_requests());
+            env.fail(id, &status::too_many_requests());
+            return;
         }
         self.postponed.push(id, (step, env.timer.current, charge));
     }
@@ -141,6 +146,8 @@ impl Ranges {
         env: &mut Env<'_>,
     ) -> Result<(), Refusal> {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
+
+        // A slow read skips the fast path, which keeps no details for the log.
         let is_slow = env.timer.is_slow_read(env.now_ms);
         let header = headers::fields(env.member);
         if !is_slow && let Some(row) = env.member.state_mut().range_cached(&request) {
@@ -148,6 +155,7 @@ impl Ranges {
             env.timer.count_read(false, env.member, env.now_ms);
             return Ok(());
         }
+
         let logged_request = is_slow.then(|| request.clone());
         self.respond_or_scan(id, logged_request, env.member.state_mut().range(request), env);
         Ok(())
@@ -175,6 +183,7 @@ impl Ranges {
         env: &mut Env<'_>,
     ) -> Result<(), Refusal> {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
+
         let message_bytes = env.config.request_bytes_max;
         match env.member.state_mut().begin_stream(request, message_bytes) {
             Ok(stream) => {
@@ -222,6 +231,7 @@ impl Ranges {
         if self.is_idle() {
             return;
         }
+
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         self.chunked.advance(env);
         if let Some((id, stream)) = self.streams.ready.pop_with_memory(env) {
@@ -232,6 +242,7 @@ impl Ranges {
                 env,
             );
         }
+
         self.scans.admit(env.budget);
         for _ in 0..SLICES_PER_TURN.min(self.scans.running_count()) {
             if env.outbox.bytes() < bytes_max
@@ -240,6 +251,7 @@ impl Ranges {
                 self.step_scan(id, scan, env);
             }
         }
+
         self.fetches.start(env);
         self.start_postponed(env);
     }
@@ -273,8 +285,10 @@ impl Ranges {
         let bytes = scan.task.bytes();
         let bytes_max = env.budget.limit();
         if bytes <= bytes_max {
-            return self.scans.push(id, scan, env.member.state_mut(), env.budget);
+            self.scans.push(id, scan, env.member.state_mut(), env.budget);
+            return;
         }
+
         let in_stream = matches!(scan.task, Task::Stream(_));
         scan.task.end(env.member.state_mut());
         env.timer.count_failed_read(env.member, env.now_ms);
@@ -323,13 +337,17 @@ impl Ranges {
         let header = headers::fields(env.member);
         let len = if is_last { reply.encoded_len(header) } else { reply.body_len() };
         let sent = env.outbox.send(id, |out| {
+            // The reply is field 1 of a `RangeStreamResponse`.
             encode_key(1, WireType::LengthDelimited, out);
             encode_varint(len as u64, out);
             if is_last { reply.encode(header, out) } else { reply.encode_body(out) }
         });
+
         if is_last {
-            return env.finish(id);
+            env.finish(id);
+            return;
         }
+
         stream.sent_bytes(len);
         env.backlogs.add(id, sent);
         self.streams.push(id, stream, env.backlogs);
@@ -352,9 +370,13 @@ impl Ranges {
     pub fn on_fetched(&mut self, id: CallId, step: FetchStep, done: ReadDone, env: &mut Env<'_>) {
         let fetched = match done {
             ReadDone::Range { fetched, .. } => fetched,
-            ReadDone::Chunk { rest, piece, .. } => return self.chunked.send_next(id, rest, &piece, env),
+            ReadDone::Chunk { rest, piece, .. } => {
+                self.chunked.send_next(id, rest, &piece, env);
+                return;
+            }
             _ => unreachable!("{step:?} does not expect {done:?}"),
         };
+
         let record = |request: Option<pb::RangeRequest>,
                       reply: &KvReply,
                       rest: Option<&ChunkedResponse>,
@@ -363,6 +385,7 @@ impl Ranges {
                 env.timer.record_read(request, reply, rest, true, env.member, env.now_ms);
             }
         };
+
         match (fetched, step) {
             (Fetched::Reply(reply), FetchStep::Response(request)) => {
                 env.reply_kv(id, &reply);
@@ -417,6 +440,7 @@ impl Ranges {
         if let Some(mut stream) = self.streams.remove(id) {
             state.end_stream(&mut stream);
         }
+
         let step = match wait.map(|wait| wait.next) {
             Some(Continuation::Fetch { step, .. }) => Some(step),
             _ => self.fetches.remove(id),
@@ -521,7 +545,8 @@ mod tests {
         let (_, stream) = ranges.streams.ready.pop().expect("it has room");
         backlogs.add(id, 500);
         ranges.streams.push(id, stream, &backlogs);
-        assert!(!ranges.has_long_responses() && !ranges.is_idle(), "its client must read first");
+        assert!(!ranges.has_long_responses(), "its client must read first");
+        assert!(!ranges.is_idle(), "its client must read first");
         ranges.on_room(id);
         assert!(ranges.has_long_responses());
     }

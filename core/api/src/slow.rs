@@ -124,9 +124,11 @@ impl CallTimer {
         if let Some(op) = methods::op(rpc) {
             member.times_mut().requested(op, true, now_ms - proposed_ms);
         }
+
         if now_ms - self.current.since_ms <= self.slow_request_ms || self.omit_if_full() {
             return;
         }
+
         let trace = member.trace_request(request_id, self.current.since_ms);
         let (entry, steps) = trace.map_or((None, None), |(entry, steps)| (Some(entry), steps));
         let response_bytes = match result {
@@ -191,11 +193,13 @@ impl CallTimer {
         if self.omit_if_full() {
             return;
         }
+
         let bytes = reply.encoded_len(headers::fields(member));
         let is_range = rpc == Rpc::Range;
-        let response = (is_range && bytes <= COUNTED_BYTES_MAX).then(|| reply.message().ok()).flatten();
+        let response = if is_range && bytes <= COUNTED_BYTES_MAX { reply.message().ok() } else { None };
         let (rest_bytes, rest_rows) = rest.map_or((0, 0), |rest| (rest.remaining(), rest.remaining_rows()));
         let rows = response.map(|response: RangeResponse| (response.kvs.len() + rest_rows) as i64);
+
         let request = if is_range {
             SlowRequest::Range { request, read_index_ms }
         } else {

@@ -40,8 +40,11 @@ impl Timeouts {
         if expired.is_empty() {
             return Vec::new();
         }
+
+        // List the queued proposals before they are withdrawn. Only their calls are safe to repeat.
         let unproposed: FxHashSet<u64> = env.member.consensus().unproposed().collect();
         env.member.forget(|_| false, |id| !env.waits.needs_proposal(id));
+
         let with_status = |Expired { ticket, wait, by_client }| {
             self.expired_reads += u64::from(wait.reason == WaitFor::Read);
             let status = match wait.reason {
@@ -71,6 +74,7 @@ impl Timeouts {
                 return status::timeout_leader_lost();
             }
         }
+
         let was_connected = match env.leader_id() {
             0 => true,
             leader if leader == settings.member_id => {

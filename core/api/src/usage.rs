@@ -39,12 +39,14 @@ impl Walks {
         member: &mut Member,
         now_ms: u64,
     ) -> Option<(u64, ReadJob)> {
+        // A walk whose job is in flight still holds memory, so only `on_slice` may remove it.
         self.walks.retain(|_, (progress, polled_ms)| {
             matches!(progress, Progress::Reading { .. }) || now_ms < *polled_ms + PATIENCE_MS
         });
         if self.walks.len() == WALKS_MAX {
             return None;
         }
+
         let tag = member.next_id();
         let walk = Box::new(UsageWalk::new(member.state().revision(), tally, limit));
         self.walks.insert(tag, (Progress::Reading { read_bytes: 0 }, now_ms));

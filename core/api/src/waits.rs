@@ -174,6 +174,7 @@ impl Waits {
             | WaitFor::Transfer
             | WaitFor::Recipe => {}
         }
+
         match (deadline.server_ms, wait.requester) {
             (u64::MAX, Requester::Client(call)) => drop(self.unbounded.insert(call, ticket)),
             (u64::MAX, Requester::Peer(_)) => {}
@@ -182,6 +183,7 @@ impl Waits {
         if let Some(at) = deadline.client_ms.filter(|at| *at < deadline.server_ms) {
             self.client_timers.push(Reverse((at, ticket)));
         }
+
         self.calls.insert(ticket, slot);
     }
 
@@ -195,11 +197,13 @@ impl Waits {
     fn unregister(&mut self, ticket: Ticket) -> Option<usize> {
         let slot = self.calls.remove(&ticket)?;
         let wait = &self.slots[slot];
+
         // Waits mostly end in order. `shrink` drops the timers of the others.
         let timers = &mut self.server_timers[timer_queue(wait.reason)];
         if timers.front().is_some_and(|(_, first)| *first == ticket) {
             timers.pop_front();
         }
+
         if wait.reason == WaitFor::Proposal {
             self.proposals.pending -= 1;
         }
@@ -289,6 +293,7 @@ impl Waits {
                 ended.push(Expired { ticket, wait, by_client });
             }
         }
+
         self.shrink();
         ended
     }
@@ -297,6 +302,7 @@ impl Waits {
         if self.client_timers.peek().is_some_and(|Reverse((at, _))| *at <= now_ms) {
             return self.client_timers.pop().map(|Reverse((_, ticket))| (ticket, true));
         }
+
         let due = self
             .server_timers
             .iter_mut()
@@ -375,7 +381,8 @@ mod tests {
         }
         let counts = |pending, failed| ProposalCounts { pending, failed };
         assert_eq!(waits.proposal_counts(), counts(4, 0));
-        assert!(waits.take(1).is_some() && waits.take(1).is_none());
+        assert!(waits.take(1).is_some());
+        assert!(waits.take(1).is_none());
         assert_eq!(waits.proposal_counts(), counts(3, 0));
         let expired = waits.take_expired(250);
         assert_eq!(expired.iter().map(|e| (e.ticket, e.by_client)).collect::<Vec<_>>(), [(2, false)]);
@@ -398,6 +405,8 @@ mod tests {
         let expired = waits.take_expired(500);
         assert_eq!(expired.len(), 1);
         assert!(expired[0].by_client);
-        assert!(waits.take_applied(9).is_empty() && waits.take_expired(5000).is_empty() && waits.is_empty());
+        assert!(waits.take_applied(9).is_empty());
+        assert!(waits.take_expired(5000).is_empty());
+        assert!(waits.is_empty());
     }
 }

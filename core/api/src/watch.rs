@@ -96,6 +96,7 @@ impl Watches {
 
     pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool, env: &mut Env<'_>) {
         self.next_stream += 1;
+
         // Lengthen the period by up to a tenth, so that streams opened together do not notify together.
         let interval_ms = env.config.progress_interval_ms;
         let period_ms = interval_ms + self.jitter.below((interval_ms / 10).max(1));
@@ -144,8 +145,12 @@ impl Watches {
         let Some(stream) = self.by_call.get(&id).copied() else { return };
         let request = match pb::WatchRequest::decode(body) {
             Ok(request) => request,
-            Err(error) => return self.fail(id, &status::undecodable_in_stream(&error), env),
+            Err(error) => {
+                self.fail(id, &status::undecodable_in_stream(&error), env);
+                return;
+            }
         };
+
         let revision = env.member.state().revision();
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(stream, create, revision, env),
@@ -166,17 +171,20 @@ impl Watches {
     ) {
         if request.start_revision < 0 {
             let reason = "etcdserver: mvcc: required revision has been compacted";
-            return self.refuse(stream, revision, reason, env);
+            self.refuse(stream, revision, reason, env);
+            return;
         }
+
         // The keys are copied below. The request's keys are slices of a read buffer, which a long-lived watcher would
         // keep in memory.
         let key = if request.key.is_empty() { &b"\0"[..] } else { &request.key };
-        let credentials = self.streams.get(&stream).map(|stream| &stream.credentials);
-        if let Some(Err(refusal)) =
-            credentials.map(|credentials| access::check_read(credentials, key, &request.range_end, env))
+        if let Some(Stream { credentials, .. }) = self.streams.get(&stream)
+            && let Err(refusal) = access::check_read(credentials, key, &request.range_end, env)
         {
-            return self.refuse(stream, revision, &cancel_reason(refusal), env);
+            self.refuse(stream, revision, &cancel_reason(refusal), env);
+            return;
         }
+
         let range = KeyRange::new(Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end));
         let mut filters = Filters::default();
         for filter in request.filters {
@@ -198,11 +206,15 @@ impl Watches {
 
         if env.member.hub().bytes() + create.bytes() > env.budget.watcher_bytes_max() {
             self.count_refusal(env);
-            return self.refuse(stream, revision, "etcdserver: too many requests", env);
+            self.refuse(stream, revision, "etcdserver: too many requests", env);
+            return;
         }
+
         if let Err(refused) = env.member.hub_mut().create(stream, create, revision) {
-            return self.refuse(stream, revision, &refused.to_string(), env);
+            self.refuse(stream, revision, &refused.to_string(), env);
+            return;
         }
+
         if request.progress_notify
             && let Some(state) = self.streams.get(&stream)
         {
@@ -292,7 +304,8 @@ impl Watches {
             }
             Delivery::Events { stream, watch_id, revision, fragment, events } => {
                 let limit = if fragment { fragment_bytes } else { usize::MAX };
-                return self.send_events(stream, Address { watch_id, revision }, events, limit, env);
+                self.send_events(stream, Address { watch_id, revision }, events, limit, env);
+                return;
             }
         };
 
@@ -341,6 +354,7 @@ impl Watches {
         while let Some(&(_, id)) = self.progress_timers.first().filter(|(at_ms, _)| *at_ms <= env.now_ms) {
             self.progress_timers.pop_first();
             let stream = self.streams.get_mut(&id).expect("a closed stream has no timer");
+            // With a period of 0, the timer would be due again at once, and this loop would not end.
             stream.next_progress_ms = env.now_ms + stream.period_ms.max(1);
             self.progress_timers.insert((stream.next_progress_ms, id));
             env.member.times_mut().swept_watches();

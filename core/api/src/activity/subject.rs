@@ -13,6 +13,9 @@ pub fn key(rpc: Rpc, request: &[u8]) -> &[u8] {
     use Rpc::{
         Campaign, DeleteRange, Leader, Lock, Observe, Proclaim, Put, Range, RangeStream, Resign, Txn, Unlock,
     };
+
+    // The numbers are paths of protobuf fields. Field 1 of a transaction is a comparison, and fields 1 to 3 of an
+    // operation are a range, a put and a deletion.
     let key = match rpc {
         Range | RangeStream | Put | DeleteRange | Lock | Unlock | Campaign | Leader | Observe => {
             fields::bytes(request, &[1])
@@ -51,7 +54,9 @@ pub fn folder(key: &[u8]) -> &[u8] {
 pub fn is_brief(rpc: Rpc, request: &[u8]) -> bool {
     const KEY_TAG: u8 = 0x0a;
     const RANGE_END_TAG: u8 = 0x12;
+
     match (rpc, request) {
+        // A length below 0x80 is a varint of one byte. Without a `range_end` after the key, the call reads one key.
         (Rpc::Range, [KEY_TAG, length @ ..0x80, rest @ ..]) => {
             rest.get(usize::from(*length)) != Some(&RANGE_END_TAG)
         }

@@ -26,31 +26,40 @@ impl<K: Ord> Table<K> {
         K: Borrow<Q>,
     {
         if let Some(row) = self.rows.get_mut(name) {
-            return *row += counts;
+            *row += counts;
+            return;
         }
+
         if self.rows.len() == ROWS_MAX {
             let mut loads: Vec<u64> = self.rows.values().map(Counts::load).collect();
-            let median = *loads.select_nth_unstable(ROWS_MAX / 2).1;
+            let (_, &mut median, _) = loads.select_nth_unstable(ROWS_MAX / 2);
             self.rows.retain(|_, row| {
-                self.others += if row.load() > median { Counts::default() } else { *row };
-                row.load() > median
+                let is_heavy = row.load() > median;
+                if !is_heavy {
+                    self.others += *row;
+                }
+                is_heavy
             });
         }
+
         self.rows.insert(own(name), counts);
     }
 
     /// Sums two tables, heaviest row first.
     pub fn rows_with<N>(&self, other: &Table<K>, show: impl Fn(&K) -> N) -> Vec<Row<N>> {
         let mut sums = BTreeMap::<&K, Counts>::new();
-        let mut others = self.others;
-        self.rows
-            .iter()
-            .chain(&other.rows)
-            .for_each(|(name, counts)| *sums.entry(name).or_default() += *counts);
+        for (name, counts) in self.rows.iter().chain(&other.rows) {
+            *sums.entry(name).or_default() += *counts;
+        }
         let mut sums = Vec::from_iter(sums);
         sums.sort_by_key(|(_, counts)| Reverse(counts.load()));
+
+        let mut others = self.others;
         others += other.others;
-        sums.drain(sums.len().min(REPORTED_MAX)..).for_each(|(_, counts)| others += counts);
+        for (_, counts) in sums.drain(sums.len().min(REPORTED_MAX)..) {
+            others += counts;
+        }
+
         let named = sums.into_iter().map(|(name, counts)| Row { name: Some(show(name)), counts });
         named.chain((others != Counts::default()).then_some(Row { name: None, counts: others })).collect()
     }

@@ -48,6 +48,7 @@ impl Credentials {
         if !auth.is_enabled() {
             return Ok(Caller::default());
         }
+
         let revision = auth.revision();
         let caller = match self.0.as_deref() {
             None => Some(Caller::default()),
@@ -55,6 +56,7 @@ impl Credentials {
             Some(Proof::Session(session)) => tokens.holder(session, revision, now_ms),
             Some(Proof::UnknownToken(token)) => tokens.owner(token_text(token), revision, now_ms),
         };
+
         caller.ok_or_else(|| {
             log::warn!("invalid auth token");
             Refusal::InvalidToken
@@ -110,7 +112,8 @@ impl Forwarded {
 
 /// The certificate of a call from a gateway identifies the gateway, and not the client.
 fn certified_name(metadata: &Metadata) -> Option<Arc<str>> {
-    metadata.common_name.clone().filter(|_| !metadata::is_from_gateway(metadata))
+    let name = metadata.common_name.as_ref()?;
+    if metadata::is_from_gateway(metadata) { None } else { Some(name.clone()) }
 }
 
 /// The name under which a call is counted and audited. It grants nothing, and does not count as a use of a token.

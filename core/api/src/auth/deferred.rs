@@ -92,6 +92,7 @@ impl DeferredCalls {
             self.remove(id);
             return Intercepted::Overflow(id);
         }
+
         charge.set(charge.bytes() + bytes(&event));
         deferred.events.push(event);
         Intercepted::Queued
@@ -109,11 +110,8 @@ impl DeferredCalls {
         for (_, id) in
             self.by_awaited.range((awaited, FIRST_CALL)..).take_while(|(other, _)| *other == awaited)
         {
-            self.calls.get_mut(id).expect("an indexed call is deferred").expire_if(
-                *id,
-                &expires,
-                &mut self.by_time,
-            );
+            let deferred = self.calls.get_mut(id).expect("an indexed call is deferred");
+            deferred.expire_if(*id, &expires, &mut self.by_time);
         }
     }
 
@@ -121,12 +119,14 @@ impl DeferredCalls {
     pub fn release(&mut self, applied: u64, now_ms: u64) -> Vec<Event> {
         let mut events = Vec::new();
         while !self.is_empty() && events.len() < EVENTS_PER_SLICE {
+            // Every `Login` sorts before every `Verification`, so this selects only applied logins.
             let logged_in =
                 self.by_awaited.first().filter(|(awaited, _)| *awaited <= Awaited::Login(applied));
             let expired = self.by_time.first().filter(|(until_ms, _)| *until_ms <= now_ms);
             let Some(id) = logged_in.map(|(_, id)| *id).or(expired.map(|(_, id)| *id)) else { break };
             events.extend(self.remove(id));
         }
+
         self.has_more = events.len() >= EVENTS_PER_SLICE;
         events
     }
@@ -135,6 +135,7 @@ impl DeferredCalls {
         let Some(DeferredCall { awaited, until_ms, events }) = self.calls.remove(&id) else {
             return Vec::new();
         };
+
         self.by_awaited.remove(&(awaited, id));
         self.by_time.remove(&(until_ms, id));
         if let Some(charge) = &mut self.charge {
@@ -151,10 +152,12 @@ impl DeferredCall {
         expires: impl Fn(&Metadata) -> bool,
         by_time: &mut BTreeSet<(u64, CallId)>,
     ) {
-        if !matches!(&self.events[0], Event::Call { metadata, .. } | Event::Open { metadata, .. } if expires(metadata))
-        {
+        let (Event::Call { metadata, .. } | Event::Open { metadata, .. }) = &self.events[0] else { return };
+        if !expires(metadata) {
             return;
         }
+
+        // The time 0 has always passed, so `DeferredCalls::release` takes the call.
         by_time.remove(&(self.until_ms, id));
         self.until_ms = 0;
         by_time.insert((0, id));
@@ -172,6 +175,7 @@ fn bytes(event: &Event) -> usize {
         Event::Message { body, .. } => body.len(),
         _ => 0,
     };
+
     2 * size_of::<Event>() + content
 }
 

@@ -102,6 +102,7 @@ impl SignedTokens {
         if self.jobs.len() == JOBS_MAX || self.jobs_charge.bytes() > self.bytes_max {
             return None;
         }
+
         let token = Arc::<str>::from(token);
         self.jobs_charge.set(self.jobs_charge.bytes() + token.len());
         self.jobs.insert(token.clone(), ticket);
@@ -121,12 +122,14 @@ impl SignedTokens {
         if let Some(result) = self.results.get(token) {
             return result.clone();
         }
+
         if self.verifier.is_slow() {
             if self.inline_count == INLINE_PER_TICK_MAX {
                 return None;
             }
             self.inline_count += 1;
         }
+
         self.insert(token.into(), self.verifier.verify(token));
         self.cached(token)
     }
@@ -140,6 +143,7 @@ impl SignedTokens {
         if self.results.contains_key(&token) {
             return;
         }
+
         let bytes = ENTRY_BYTES + token.len() + claims.as_ref().map_or(0, |claims| claims.caller.name.len());
         let ages = if claims.is_some() { &mut self.valid } else { &mut self.forged };
         let mut total = ages.charge.bytes() + bytes;
@@ -149,6 +153,7 @@ impl SignedTokens {
             self.results.remove(&oldest);
             total -= bytes;
         }
+
         ages.charge.set(total);
         ages.tokens.push_back((token.clone(), bytes));
         self.results.insert(token, claims.map(Arc::new));
@@ -183,7 +188,8 @@ mod tests {
         assert!((0..2000).all(|n| tokens.verify_now(&format!("forged {n}")).is_none()));
         assert!(tokens.cached("good").is_some());
         assert!((0..2000).all(|n| tokens.verify_now(&format!("good {n}")).is_some()));
-        assert!(tokens.cached("good").is_none() && tokens.cached("good 1999").is_some());
+        assert!(tokens.cached("good").is_none());
+        assert!(tokens.cached("good 1999").is_some());
         assert!((120_000..=budget.limit() / 8).contains(&budget.used()), "{}", budget.used());
         assert!(tokens.results.len() * ENTRY_BYTES < budget.used());
     }
@@ -193,7 +199,8 @@ mod tests {
         let mut tokens = SignedTokens::new(Arc::new(Prefix { is_slow: true }), &Budget::new(1 << 30));
         let verified = (0..100).filter(|n| tokens.verify_now(&format!("good {n}")).is_some()).count();
         assert_eq!(verified, INLINE_PER_TICK_MAX);
-        assert!(tokens.verify_now("good 0").is_some() && tokens.needs_job("good 99"));
+        assert!(tokens.verify_now("good 0").is_some());
+        assert!(tokens.needs_job("good 99"));
         tokens.tick();
         assert!(tokens.verify_now("good 99").is_some());
 

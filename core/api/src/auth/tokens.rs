@@ -87,8 +87,14 @@ impl Tokens {
             Kind::Signed(verifier) => Some(SignedTokens::new(verifier.clone(), budget)),
             Kind::None | Kind::Simple { .. } => None,
         };
-        let (logins, expiries, users) = Default::default();
-        Tokens { kind, unix_origin_ms, logins, expiries, users, signed }
+        Tokens {
+            kind,
+            unix_origin_ms,
+            logins: FxHashMap::default(),
+            expiries: BinaryHeap::new(),
+            users: BTreeMap::new(),
+            signed,
+        }
     }
 
     pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
@@ -110,6 +116,7 @@ impl Tokens {
                     .entry(user.into())
                     .or_insert_with_key(|name| Arc::new(LoggedIn { name: name.clone() }));
                 let login = Login { user: Arc::downgrade(user), until_ms: until_ms.into() };
+
                 self.logins.insert(token.clone(), Arc::new(login));
                 self.expiries.push(Reverse((until_ms, token)));
                 self.remove_expired(EXAMINED_PER_LOGIN, now_ms);
@@ -122,7 +129,12 @@ impl Tokens {
 
     /// Returns the log index that must be applied before an unknown simple token can be refused.
     pub fn required_index(&self, token: &str, cluster: Option<Version>) -> Option<u64> {
-        let (_, number) = split(token).filter(|_| matches!(self.kind, Kind::Simple { .. }))?;
+        if !matches!(self.kind, Kind::Simple { .. }) {
+            return None;
+        }
+
+        // The number is the index of the login in etcd 3.4, and may be that of the entry before it in later releases.
+        let (_, number) = split(token)?;
         number.checked_add(u64::from(cluster != Some(V3_4)))
     }
 
@@ -186,10 +198,18 @@ impl Tokens {
 
     fn remove_expired(&mut self, examined_max: usize, now_ms: u64) {
         for _ in 0..examined_max {
-            let Some(mut first) = self.expiries.peek_mut().filter(|first| first.0.0 < now_ms) else { return };
-            let Reverse((at_ms, token)) = &mut *first;
+            let Some(mut first) = self.expiries.peek_mut() else { return };
+            let Reverse((at_ms, token)) = &*first;
+            if *at_ms >= now_ms {
+                return;
+            }
+
             match self.logins.get(token).filter(|login| now_ms <= login.until_ms()) {
-                Some(login) => *at_ms = login.until_ms(),
+                // A use of the token has postponed its expiry, without updating the heap.
+                Some(login) => {
+                    let Reverse((at_ms, _)) = &mut *first;
+                    *at_ms = login.until_ms();
+                }
                 None => {
                     self.logins.remove(token);
                     PeekMut::pop(first);

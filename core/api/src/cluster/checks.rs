@@ -16,6 +16,7 @@ pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
     if !env.config.strict_reconfig_check {
         return Ok(());
     }
+
     let refused = |text: &str, status: Status| {
         log::warn!(
             "local-member-id":% = hex(env.member.settings().member_id), "requested-member-add":? = added,
@@ -23,11 +24,13 @@ pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
         );
         Err(status)
     };
+
     let members = env.member.state().members();
     if !added.is_learner && members.ready_to_add_voter().is_err() {
         let text = "rejecting member add request; not enough healthy members";
         return refused(text, status::not_enough_started());
     }
+
     let voters = voters(env.member);
     if voters.len() > 1 && count_healthy(&voters, env) < quorum(voters.len() + 1) {
         let text = "rejecting member add request; local member has not been connected to majority peers, \
@@ -47,6 +50,7 @@ pub fn remove(id: u64, env: &Env<'_>) -> Result<(), Status> {
     if !is_checked || members.get(id).is_some_and(|m| m.is_learner) {
         return Ok(());
     }
+
     let local_id = env.member.settings().member_id;
     let refused = |text: &str, status: Status| {
         log::warn!(
@@ -55,10 +59,12 @@ pub fn remove(id: u64, env: &Env<'_>) -> Result<(), Status> {
         );
         Err(status)
     };
+
     if members.ready_to_remove(id).is_err() {
         let text = "rejecting member remove request; not enough healthy members";
         return refused(text, status::not_enough_started());
     }
+
     if id != local_id && !env.connected.is_active(id) {
         return Ok(());
     }
@@ -83,6 +89,7 @@ pub fn promote(id: u64, env: &Env<'_>) -> Result<(), Status> {
         );
         return Err(status::learner_not_ready());
     }
+
     if env.config.strict_reconfig_check && env.member.state().members().ready_to_promote().is_err() {
         log::warn!(
             "local-member-id":% = hex(env.member.settings().member_id),

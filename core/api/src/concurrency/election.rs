@@ -76,6 +76,7 @@ impl Campaign {
     fn entered(&mut self, response: &pb::TxnResponse) -> Step {
         self.header = response.header;
         self.leader.rev = queue::create_revision(response);
+
         let own = response.responses.first().and_then(queue::first_kv);
         if own.is_some_and(|own| own.value != self.request.value) {
             self.stage = Stage::Proclaiming;
@@ -240,17 +241,20 @@ impl Observe {
             // The events were compacted, so the leader must be read again.
             return Step::Request(self.lookup());
         }
+
         let mut messages = Vec::new();
         for event in response.events {
             let is_put = event.r#type() == EventType::Put;
             let kv = event.kv.unwrap_or_default();
             match self.stage {
+                // This watch filters out deletions, so its first event names the new leader.
                 ObserveStage::WatchingQueue => {
                     let revision = kv.mod_revision;
                     let header = pb::ResponseHeader { revision, ..response.header.unwrap_or_default() };
                     return self.follow(header, kv);
                 }
                 _ if is_put => messages.push(leader_message(response.header, kv)),
+                // The leader's key was deleted.
                 _ => return Step::Send(messages, Some(self.lookup())),
             }
         }
@@ -271,6 +275,7 @@ impl Recipe for Observe {
         if !matches!(self.stage, ObserveStage::ReadingLeader) {
             return self.on_events(decode(response));
         }
+
         let mut found: pb::RangeResponse = decode(response);
         let header = found.header.unwrap_or_default();
         match found.kvs.pop() {

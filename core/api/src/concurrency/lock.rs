@@ -52,10 +52,13 @@ impl Lock {
     fn entered(&mut self, response: pb::TxnResponse) -> Step {
         let revision = queue::create_revision(&response);
         self.revision = revision;
+
+        // The transaction's second operation has read the oldest key of the queue.
         let owner = response.responses.get(1).and_then(queue::first_kv);
         if owner.is_none_or(|owner| owner.create_revision == revision) {
             return self.locked(response.header);
         }
+
         let mut waiter = Waiter::new(queue::prefix(&self.request.name), revision);
         let lookup = waiter.lookup();
         self.stage = Stage::Waiting(waiter);

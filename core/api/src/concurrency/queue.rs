@@ -87,8 +87,12 @@ pub fn enter(key: &Bytes, value: Bytes, lease: i64, extra: Option<Request>) -> S
 
 /// Returns the create revision of the waiter's key from the response to [`enter`].
 pub fn create_revision(entered: &pb::TxnResponse) -> i64 {
-    let before = entered.responses.first().and_then(first_kv).filter(|_| !entered.succeeded);
-    before.map_or(entered.header.unwrap_or_default().revision, |own| own.create_revision)
+    if !entered.succeeded
+        && let Some(existing) = entered.responses.first().and_then(first_kv)
+    {
+        return existing.create_revision;
+    }
+    entered.header.unwrap_or_default().revision
 }
 
 /// Returns the first key of a range response within a transaction.
@@ -149,10 +153,12 @@ impl Waiter {
             self.is_watching = true;
             return Some(Step::Request(watch(last.key, Bytes::new(), revision + 1, Some(FilterType::Noput))));
         }
+
         let response: pb::WatchResponse = decode(response);
         if !response.cancel_reason.is_empty() {
             return Some(Step::Fail(status::new(status::UNKNOWN, &response.cancel_reason)));
         }
+
         // A cancellation without a reason means that the watch's events were compacted. The predecessor's deletion may
         // be among those events, so look the predecessor up again.
         let gone =

@@ -31,15 +31,19 @@ impl Services {
         }
         self.start_deferred_calls(env);
         self.resume_unblocked(env);
+
         self.ranges.advance(env);
         env.timer.current = CallTiming::default();
         self.maintenance.advance(env);
         self.leases.after_turn(env);
+
         self.timeouts.observe_leadership(env);
         for wait in self.forwarder.send_due(env) {
             self.serve_as_leader(wait, env);
         }
+
         self.watches.advance(env);
+        // Locks and elections come last, because they consume the responses of the other services.
         let (concurrency, mut keys) = self.concurrency();
         concurrency.advance(&mut keys, env);
     }
@@ -52,6 +56,7 @@ impl Services {
         // Keep the allocation for the next turn.
         replies.append(&mut env.out.replies);
         env.out.replies = replies;
+
         for request_id in mem::take(&mut env.out.dropped) {
             if let Some(wait) = env.waits.take(request_id) {
                 self.abandon(&wait, &status::proposal_dropped(), env);
@@ -60,6 +65,7 @@ impl Services {
         for ticket in mem::take(&mut env.out.cut_off) {
             self.on_read_cut_off(ticket, env);
         }
+
         env.waits.mark_readable(mem::take(&mut env.out.readable));
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         while env.outbox.bytes() < bytes_max
@@ -69,13 +75,15 @@ impl Services {
                 self.resume(wait, env);
             }
         }
+
         // No batch is sealed while a snapshot is being installed, so the file may lack applied entries until then.
         let is_installing = env.member.installing_index().is_some();
-        let committed =
-            if is_installing { Vec::new() } else { env.waits.take_committed(env.member.batches_committed()) };
-        for wait in committed {
-            self.resume(wait, env);
+        if !is_installing {
+            for wait in env.waits.take_committed(env.member.batches_committed()) {
+                self.resume(wait, env);
+            }
         }
+
         for wait in env.waits.take_applied(env.member.applied_index()) {
             self.resume(wait, env);
         }
@@ -97,6 +105,7 @@ impl Services {
     fn resume(&mut self, wait: Wait, env: &mut Env<'_>) {
         let Wait { requester, reason, next, since_ms, timing } = wait;
         env.timer.current = CallTiming { read_index_ms: env.now_ms - since_ms, ..timing };
+
         match next {
             Continuation::Propose(postponed) => env.propose_postponed(requester.client(), &postponed),
             Continuation::Read(step) => self.ranges.read(requester.client(), step, env),
@@ -117,13 +126,16 @@ impl Services {
 
     fn on_proposal_result(&mut self, request_id: u64, result: Result<Reply, Reject>, env: &mut Env<'_>) {
         let Some(Wait { requester, reason, next, since_ms, timing }) = env.waits.take(request_id) else {
+            // The call has ended, so nobody will read the ranges of its write.
             if let Ok(Reply::Deferred(unread)) = result {
                 env.member.state_mut().discard_deferred(&unread);
             }
             return;
         };
+
         env.timer.current = timing;
         env.timer.record_write(request_id, since_ms, &result, env.member, env.now_ms);
+
         match (next, result) {
             (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
             // This proposal was to clear a lease's checkpoint. Retry the renewal even if the proposal was rejected.
@@ -149,6 +161,7 @@ impl Services {
                 env.reply(id, &response);
             }};
         }
+
         match reply {
             Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer) => {
                 self.ranges.respond_to_write(id, answer, env)
@@ -182,10 +195,12 @@ impl Services {
                 unreachable!("the server started this job")
             }
         };
+
         // Queued jobs must start even if the client of this one has gone.
         self.ranges.on_job_finished(ticket);
         self.watches.on_job_finished(ticket);
         self.maintenance.on_job_finished(ticket, env);
+
         let Some(Wait { requester, next, timing, .. }) = env.waits.take(ticket) else { return };
         env.timer.current = timing;
         match next {
@@ -206,6 +221,7 @@ impl Services {
         let Some((Wait { requester, next, .. }, response)) = forward::complete(ticket, answer, env) else {
             return;
         };
+
         match (response, next) {
             (LeaderResponse::Renewed(renewed), _) => {
                 self.leases.on_renewed_by_leader(requester.client(), &renewed, env)
@@ -248,6 +264,7 @@ impl Services {
         if let Some(op) = op {
             env.member.times_mut().requested(op, false, env.now_ms - wait.since_ms);
         }
+
         self.fail(wait.requester, wait.reason, &wait.next, status, env);
     }
 

@@ -37,6 +37,7 @@ impl Env<'_> {
         if data.len() > self.member.settings().request_bytes_max {
             return Err(status::of_refused(Refused::TooLarge));
         }
+
         let request = command::read(&data).map_err(|error| status::undecodable(&error))?;
         let refusal = self.member.state().foresee_refusal(caller, &request.command);
         refusal.map_or(Ok(()), |reject| Err(status::of_reject(&reject)))
@@ -54,6 +55,7 @@ impl Env<'_> {
             is_limited: call.deadline.server_ms != Deadline::NONE.server_ms,
             _charge,
         };
+
         self.wait_for_read_index(call.id, Continuation::Propose(Box::new(postponed)), call.deadline);
     }
 
@@ -65,6 +67,7 @@ impl Env<'_> {
             }
             self.queue_proposal(&caller, payload)
         });
+
         match proposed {
             Ok(request_id) => {
                 let limit = if postponed.is_limited { self.server_deadline() } else { Deadline::NONE };

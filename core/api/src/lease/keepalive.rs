@@ -151,10 +151,12 @@ impl Stream {
         if 1 + self.queue.len() >= QUEUED_MAX {
             return Err(status::too_many_requests());
         }
+
         match self.oldest.request {
             None => self.oldest.request = Some(request),
             Some(_) => self.queue.push_back(request),
         }
+
         if self.queue.capacity() > UNCHARGED_MAX {
             let charge = self.charge.get_or_insert_with(|| env.budget.charge(0));
             if !charge.try_set(self.queue.capacity() * size_of::<KeepAlive>()) {
@@ -180,6 +182,7 @@ impl Stream {
 
     pub fn on_renewed_by_leader(&mut self, renewed: &Renewed, env: &mut Env<'_>) {
         let header = self.oldest.header;
+        // `respond` takes the header, which all these responses share.
         for ttl in [renewed.ttl].iter().chain(&renewed.further) {
             self.oldest.header = header;
             self.respond(*ttl, env);
@@ -192,9 +195,11 @@ impl Stream {
         let Some(KeepAlive { lease, .. }) = self.oldest.request else { return };
         let header = mem::take(&mut self.oldest).header;
         self.oldest.request = self.queue.pop_front();
+        // Free a long queue together with its charge.
         if self.queue.is_empty() && self.charge.take().is_some() {
             self.queue = VecDeque::new();
         }
+
         env.outbox.send(self.id, |out| {
             if let Some((fields, revision)) = header {
                 fields.encode(revision, out);
@@ -209,10 +214,13 @@ impl Stream {
             let Some(KeepAlive { lease, confirmation }) = self.oldest.request else {
                 return Ok(if self.is_half_closed { StreamState::Finished } else { StreamState::Open });
             };
+
             self.oldest
                 .header
                 .get_or_insert_with(|| (headers::fields(env.member), env.member.state().revision()));
+            // `respond` resets this. Every other path below waits, and so ends the loop.
             self.oldest.is_waiting = true;
+
             if env.member.awaits_confirmation(confirmation) {
                 return Ok(StreamState::AwaitsProof(Proof::Leadership(confirmation)));
             }

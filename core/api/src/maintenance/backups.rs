@@ -82,6 +82,7 @@ impl Backups {
             };
             env.backlogs.add(id, env.outbox.send_message(id, &response));
         }
+
         match image.is_finished() {
             true => {
                 self.close(id, env);

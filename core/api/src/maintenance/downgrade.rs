@@ -20,6 +20,7 @@ pub fn start(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
             env.member.state().members().downgrade_target(&request.version).map_err(to_status)?
         }
     };
+
     env.wait_for_read_index(call.id, DowngradeStep::Request(action, target), call.deadline);
     Ok(())
 }
@@ -51,6 +52,7 @@ fn run(id: CallId, action: DowngradeAction, target: Version, env: &mut Env<'_>) 
         log::warn!(error:% = refusal; "reject downgrade request");
         return Err(to_status(refusal));
     }
+
     let request = match action {
         DowngradeAction::Enable => DowngradeInfoSetRequest { enabled: true, ver: target.to_string() },
         DowngradeAction::Cancel if members.downgrade().enabled => {
@@ -61,6 +63,7 @@ fn run(id: CallId, action: DowngradeAction, target: Version, env: &mut Env<'_>) 
             return Ok(());
         }
     };
+
     let request_id = env.member.propose(Payload::Downgrade(&request)).map_err(status::of_refused)?;
     env.wait_for_proposal(request_id, id, DowngradeStep::Request(action, target), env.server_deadline());
     Ok(())

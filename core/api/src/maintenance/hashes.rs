@@ -107,6 +107,7 @@ fn start(requester: Requester, target: HashTarget, pace: Pace, env: &mut Env<'_>
         let read_tx = env.member.state().read_tx().clone();
         return Some(env.run_on_reader(requester, next, |tag| ReadJob::hash_file(tag, read_tx, pace)));
     };
+
     match (env.member.state_mut().hash_kv(revision), requester) {
         (Ok(HashJob::Work(work)), _) => {
             return Some(env.run_on_reader(requester, next, |tag| ReadJob::HashKv { tag, work, pace }));
@@ -143,7 +144,8 @@ mod tests {
         let mut add = |requester| hashes.enqueue(requester, HashTarget::File, CallTiming::default());
         assert!((1..100).all(|stream| add(client(stream))));
         assert!((0..PEERS_MAX as u64).all(|id| add(Requester::Peer(RequestId(id)))));
-        assert!(!add(Requester::Peer(RequestId(99))) && add(client(100)));
+        assert!(!add(Requester::Peer(RequestId(99))));
+        assert!(add(client(100)));
         hashes.cancel(CallId { connection: 1, stream: 1 });
         let mut first = std::iter::from_fn(|| hashes.dequeue()).map(|(requester, ..)| requester);
         assert!((0..PEERS_MAX as u64).all(|id| first.next() == Some(Requester::Peer(RequestId(id)))));

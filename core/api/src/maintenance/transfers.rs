@@ -28,14 +28,17 @@ impl Transfers {
         if env.member.state().members().get(target_id).is_none_or(|member| member.is_learner) {
             return Err(status::bad_transferee());
         }
+
         log::info!(
             "local-member-id":% = hex(local_id), "current-leader-member-id":% = hex(local_id),
             "transferee-member-id":% = hex(target_id); "leadership transfer starting"
         );
         env.member.transfer_leader(target_id);
+
         let ticket =
             env.wait(call.id, WaitFor::Transfer, MaintenanceStep::MoveLeader, call.deadline.client_only());
         self.pending.insert((target_id, ticket));
+        // The target may be this member, which leads already.
         self.advance(env);
         Ok(())
     }
@@ -50,6 +53,7 @@ impl Transfers {
         if self.pending.is_empty() {
             return;
         }
+
         let target_id = env.leader_id();
         while let Some(&(_, ticket)) = self.pending.range((target_id, 0)..=(target_id, Ticket::MAX)).next() {
             self.pending.remove(&(target_id, ticket));

@@ -44,11 +44,13 @@ impl ChunkedResponses {
     pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
         let header = headers::fields(env.member);
         let sent = env.outbox.chunk(id, rest.remaining(), |out| first.encode(header, out));
+
         let charge = env.budget.charge_for(Purpose::Lists, rest.bytes());
         self.responses.insert(
             id,
             Response { rest: Some(rest), started_ms: env.now_ms, last_chunk_ms: env.now_ms, charge },
         );
+
         env.backlogs.open(id);
         self.count_sent(id, sent, env);
     }
@@ -58,8 +60,10 @@ impl ChunkedResponses {
         let sent = env.outbox.chunk(id, rest.remaining(), |out| out.extend_from_slice(chunk));
         if rest.remaining() == 0 {
             self.responses.remove(&id);
-            return env.backlogs.close(id);
+            env.backlogs.close(id);
+            return;
         }
+
         response.charge.set(rest.bytes());
         response.last_chunk_ms = env.now_ms;
         response.rest = Some(rest);
@@ -100,7 +104,10 @@ impl ChunkedResponses {
         self.responses.retain(|id, response| {
             let Some(bytes) = response.rest.as_ref().map(|rest| rest.remaining()) else { return true };
             let is_due = env.now_ms >= response.started_ms + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
-            if let Some(mut rest) = response.rest.take_if(|_| is_due && bytes <= bytes_max) {
+            if is_due
+                && bytes <= bytes_max
+                && let Some(mut rest) = response.rest.take()
+            {
                 rest.disable_chunking();
                 self.ready.remove(*id);
                 self.jobs.push(request_chunk(*id, rest, env));
@@ -116,17 +123,16 @@ impl ChunkedResponses {
     pub fn evict_stopped(&mut self, env: &mut Env<'_>) {
         let mut paused = Vec::new();
         for (id, response) in &self.responses {
-            if response.rest.is_some()
-                && !self.ready.contains(*id)
-                && response.charge.bytes() > super::FEW_KEYS_BYTES
-            {
+            let waits_for_client = response.rest.is_some() && !self.ready.contains(*id);
+            if waits_for_client && response.charge.bytes() > super::FEW_KEYS_BYTES {
                 // Before its last chunk, the list may have waited for the server.
                 paused.push((env.backlogs.silent_ms(*id).min(env.now_ms - response.last_chunk_ms), *id));
             }
         }
         paused.sort_unstable();
 
-        while let Some((SILENT_MS_MAX.., id)) = paused.pop()
+        while let Some((silent_ms, id)) = paused.pop()
+            && silent_ms >= SILENT_MS_MAX
             && env.budget.used_for(Purpose::Lists) > env.budget.limit()
         {
             let status = status::response_exceeds_memory(

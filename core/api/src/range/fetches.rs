@@ -31,7 +31,9 @@ impl Stage {
             true => self.few.pop_with_memory(env).or_else(|| self.many.pop_holder_with_memory(env)),
             false => self.many.pop_holder_with_memory(env).or_else(|| self.few.pop_with_memory(env)),
         };
-        self.prefers_few ^= next.is_some();
+        if next.is_some() {
+            self.prefers_few = !self.prefers_few;
+        }
         next
     }
 }
@@ -67,7 +69,9 @@ impl Fetches {
     }
 
     pub fn resume_connection(&mut self, connection: u64) {
-        self.stages.iter_mut().for_each(|stage| stage.few.resume(connection));
+        for stage in &mut self.stages {
+            stage.few.resume(connection);
+        }
     }
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {

@@ -78,9 +78,11 @@ impl Scans {
             Task::Stream(stream) if must_wait => state.rewind_stream(stream),
             _ => {
                 scan.charge.set(bytes.max(charged));
-                return self.running.push(id, scan);
+                self.running.push(id, scan);
+                return;
             }
         }
+
         scan.charge.set(0);
         self.arrivals += 1;
         let place = ((2 * bytes).min(budget.limit()), self.arrivals);
@@ -110,13 +112,18 @@ impl Scans {
     }
 
     pub fn remove(&mut self, id: CallId) -> Option<Scan> {
-        self.running.remove(id).or_else(|| Some(self.waiting.remove(&self.places.remove(&id)?)?.1))
+        if let Some(scan) = self.running.remove(id) {
+            return Some(scan);
+        }
+
+        let place = self.places.remove(&id)?;
+        self.waiting.remove(&place).map(|(_, scan)| scan)
     }
 
     /// Drops all scans, and returns their calls.
     pub fn take_calls(&mut self) -> impl Iterator<Item = CallId> + use<> {
         let Scans { mut running, places, .. } = std::mem::take(self);
-        std::iter::from_fn(move || Some(running.pop()?.0)).chain(places.into_keys())
+        std::iter::from_fn(move || running.pop()).map(|(id, _)| id).chain(places.into_keys())
     }
 
     pub fn running_count(&self) -> usize {

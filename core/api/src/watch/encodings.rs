@@ -46,7 +46,9 @@ impl Encodings {
 
         // A row is a slice of a page or of a larger block. A copy keeps only itself alive, so its charge is exact.
         let mut bytes = Vec::with_capacity(events.iter().map(Event::encoded_len).sum());
-        events.iter().for_each(|event| event.encode(&mut bytes));
+        for event in events {
+            event.encode(&mut bytes);
+        }
         let bytes = SharedBytes::new(bytes, budget);
 
         if self.table.len() >= 2 * self.len_after_purge + PURGE_STEP {

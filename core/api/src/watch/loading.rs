@@ -100,7 +100,8 @@ impl Watches {
         let Some(stream) = self.streams.get_mut(&id) else { return };
 
         if let Err(status) = stream.sender.on_loaded(deliveries, &mut self.encodings, env) {
-            return self.fail(call, &status, env);
+            self.fail(call, &status, env);
+            return;
         }
         if !stream.sender.is_holding() {
             self.loading.remove(id, call);

@@ -127,12 +127,16 @@ impl Sender {
             if bytes < SHARED_BYTES_MIN {
                 let encode = |out: &mut BytesMut| {
                     head(out);
-                    fragment.iter().for_each(|event| event.encode(out));
+                    for event in fragment {
+                        event.encode(out);
+                    }
                 };
                 self.message(0, encode, env);
             } else {
                 self.message(bytes, head, env);
-                encodings.pieces(fragment, env.budget).for_each(|piece| self.shared(piece, env));
+                for piece in encodings.pieces(fragment, env.budget) {
+                    self.shared(piece, env);
+                }
             }
         }
     }
@@ -179,11 +183,12 @@ impl Sender {
                 Held::Shared(bytes) => self.shared(bytes, env),
                 Held::Stored { address, mut events } => {
                     if let Some((parts, rest)) = loaded.next() {
-                        parts
-                            .into_iter()
-                            .try_for_each(|part| self.send_part(address, part, encodings, env))?;
+                        for part in parts {
+                            self.send_part(address, part, encodings, env)?;
+                        }
                         *events = rest;
                     }
+
                     if !events.is_finished() {
                         let unfinished = Held::Stored { address, events };
                         self.held_weight += unfinished.weight();
@@ -211,7 +216,9 @@ impl Sender {
             Part::Begin { bytes, is_fragment } => self.message(bytes, address.head(is_fragment, env), env),
             Part::Events(events) => {
                 env.member.times_mut().watched(events.len());
-                encodings.pieces(&events, env.budget).for_each(|piece| self.shared(piece, env));
+                for piece in encodings.pieces(&events, env.budget) {
+                    self.shared(piece, env);
+                }
             }
         }
         Ok(())
@@ -223,7 +230,8 @@ impl Sender {
         if self.is_holding() {
             let mut bytes = BytesMut::new();
             encode(&mut bytes);
-            return self.hold(Held::Message { bytes, remaining });
+            self.hold(Held::Message { bytes, remaining });
+            return;
         }
 
         let len = env.outbox.begin(self.call, remaining, encode);
@@ -232,7 +240,8 @@ impl Sender {
 
     fn shared(&mut self, bytes: Arc<SharedBytes>, env: &mut Env<'_>) {
         if self.is_holding() {
-            return self.hold(Held::Shared(bytes));
+            self.hold(Held::Shared(bytes));
+            return;
         }
 
         self.had_room = env.backlogs.add(self.call, bytes.len());
