@@ -70,16 +70,15 @@ impl Audit {
     pub fn start(settings: &config::Audit, budget: &Budget) -> io::Result<Audit> {
         logging::audit::open(&settings.path, &settings.rotation)
             .map_err(notation::os_context(format!("open --quorate-audit-log {:?}", settings.path)))?;
-        let has_reads = settings.has_reads;
-        let budget = budget.clone();
+
         Ok(Audit {
             calls: HashMap::new(),
             proposers: FxHashMap::default(),
             closed: Vec::new(),
             unsettled: Unsettled::default(),
             lines: Lines::new(settings),
-            has_reads,
-            budget,
+            has_reads: settings.has_reads,
+            budget: budget.clone(),
         })
     }
 
@@ -123,17 +122,23 @@ impl Audit {
     /// Reads the responses that are about to be delivered, and queues the turn's lines.
     pub fn before_delivery(&mut self, server: &mut Server) {
         self.follow_proposals(server);
+
         for id in mem::take(&mut self.closed) {
             if let Some(open) = self.calls.remove(&id) {
                 let status = Status { code: code::CANCELLED, message: "context canceled".into() };
                 self.end(open, &Outcome::Failure(&status), server);
             }
         }
-        for index in 0..if self.calls.is_empty() { 0 } else { server.outbox().batches_mut().len() } {
-            let batch = mem::take(&mut server.outbox().batches_mut()[index]);
-            batch.each(|id, part, message| self.on_response(id, part, message, server));
-            server.outbox().batches_mut()[index] = batch;
+
+        if !self.calls.is_empty() {
+            for index in 0..server.outbox().batches_mut().len() {
+                // The batch is taken out, because `on_response` borrows the server.
+                let batch = mem::take(&mut server.outbox().batches_mut()[index]);
+                batch.each(|id, part, message| self.on_response(id, part, message, server));
+                server.outbox().batches_mut()[index] = batch;
+            }
         }
+
         self.lines.end_turn();
     }
 
@@ -148,6 +153,7 @@ impl Audit {
                 self.proposers.insert(request_id, id);
             }
         });
+
         for record in server.member_mut().journal_mut().drain() {
             match record {
                 Record::Expiring { request_id, lease } => {
@@ -167,7 +173,11 @@ impl Audit {
                 }
             }
         }
-        replaced.iter().for_each(|request_id| _ = self.proposers.remove(request_id));
+
+        // These are removed last, because the journal may have had their revisions.
+        for request_id in &replaced {
+            self.proposers.remove(request_id);
+        }
     }
 
     /// Writes the lines of the calls that the member leaves unanswered.
@@ -192,9 +202,11 @@ impl Audit {
         let outcome = match part {
             ResponsePart::Message { .. } => match self.calls.get_mut(&id) {
                 Some(Open { request: Request::Stream(_, waiting), identity, address, charge, .. }) => {
-                    let is_answer = |_: &&Bytes| fields::number(message, WATCH_CREATED_FIELD) == Some(1);
-                    if let Some(request) = waiting.front().filter(is_answer).cloned() {
-                        waiting.pop_front();
+                    // A stream answers its create requests in order.
+                    if !waiting.is_empty()
+                        && fields::number(message, WATCH_CREATED_FIELD) == Some(1)
+                        && let Some(request) = waiting.pop_front()
+                    {
                         charge.set(charge.bytes() - size_of::<Bytes>() - request.len());
                         let caller = caller(identity, *address, server);
                         self.lines.watcher(
@@ -214,6 +226,7 @@ impl Audit {
             ResponsePart::Http(response) => Outcome::Http(response.status),
             _ => Outcome::Response(message),
         };
+
         if let Some(open) = self.calls.remove(&id) {
             self.end(open, &outcome, server);
         }
@@ -223,11 +236,16 @@ impl Audit {
         let caller = caller(&mut open.identity, open.address, server);
         let is_user = |name: &str| server.member().state().auth().has_user(name);
         let facts = Facts { revision: open.revision, is_user: &is_user };
-        let proposal = open.proposal.inspect(|request_id| _ = self.proposers.remove(request_id));
+        if let Some(request_id) = open.proposal {
+            self.proposers.remove(&request_id);
+        }
+
         match open.request {
             Request::Call(rpc, body) => {
-                if let Some((text, request_id)) =
-                    self.lines.call(&caller, rpc, &body, outcome, facts).zip(proposal)
+                let line = self.lines.call(&caller, rpc, &body, outcome, facts);
+                // The proposal may still be applied, and then gets a second line.
+                if let Some(text) = line
+                    && let Some(request_id) = open.proposal
                 {
                     self.unsettled.add(request_id, Pending::Call(text.to_vec()));
                 }

@@ -62,6 +62,7 @@ pub fn record_step(step: &Step, metrics: &Metrics) {
     let (label, message) = step.kind.texts();
     let id = hex(step.member_id);
     metrics.auto_steps.with([label]).increment();
+
     match step.successor {
         Some(successor) => log::info!(
             "member-id" = id, name = step.name, "peer-urls":serde = step.peer_urls, "successor-id" = hex(successor);
@@ -80,7 +81,8 @@ pub fn observe(caretaker: &Caretaker, metrics: &Metrics) {
         metrics.auto_newcomers.with([]).set(caretaker.applicant_count() as i64);
         observe_waiting(None, metrics);
         for kind in StepKind::ALL {
-            metrics.auto_steps.with([kind.texts().0]);
+            let (label, _) = kind.texts();
+            metrics.auto_steps.with([label]);
         }
     }
 }

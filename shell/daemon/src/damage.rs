@@ -37,6 +37,7 @@ pub fn stop(error: impl Into<Fault>) -> ! {
     let member = lock();
     let (Some(files), is_stopping) = &*member else { fault::die(&error) };
     let Some(damage) = files.damage(&error) else { fault::die(&error) };
+
     match files.record(damage.clone()) {
         Ok(true) if !is_stopping => {
             match damage.is_failed_read {
@@ -86,9 +87,12 @@ pub fn observe(server: &Server, metrics: &Metrics) {
         .last_failed_read
         .with([])
         .set(server.upkeep().read_again_unix_ms().map_or(0, |ms| ms / 1000) as i64);
+
     metrics.repairing.clear();
     let own = hex(server.member().settings().member_id);
-    Step::ALL.iter().for_each(|step| metrics.repairing.with([&own, step.label()]).set(0));
+    for step in Step::ALL {
+        metrics.repairing.with([&own, step.label()]).set(0);
+    }
     for (id, step) in server.upkeep().repair_steps(server.member()) {
         metrics.repairing.with([&hex(id), step.label()]).set(1);
     }

@@ -36,9 +36,11 @@ pub fn main() -> ExitCode {
     os::memory::avoid_huge_pages();
     allocator::keep_freed_pages_for(startup::memory::freed_pages_ms());
     logging::flush_on_panic();
+
     let text = |os: OsString| os.to_string_lossy().into_owned();
     let variables = std::env::vars_os().map(|(key, value)| (text(key), text(value))).collect();
     let arguments = std::env::args_os().map(text).collect();
+
     let thread = thread::Builder::new().name("state".into()).stack_size(state::STACK_BYTES);
     let work = || {
         let _running = os::restart::Running;
@@ -47,6 +49,7 @@ pub fn main() -> ExitCode {
     let program = allocator::release_in_background()
         .map_err(os_context("start thread release"))
         .and_then(|()| thread.spawn(work).map_err(os_context("start thread state")));
+
     match program {
         Ok(program) => {
             os::restart::wait_for_end();
@@ -68,17 +71,20 @@ fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> ExitCode
         write_text(&mut io::stderr(), &format!("error creating logger {error}\n"));
         return ExitCode::from(EXIT_FAILURE);
     }
+
     if let Err(code) =
         check_architecture(&mut variables).and_then(|()| refuse_secrets(&arguments, &variables))
     {
         return code;
     }
+
     let command = arguments.get(1).map(String::as_str).unwrap_or_default();
     if proxy::COMMANDS.contains(&command) {
         let ready = || os::init::Init::from_environment().serving();
         proxy::include_metrics(telemetry::metrics::render_for_proxy);
         return proxy::run(&arguments, proxy::Process { ready, debug: || logging::set_level(Level::Debug) });
     }
+
     match configure(&arguments, &variables) {
         Ok(config) => start(config),
         Err(code) => code,
@@ -95,14 +101,22 @@ fn write_text(stream: &mut impl io::Write, text: &str) {
     }
 }
 
-/// Arguments and the variables of flags are logged. A variable with a guessed name would leave the member open.
+/// Refuses a secret in an argument or in a flag's variable, because both are logged. Also refuses one in any other
+/// `ETCD_QUORATE_` variable: the member would ignore it, and run unprotected.
 fn refuse_secrets(arguments: &[String], variables: &[(String, String)]) -> Result<(), ExitCode> {
     let is_setting = |key: &String| {
         key.starts_with("ETCD_QUORATE_") || flags::table::flags().any(|row| row.variable() == *key)
     };
+
     let refuse = |text: &String| tls::secret::refuse_as_argument(text).err();
-    let in_variable = || variables.iter().find_map(|(key, value)| refuse(value).filter(|_| is_setting(key)));
-    arguments.iter().find_map(refuse).or_else(in_variable).map_or(Ok(()), |error| Err(refuse_flags(error)))
+    let in_variable = |(key, value): &(String, String)| {
+        let error = refuse(value)?;
+        is_setting(key).then_some(error)
+    };
+    match arguments.iter().find_map(refuse).or_else(|| variables.iter().find_map(in_variable)) {
+        Some(error) => Err(refuse_flags(error)),
+        None => Ok(()),
+    }
 }
 
 /// Reports invalid flags without logging the command line.
@@ -126,6 +140,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
             ParseError::Invalid(_) => ExitCode::from(EXIT_USAGE),
         }
     })?;
+
     let outcome = match parsed.positional.first() {
         Some(word) => Err(Invalid::Flag(format!("{} is not a valid flag", notation::quote(word)))),
         None if parsed.version => {
@@ -138,6 +153,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
                 .map_err(|environment::Shadowed| ExitCode::from(EXIT_FAILURE))?
         }
     };
+
     let plain = match &outcome {
         Err(error @ Invalid::Panic(_)) => Some((format!("panic: {error}\n"), EXIT_USAGE)),
         Err(error @ Invalid::FileUrls(_)) => Some((format!("{error}\n"), EXIT_FAILURE)),
@@ -147,6 +163,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
         write_text(&mut io::stderr(), &text);
         return Err(ExitCode::from(code));
     }
+
     log::info!(args:serde = arguments; "Running: ");
     outcome.map_err(|error| {
         log::warn!(error:err = error; "failed to verify flags");
@@ -170,10 +187,12 @@ fn start(mut config: Config) -> ExitCode {
     }
     config.repeat_warnings();
     config.choose_local_address();
+
     os::descriptors::raise_limit();
     if let Err(code) = os::memory::lock(&config) {
         return code;
     }
+
     if let Err(error) = failpoints::start() {
         write_text(&mut io::stdout(), &format!("{error}\n"));
         return ExitCode::from(EXIT_FAILURE);
@@ -181,6 +200,7 @@ fn start(mut config: Config) -> ExitCode {
     if config.http.profiles {
         allocator::start_sampling();
     }
+
     match os::descriptors::for_clients() {
         Some(connections_max) => main_loop::run(config, connections_max),
         None => ExitCode::from(EXIT_FAILURE),
@@ -194,6 +214,7 @@ fn check_architecture(variables: &mut Vec<(String, String)>) -> Result<(), ExitC
     if ["amd64", "arm64", "ppc64le", "s390x"].contains(&arch) {
         return Ok(());
     }
+
     let at = variables.iter().position(|(key, _)| key == "ETCD_UNSUPPORTED_ARCH");
     let named = at.map(|at| variables.remove(at).1);
     if named.as_deref() == Some(arch) {

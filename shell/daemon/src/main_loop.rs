@@ -32,6 +32,7 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartEr
     fault::set_data_dir(&config.member.data_dir);
     let signals = Signals::with_default_handlers()?;
     let (mut server, mut shell): (Server, Shell) = start::start(config, connections_max, signals)?;
+
     loop {
         let waited =
             shell.wait_until(server.wake_ms()).map_err(notation::os_context("wait for network events"));
@@ -39,9 +40,11 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartEr
         if !server.is_shutting_down() && shell.announce_stop_signal(&mut server) {
             server.shut_down();
         }
+
         let exit = server.turn(&mut shell).unwrap_or_else(|error| damage::stop(error));
         shell.follow_authentication(&server);
         shell.timer.round();
+
         if let Some(exit) = exit {
             shell.close(exit, &mut server);
             return Ok(());

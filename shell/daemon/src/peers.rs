@@ -56,7 +56,8 @@ pub fn listen(
     let bind = |listener: &startup::Listener| {
         let socket = Socket::bind(&listener.address, config.listen.reuse_port);
         let socket = socket.map_err(|error| listener.bind_error(error))?;
-        Ok(Listener { socket, acceptor: acceptor.filter(|_| listener.secure).cloned() })
+        let acceptor = if listener.secure { acceptor.cloned() } else { None };
+        Ok(Listener { socket, acceptor })
     };
     startup::peer_listeners(&config.listen)?.iter().map(bind).collect()
 }
@@ -122,14 +123,16 @@ impl Peers {
         rpc: &::rpc::Server,
     ) -> io::Result<Peers> {
         let settings = member.settings();
-        let (sink, inbox) = mpsc::channel();
         let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
         let waker = rpc.waker()?;
-        let polling = Arc::new(AtomicBool::new(false));
+
         let (finder, found) = mpsc::channel();
         let start_lookups =
             |auto: &Auto| Lookups::start(auto, &config.security, to_main_loop(finder, waker.clone()));
         let lookups = config.cluster.auto().map(start_lookups).transpose()?;
+
+        let (sink, inbox) = mpsc::channel();
+        let polling = Arc::new(AtomicBool::new(false));
         let main_loop_polls = polling.clone();
         let send_and_wake = to_main_loop(sink.clone(), waker);
         let events = Box::new(move |events| match main_loop_polls.load(SeqCst) {
@@ -138,6 +141,7 @@ impl Peers {
         });
         let transport =
             Transport::start(transport_config, listeners, events, database_check(config, member))?;
+
         // A main loop that serves the client connections itself also serves the peers.
         if !rpc.has_worker_threads() {
             rpc.register_external(transport.run_inline())?;
@@ -145,6 +149,7 @@ impl Peers {
         for remote in remotes {
             transport.add_remote(remote.id, remote.peer_urls.clone());
         }
+
         let mut peers = Peers {
             transport,
             inbox,
@@ -176,10 +181,12 @@ impl Peers {
         for mut batch in self.inbox.try_iter() {
             events.append(&mut batch);
         }
+
         let mut translated = Vec::with_capacity(events.len());
         translated.extend(events.drain(..).filter_map(|event| self.translate(event, metrics)));
         // Keep the allocation for the next turn.
         self.deferred = events;
+
         if self.lookups.is_some() {
             translated.extend(self.found.try_iter().map(|found| match found {
                 Found::Addresses(addresses) => PeerEvent::Addresses(addresses),
@@ -203,7 +210,9 @@ impl Peers {
 
     /// Lets the transport exchange messages with members that the local state does not list yet.
     pub fn introduce(&self, members: Vec<call::peer::Member>) {
-        members.into_iter().for_each(|member| self.transport.add_remote(member.id, member.peer_urls));
+        for member in members {
+            self.transport.add_remote(member.id, member.peer_urls);
+        }
     }
 
     fn translate(&self, event: Event, metrics: &Metrics) -> Option<PeerEvent> {
@@ -243,6 +252,7 @@ impl Peers {
     /// Returns the raft messages of the `wanted` types, and keeps all other events for [`Peers::events`].
     pub fn messages(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
         self.transport.poll();
+
         let mut messages = Vec::new();
         for mut event in self.inbox.try_iter().flatten() {
             if let Event::Messages(batch) = &mut event {
@@ -264,6 +274,7 @@ impl Peers {
             self.transport.remove_peer(id);
         }
         self.transport.mark_removed(members.removed().collect());
+
         for member in members.iter().filter(|member| member.id != self.own) {
             match self.known.insert(member.id, member.peer_urls.clone()) {
                 None => self.transport.add_peer(member.id, member.peer_urls.clone()),
@@ -272,7 +283,8 @@ impl Peers {
                 }
                 Some(_) => continue,
             }
-            // A conversion passes through this state.
+
+            // This is only a warning, because a cluster has such URLs while it is converted to a secret.
             for url in member.peer_urls.iter().filter(|url| self.is_guarded && url.starts_with("http:")) {
                 log::warn!(url, see = "docs/secret.md"; "a member has an http peer URL; that host gets all data without the secret");
             }
@@ -337,6 +349,7 @@ impl Read for SnapshotBody {
             self.rest = self.image.read(IMAGE_READ_BYTES).map_err(failed_read)?.to_vec();
             self.at = 0;
         }
+
         let n = out.len().min(self.rest.len() - self.at);
         out[..n].copy_from_slice(&self.rest[self.at..self.at + n]);
         self.at += n;

@@ -28,6 +28,7 @@ fn bcrypt_cost(given: u64) -> u32 {
     if (BCRYPT_COST_MIN..=BCRYPT_COST_MAX).contains(&given) {
         return given as u32;
     }
+
     log::warn!(
         "min-cost" = BCRYPT_COST_MIN, "max-cost" = BCRYPT_COST_MAX, "default-cost" = BCRYPT_COST_DEFAULT,
         "given-cost" = given;
@@ -59,6 +60,7 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), Error> {
 fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), Error> {
     let mut parts = text.split(',');
     let kind = parts.next().unwrap_or_default();
+
     let mut options = BTreeMap::new();
     for part in parts {
         let pair = part.split_once('=').filter(|(_, value)| !value.contains('='));

@@ -101,6 +101,7 @@ impl Tracer {
         if config.tracing.is_none() && !config.http.requests {
             return Ok(None);
         }
+
         let (sender, thread) = thread::start(config, to_main, TURNS_MAX)?;
         Ok(Some(Tracer {
             all: config.http.requests,
@@ -141,10 +142,12 @@ impl Tracer {
         if !self.has_room() {
             return;
         }
+
         let context = self.sampler.as_mut().and_then(|sampler| sampler.sample(&metadata.headers));
         if context.is_none() && !self.all {
             return;
         }
+
         self.traced.insert(id);
         let request = body.map(|body| self.retain_message(body));
         let rpc = Rpc::ALL[method];
@@ -176,9 +179,13 @@ impl Tracer {
             if self.traced.is_empty() {
                 break;
             }
-            batch.each(|id, word, message| {
-                let kind = match word {
-                    _ if !self.traced.contains(&id) => return,
+
+            batch.each(|id, part, message| {
+                if !self.traced.contains(&id) {
+                    return;
+                }
+
+                let kind = match part {
                     ResponsePart::Chunk { len, remaining: 0 } => {
                         EventKind::Responded { bytes: *len, response: Vec::new() }
                     }
@@ -199,15 +206,18 @@ impl Tracer {
                     ResponsePart::Fail(status) => EventKind::Ended(Some(status.clone())),
                     _ => return,
                 };
+
                 if !matches!(kind, EventKind::Sent(_)) {
                     self.traced.remove(&id);
                 }
                 self.pending.push(TraceEvent { id, at: SystemTime::now(), kind });
             });
         }
+
         if self.pending.is_empty() {
             return;
         }
+        // The main loop must not block. If the channel is full, the events wait for the next turn.
         if let Err(TrySendError::Full(events)) = self.sender.try_send(mem::take(&mut self.pending)) {
             self.pending = events;
         }

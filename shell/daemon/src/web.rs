@@ -20,9 +20,9 @@ use telemetry::metrics::Metrics;
 /// The tag that marks requests from a metrics listener. Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;
 
-/// Returns the port that the listener tag `door` stands for.
-pub fn port(door: u8) -> Port {
-    if door == METRICS_LISTENER_TAG { Port::Metrics } else { Port::Client }
+/// Returns the port that a listener's tag stands for.
+pub fn port(listener_tag: u8) -> Port {
+    if listener_tag == METRICS_LISTENER_TAG { Port::Metrics } else { Port::Client }
 }
 
 /// Opens the listeners of `--listen-metrics-urls`. They serve at once, even before clients are accepted and without a
@@ -74,6 +74,7 @@ impl Web {
             with_member_status(server.member(), server.upkeep().is_outvoted(), &self.arguments, |facts| {
                 http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
             });
+
         match handled {
             Handled::Response(response) => server.outbox().http(call, response),
             Handled::HealthCheck(plan) => {
@@ -99,6 +100,7 @@ impl Web {
                 result => result.map_err(|status| status.message),
             };
             let outcomes = ReadResults { serializable: Ok(()), linearizable };
+
             let response = with_member_status(
                 server.member(),
                 server.upkeep().is_outvoted(),
@@ -117,21 +119,22 @@ fn with_member_status<R>(
     act: impl FnOnce(&MemberStatus<'_>) -> R,
 ) -> R {
     let state = member.state();
-    let standing = member.consensus().status();
+    let raft = member.consensus().status();
     let progress = member.consensus().node().progress();
+
     act(&MemberStatus {
         versions: ::server::versions(member),
         alarms: &state.alarms().list(AlarmType::None as i32),
-        has_leader: standing.leader != 0,
+        has_leader: raft.leader != 0,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
         is_outvoted,
         raft: RaftStatus {
             id: member.settings().member_id,
-            term: standing.term,
-            vote: standing.vote,
-            commit: standing.commit,
-            lead: standing.leader,
-            state: match standing.role {
+            term: raft.term,
+            vote: raft.vote,
+            commit: raft.commit,
+            lead: raft.leader,
+            state: match raft.role {
                 Role::Follower => "StateFollower",
                 Role::PreCandidate => "StatePreCandidate",
                 Role::Candidate => "StateCandidate",

@@ -49,11 +49,13 @@ impl Json {
     pub fn text(&mut self, name: &str, whole: impl AsRef<[u8]>) -> &mut Json {
         let whole = whole.as_ref();
         let bytes = &whole[..whole.len().min(self.text_bytes_max)];
+
         if bytes.iter().fold(true, |all, byte| all & is_plain(*byte)) {
             self.name(name).raw("\"").bytes.extend_from_slice(bytes);
             self.raw("\"");
         } else if let Ok(text) = str::from_utf8(bytes) {
             self.name(name).raw("\"");
+            // JSON's `\u` escapes are UTF-16 code units.
             for unit in text.encode_utf16() {
                 match u8::try_from(unit) {
                     Ok(byte) if is_plain(byte) => self.bytes.push(byte),
@@ -64,6 +66,7 @@ impl Json {
         } else {
             self.word(&format!("{name}_base64"), &BASE64_STANDARD.encode(bytes));
         }
+
         if bytes.len() < whole.len() {
             self.number(&format!("{name}_bytes"), whole.len() as i64)
         } else {

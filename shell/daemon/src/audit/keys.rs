@@ -46,6 +46,7 @@ impl Touch {
 
     /// True if all its keys begin with `prefix`, which is UTF-8 and not empty.
     pub fn is_within(&self, prefix: &[u8]) -> bool {
+        // The `range_end` of a prefix has its last byte incremented. UTF-8 has no byte 0xff, so that cannot overflow.
         let is_end = |end: &[u8]| match (end.split_last(), prefix.split_last()) {
             (Some((last, start)), Some((before, same))) => start == same && *last == before + 1,
             _ => false,
@@ -119,12 +120,14 @@ fn transaction(txn: pb::TxnRequest, response: Option<&[u8]>, may_write: bool, fo
             txn.compare.into_iter().map(|compare| Touch::new("compare", compare.key, compare.range_end)),
         );
     }
+
     let branches = [(txn.success, true), (txn.failure, false)];
     let operations = branches.into_iter().filter(|(_, taken)| succeeded.is_none_or(|found| found == *taken));
     let mut responses = fields::all(response.unwrap_or_default()).filter_map(|field| match field {
         (RESPONSES_FIELD, Value::Bytes(response)) => Some(response),
         _ => None,
     });
+
     for operation in operations.flat_map(|(operations, _)| operations) {
         // A response that is cut within its first fields would read as a failed comparison, or as no deletion.
         let response = responses.next();

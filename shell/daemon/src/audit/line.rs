@@ -137,6 +137,7 @@ impl Lines {
         let is_wanted = |is_read: bool| !is_read || outcome.is_refusal() || self.has_reads && !is_health(rpc);
         let is_query = rpc == Rpc::Alarm && decode::<pb::AlarmRequest>(body).action() == AlarmAction::Get;
         let response = if let Outcome::Response(response) = outcome { Some(*response) } else { None };
+        // The keys are collected only if the method may get a line. That also tells whether a transaction can write.
         if !is_wanted(only_reads(rpc) || is_query)
             || !is_wanted(!keys::collect(rpc, body, response, &mut self.touched))
             || response.is_some() && self.is_excluded()
@@ -144,11 +145,13 @@ impl Lines {
             self.touched.clear();
             return None;
         }
+
         // A name that no user has may be a password in the wrong field, or `name:password`.
         let shown =
             |name: String| if response.is_some() || (facts.is_user)(&name) { name } else { String::new() };
         // A login names its user itself.
         let user = (rpc == Rpc::Authenticate).then(|| shown(decode::<pb::AuthenticateRequest>(body).name));
+
         let begun = self.json.bytes.len();
         self.begin(
             user.as_deref().or(caller.user.as_deref()),
@@ -159,12 +162,17 @@ impl Lines {
         arguments(rpc, body, response, &mut self.json);
         accounts(rpc, body, shown, &mut self.json);
         let middle = begun + self.start.len()..self.json.bytes.len();
-        let header = response.filter(|_| rpc != Rpc::RangeStream && facts.revision.is_none());
-        if let Some(seen) =
-            header.and_then(|it| fields::number(fields::bytes(it, &[HEADER_FIELD])?, REVISION_FIELD))
+
+        // A message of RangeStream has no header of its own: its first field is a whole `RangeResponse`.
+        if rpc != Rpc::RangeStream
+            && facts.revision.is_none()
+            && let Some(response) = response
+            && let Some(header) = fields::bytes(response, &[HEADER_FIELD])
+            && let Some(seen) = fields::number(header, REVISION_FIELD)
         {
             self.json.number("seen_revision", seen as i64);
         }
+
         self.finish(outcome, facts.revision);
         Some(&self.json.bytes[middle])
     }
@@ -198,14 +206,17 @@ impl Lines {
         else {
             return;
         };
+
         self.touched.push(Touch::new("watch", create.key, create.range_end));
         let refusal = REFUSALS
             .map(Refusal::status)
             .into_iter()
             .find(|(_, text)| response.cancel_reason.ends_with(text));
         if refusal.is_none() && (!self.has_reads || self.is_excluded()) {
-            return self.touched.clear();
+            self.touched.clear();
+            return;
         }
+
         self.begin(
             caller.user.as_deref(),
             caller.address,
@@ -214,10 +225,8 @@ impl Lines {
         );
         let (code, message) = refusal.unwrap_or((code::UNKNOWN, &response.cancel_reason));
         let failure = Status { code, message: message.into() };
-        self.finish(
-            &if response.canceled { Outcome::Failure(&failure) } else { Outcome::Response(&[]) },
-            None,
-        );
+        let outcome = if response.canceled { Outcome::Failure(&failure) } else { Outcome::Response(&[]) };
+        self.finish(&outcome, None);
     }
 
     pub fn route(&mut self, caller: &Caller, route: &Route, query: &str, outcome: &Outcome<'_>) {
@@ -250,12 +259,15 @@ impl Lines {
         self.json.text_bytes_max = text_bytes_max;
         self.write_time();
         self.json.text("user", user.unwrap_or_default());
+
         let address = address.map_or("", |address| {
             let kept = &mut self.addresses[usize::from(address.port()) % ADDRESSES];
             kept.take_if(|(other, _)| *other != address);
             let canonical = || SocketAddr::new(address.ip().to_canonical(), address.port());
-            &kept.get_or_insert_with(|| (address, canonical().to_string())).1
+            let (_, text) = kept.get_or_insert_with(|| (address, canonical().to_string()));
+            text.as_str()
         });
+
         self.json.word("address", address).word("method", method);
         self.write_keys(keys_max);
     }
@@ -263,12 +275,16 @@ impl Lines {
     fn write_keys(&mut self, count_max: usize) {
         let count = self.touched.len();
         if count > count_max {
+            // Writes go first, so that many reads cannot push them out of the line.
             self.touched.sort_by_key(|touch| !touch.is_write());
         }
+
         for (at, touch) in self.touched.drain(..).take(count_max).enumerate() {
             touch.write(self.json.raw(if at == 0 { ",\"keys\":[" } else { "," }));
         }
-        self.json.raw(if count > 0 { "]" } else { "" });
+        if count > 0 {
+            self.json.raw("]");
+        }
         if count > count_max {
             self.json.number("more_keys", (count - count_max) as i64);
         }
@@ -282,6 +298,7 @@ impl Lines {
             Outcome::Response(_) | Outcome::Http(200..300) => _ = self.json.word("result", "OK"),
             Outcome::Http(status) => _ = self.json.word("result", &format!("HTTP {status}")),
         }
+
         if let Some(revision) = revision {
             self.json.number("revision", revision);
         }
@@ -294,6 +311,7 @@ impl Lines {
 fn arguments(rpc: Rpc, body: &Bytes, response: Option<&[u8]>, json: &mut Json) {
     const GRANTED_ID_FIELD: u32 = 2;
     const ADDED_MEMBER_FIELD: u32 = 2;
+
     match rpc {
         Rpc::Txn => match response {
             Some(response) => json.flag("succeeded", fields::number(response, SUCCEEDED_FIELD) == Some(1)),

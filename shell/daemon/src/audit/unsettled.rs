@@ -39,7 +39,9 @@ impl Unsettled {
     }
 
     pub fn take(&mut self, request_id: u64) -> Option<Pending> {
-        self.by_request_id.remove(&request_id).inspect(|pending| self.bytes -= pending.bytes())
+        let pending = self.by_request_id.remove(&request_id)?;
+        self.bytes -= pending.bytes();
+        Some(pending)
     }
 }
 

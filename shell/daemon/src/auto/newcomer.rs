@@ -44,6 +44,7 @@ pub fn wait_for_cluster(
     if auto::has_data(&super::data_dir(config)).map_err(member::Fault::from)? {
         return Ok(None);
     }
+
     check_settings(config)?;
     let pages = WaitingPages::open(config)?;
     let Beginning { bootstrap, remotes } = run(config, auto, listeners, dialer, pages)?;
@@ -84,10 +85,14 @@ fn run(
         name = config.member.name, "advertise-peer-urls":serde = config.advertise.peer_urls, "cluster-size" = auto.size;
         "this host has no data; looking for its cluster"
     );
+
     let (sender, inputs) = mpsc::channel();
     let waker = pages.waker()?;
     // A failure means that the newcomer has ended.
-    let send = move |input| _ = (sender.send(input), waker.wake());
+    let send = move |input| {
+        _ = sender.send(input);
+        _ = waker.wake();
+    };
     let from_source = send.clone();
     let lookups = Lookups::start(auto, &config.security, move |found| from_source(Input::Source(found)))?;
     let transport = Transport::start(
@@ -96,11 +101,13 @@ fn run(
         Box::new(move |events| send(Input::Peer(events))),
         Arc::new(|_, _| Err("a newcomer accepts no snapshot".to_owned())),
     )?;
+
     let clock = Clock::start();
     let mut init = Init::from_environment();
     let mut reason = "looking up the other hosts".to_owned();
     let mut report_ms = REMINDER_MS;
     init.status(&reason);
+
     loop {
         let now_ms = clock.now_ms();
         for action in newcomer.turn(now_ms)? {
@@ -118,6 +125,7 @@ fn run(
                 }
             }
         }
+
         if now_ms >= report_ms {
             report_ms = now_ms + REMINDER_MS;
             log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
@@ -127,13 +135,17 @@ fn run(
             init.waiting();
         }
         init.turn(now_ms);
+
+        // A notification that is still due has found the socket full. Waking for it at once would spin.
         let watchdog_ms = init.wake_ms().filter(|due_ms| *due_ms > now_ms).unwrap_or(u64::MAX) - now_ms;
         pages.serve(
             config.timing.heartbeat.min(Duration::from_millis(watchdog_ms)),
             newcomer.wait_kind(),
             &reason,
         )?;
-        inputs.try_iter().for_each(|input| on_input(input, &mut newcomer, &transport));
+        for input in inputs.try_iter() {
+            on_input(input, &mut newcomer, &transport);
+        }
     }
 }
 
@@ -141,7 +153,11 @@ fn on_input(input: Input, newcomer: &mut Newcomer, transport: &Transport) {
     match input {
         Input::Source(Found::Size(size)) => newcomer.set_size(size),
         Input::Source(Found::Addresses(addresses)) => newcomer.on_addresses(addresses),
-        Input::Peer(events) => events.into_iter().for_each(|event| on_event(event, newcomer, transport)),
+        Input::Peer(events) => {
+            for event in events {
+                on_event(event, newcomer, transport);
+            }
+        }
     }
 }
 

@@ -31,6 +31,7 @@ impl WaitingPages {
             streaming_paths: &[],
             ..settings::limits(config, CONNECTIONS_MAX, &budget)
         };
+
         let mut server = rpc::Server::new(Vec::new(), limits)?;
         web::listen_for_metrics(
             &mut server,
@@ -48,13 +49,15 @@ impl WaitingPages {
     /// Waits for requests for at most `timeout`, and answers them.
     pub fn serve(&mut self, timeout: Duration, kind: WaitKind, reason: &str) -> io::Result<()> {
         let mut events = Vec::new();
-        let mut outbox = Outbox::new(1);
         self.server.poll(Some(timeout), &mut events)?;
+
+        let mut outbox = Outbox::new(1);
         for event in events {
             if let Event::Http { id, request, .. } = event {
                 outbox.http(id, self.respond(&request, kind, reason));
             }
         }
+
         self.server.deliver(&mut outbox);
         self.server.flush();
         Ok(())

@@ -29,6 +29,7 @@ fn serve(mut socket: &TcpStream) -> Option<()> {
     let mut input = BytesMut::new();
     loop {
         let HttpRequest { method, path, body, .. } = request(socket, &mut input)?;
+
         // Hold this guard until the response is written, so that a `panic` failpoint cannot end the process first.
         let _alive = points::keep_alive();
         let (status, text) = respond(&method, path.trim_start_matches('/'), std::str::from_utf8(&body).ok()?);
@@ -45,12 +46,14 @@ fn request(mut socket: &TcpStream, input: &mut BytesMut) -> Option<HttpRequest> 
         input.extend_from_slice(&bytes[..length]);
         Some(())
     };
+
     let head = loop {
         match request_head(input).ok()? {
             Some(head) => break head,
             None => read(input)?,
         }
     };
+
     let mut rest = Body::new(head.framing);
     let mut body = BytesMut::new();
     loop {

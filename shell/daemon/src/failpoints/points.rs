@@ -138,6 +138,7 @@ fn evaluate(point: &'static str) -> Option<Effect> {
     if COUNT.load(Relaxed) == 0 {
         return None;
     }
+
     let action = armed().get_mut(point)?.next();
     match action {
         Action::Off => {}

@@ -85,6 +85,7 @@ impl Term {
             });
             text = &rest[1..];
         }
+
         let (name, value) = match text.split_once('(') {
             Some((name, rest)) => (name, rest.strip_suffix(')')?),
             None => (text, ""),
@@ -94,6 +95,7 @@ impl Term {
         if quoted.is_none() && !plain {
             return None;
         }
+
         let action = match name {
             "off" => Action::Off,
             "return" => Action::Return(quoted.unwrap_or(value).to_owned()),

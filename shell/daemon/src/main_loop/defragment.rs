@@ -21,6 +21,7 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
         );
         return Ok(());
     }
+
     notices::defragment_started(config, opened.state.read_tx());
     let started = Instant::now();
     let read_tx = opened.committer.defragment().map_err(Fault::from)?;

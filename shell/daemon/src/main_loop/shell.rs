@@ -138,7 +138,7 @@ impl Shell {
         if let Some(audit) = self.clients.audit.take() {
             audit.stop(server);
         }
-        let outbox = server.outbox();
+
         if let Some(ban) = Ban::after(exit) {
             ban.write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
             fault::die(&ban.reason(&self.config));
@@ -147,10 +147,13 @@ impl Shell {
             notices::removed();
             advice::removed(&self.config);
         }
+
         if let Some(gateway) = self.clients.gateway.take() {
+            let outbox = server.outbox();
             gateway.stop(self.workers.deferred.drain(..).chain(self.workers.results.try_iter()), outbox);
             self.deliver(outbox);
         }
+
         notices::stopping_peers(&self.config, || self.peers.stop());
         self.workers.stages.stop();
         if let Some(traces) = self.clients.traces {
@@ -159,8 +162,10 @@ impl Shell {
         if exit == Exit::ShutDown {
             notices::stopped(&self.config);
         }
+
         // Closing the listeners removes their Unix socket files.
         drop(self.clients.rpc);
+
         if let Exit::Rejoin(reason) = exit {
             rejoin::set_aside(&self.config, reason);
         }
@@ -177,6 +182,7 @@ impl Shell {
         if let Some(audit) = &mut self.clients.audit {
             audit.on_event(&event, server);
         }
+
         let http = match &mut self.clients.gateway {
             // The gateway takes no gRPC requests, and passing them through it would copy them.
             Some(gateway) if !matches!(event, Event::Call { .. } | Event::Message { .. }) => {
@@ -220,6 +226,7 @@ impl Driver for Shell {
         if self.clients.events.is_empty() {
             return;
         }
+
         let mut events = std::mem::take(&mut self.clients.events);
         let count = events.len();
         self.timer.begin();
@@ -230,6 +237,8 @@ impl Driver for Shell {
         }
         drop(remaining);
         self.timer.served(count);
+
+        // Keep the allocation for the next turn.
         self.clients.events = events;
     }
 
@@ -243,6 +252,8 @@ impl Driver for Shell {
         if clients.http.is_empty() {
             return;
         }
+
+        // A request may be a scrape, so copy the values that other components keep.
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
         metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
@@ -253,6 +264,7 @@ impl Driver for Shell {
         observe::memory(metrics, server.api(), &clients.rpc, config);
         observe::handovers(metrics, server.upkeep());
         observe::calls(metrics, server.api(), self.timer.slow_applies);
+
         for (call, origin, request) in clients.http.drain(..) {
             if let Some(audit) = &mut clients.audit {
                 audit.on_http(call, &origin, &request, server);
@@ -288,6 +300,7 @@ impl Driver for Shell {
             Output::Read(job) => readers.submit(job),
             Output::Secret(job) => secrets.submit(job),
             Output::Purge(retention) => {
+                // As in etcd, 0 means no limit.
                 let limit = |files: u64| if files == 0 { usize::MAX } else { files as usize };
                 stages.purge(
                     limit(self.config.storage.wals_max),
@@ -347,6 +360,7 @@ impl Driver for Shell {
             }
             _ => {}
         }
+
         observe::notice(&self.metrics, &notice, self.timer.applying);
         notices::write(&notice, member, &self.config);
     }
@@ -359,12 +373,15 @@ impl Driver for Shell {
         if FAILPOINTS {
             failpoints::before_delivery(outbox);
         }
+
         if let Some(traces) = &mut self.clients.traces {
             traces.record_responses(outbox);
         }
+        // The tracer must see the gateway's batch before this takes it out of the outbox.
         if let Some(gateway) = &self.clients.gateway {
             gateway.deliver(outbox);
         }
+
         self.clients.rpc.deliver(outbox);
         self.clients.rpc.flush();
     }

@@ -52,19 +52,23 @@ pub(super) fn start(
 ) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
+
     credentials::refuse_unprotected(&config)?;
     let keyring = credentials::apply_secret(&mut config)?;
     let root_password = credentials::root_password(&config)?;
     discovery::prepare(&mut config)?;
+
     let members = security::for_peers(&config)?;
     let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
     let start = auto::newcomer::wait_for_cluster(&config, &mut peer_sockets, &members.dialer)?;
+
     let budget = Budget::new(Sizes::of(&config).clients);
     let audit = config.audit.as_ref().map(|settings| Audit::start(settings, &budget)).transpose()?;
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = Certificates::new(&config, security::expiry_monitor(&members, &clients), keyring);
+
     let disk = settings::disk(&config, failpoints::disk());
     let (opened, findings, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
     let dropped_members = DroppedMembers::find(&opened);
@@ -77,6 +81,7 @@ pub(super) fn start(
     let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &to_main));
     let gateway = gateway.transpose()?;
     let traces = Tracer::start(&config, &budget, &to_main)?;
+
     let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
     let layout = settings::layout(&config);
     let options = settings::bolt_options(&config);
@@ -95,14 +100,17 @@ pub(super) fn start(
     settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
     settings.upkeep.process.was_stray = startup::ban::take_stray_marker(&config)?;
     let server = Server::new(settings, opened.log, opened.state, clock.now_ms())?;
+
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
     notices::started(&config, id, alone);
+
     web::listen_for_metrics(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
     damage::recall_repair(&metrics);
     let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
+
     let shell = Shell {
         clients: shell::Clients::new(rpc, gateway, traces, audit),
         peers,
@@ -122,6 +130,7 @@ pub(super) fn start(
 fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), startup::Error> {
     let mut server = rpc::Server::new(api::table(), limits)?;
     notices::listening(config);
+
     let clients = security::for_clients(config)?;
     for listener in startup::client_listeners(&config.listen)? {
         let options = ListenOptions {
@@ -150,20 +159,24 @@ fn open(
         );
     }
     config.log_limits();
+
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
     startup::ban::check(config, &**disk)?;
     force_new_cluster::check_marker(config, dialer, &**disk)?;
     startup::check_swap(config, dialer, &**disk)?;
+
     damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
     let (mut opened, findings, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
         .inspect_err(|error| log::error!(error:err = *error; "bootstrap failed"))?;
     force_new_cluster::write_marker(config, &**disk)?;
     ::auto::finish_start(&auto::data_dir(config))?;
     defragment::at_start(config, &mut opened)?;
+
     config.log_quota();
     notices::opened(config, &opened);
     config.log_replacements();
+
     if opened.restarted && findings.repair.is_none() && config.features.initial_corrupt_check {
         startup::check_initial_hashes(&mut opened, dialer, config.timing.request_timeout())?;
     }

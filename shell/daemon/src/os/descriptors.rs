@@ -23,8 +23,12 @@ const DESCRIPTORS_PER_NON_MEMBER: u64 = 32;
 pub fn raise_limit() {
     let (soft, hard) = match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok(limits) => limits,
-        Err(error) => return log::debug!(error:% = error; "failed to read the file descriptor limit"),
+        Err(error) => {
+            log::debug!(error:% = error; "failed to read the file descriptor limit");
+            return;
+        }
     };
+
     if soft < hard
         && let Err(error) = setrlimit(Resource::RLIMIT_NOFILE, hard, hard)
     {
@@ -43,6 +47,7 @@ pub fn for_clients() -> Option<usize> {
         );
         return None;
     }
+
     let others = RESERVED.max(INTERNAL + 2 * non_members(limit));
     Some(usize::try_from(limit - others).unwrap_or(usize::MAX))
 }

@@ -37,8 +37,11 @@ impl Init {
     pub fn from_environment() -> Init {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let socket = variable("NOTIFY_SOCKET");
-        let own = variable("WATCHDOG_PID").is_none_or(|id| id == std::process::id().to_string());
-        let timeout_us = variable("WATCHDOG_USEC").filter(|_| own && socket.is_some());
+
+        // With another process's ID in `WATCHDOG_PID`, the variables were only inherited.
+        let is_own = variable("WATCHDOG_PID").is_none_or(|id| id == std::process::id().to_string());
+        let timeout_us = if is_own && socket.is_some() { variable("WATCHDOG_USEC") } else { None };
+
         Init {
             socket,
             ready_pending: false,
@@ -78,7 +81,8 @@ impl Init {
 
     /// Reports, once, that the start is complete although the host still waits for a cluster.
     pub fn waiting(&mut self) {
-        if !std::mem::replace(&mut self.is_waiting, true) {
+        if !self.is_waiting {
+            self.is_waiting = true;
             self.serving();
         }
     }
@@ -104,6 +108,7 @@ impl Init {
         if self.ready_pending {
             self.notify_ready();
         }
+
         if let Some(every_ms) = self.watchdog_interval_ms
             && now_ms >= self.watchdog_due_ms
             && !matches!(self.notify(WATCHDOG), Err(NotifyError::WouldBlock))

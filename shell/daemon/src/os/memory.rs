@@ -24,6 +24,7 @@ pub fn lock(config: &Config) -> Result<(), ExitCode> {
     if !config.storage.locked {
         return Ok(());
     }
+
     let onfault = MlockAllFlags::from_bits_retain(libc::MCL_ONFAULT);
     let all = MlockAllFlags::MCL_CURRENT | MlockAllFlags::MCL_FUTURE | onfault;
     // Fail now if `RLIMIT_MEMLOCK` limits this process. `mlockall` could succeed, but the first allocation beyond that
@@ -32,6 +33,7 @@ pub fn lock(config: &Config) -> Result<(), ExitCode> {
         true => mlockall(all).map_err(|error| error.desc().to_lowercase()),
         false => Err("cannot allocate memory: RLIMIT_MEMLOCK limits what may be locked".to_string()),
     };
+
     locked.map_err(|error| {
         panic_line!(path:% = config.member.backend_path().display(), error; "failed to open database");
         ExitCode::from(EXIT_USAGE)

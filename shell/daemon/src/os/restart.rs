@@ -42,8 +42,10 @@ pub fn wait_for_end() {
     if *END.wait() == End::Exit {
         return;
     }
+
     sampler::stop_before_exec().unwrap_or_else(|error| fault::die(&error));
     log::logger().flush();
+
     let mut arguments = env::args_os();
     let error = Command::new(PROGRAM).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
     fault::die(&format!("exec {PROGRAM}: {error}; start the member again"))

@@ -52,6 +52,7 @@ impl Signals {
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
         let mut signals = Iterator::new(STOPPING).map_err(notation::os_context("install signal handlers"))?;
         self.exit_at_once.store(false, Ordering::SeqCst);
+
         let received = self.received.clone();
         let is_repeated = self.is_repeated.clone();
         thread::Builder::new()
@@ -82,7 +83,9 @@ impl Signals {
     /// Ends the process with the recorded signal. Returns instead if there was no signal or the process is PID 1; the
     /// exit code is then 0.
     pub fn raise_again(self) {
-        if let (Some(signal), true) = (self.received(), process::id() != 1) {
+        if let Some(signal) = self.received()
+            && process::id() != 1
+        {
             logging::flush();
             let _ = low_level::emulate_default_handler(signal);
         }

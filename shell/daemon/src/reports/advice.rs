@@ -11,11 +11,13 @@ use tls::{ExpiryMonitor, Warning};
 pub fn leader(notice: &LeaderNotice, metrics: &Metrics) {
     metrics.no_leader.clear();
     let LeaderNotice::Missing(report) = notice else { return };
+
     let action = if report.answering() < report.needed() {
         "start the silent members or repair the network; if they are lost for good, recover from this member or a backup"
     } else {
         "if this lasts, check the members' disks, and that each reaches the others' peer URLs"
     };
+
     let reason = no_leader_reason(report);
     metrics.no_leader.with([&reason]).set(1);
     log::warn!(action, see = "docs/recovery.md"; "no leader: {reason}");
@@ -23,11 +25,10 @@ pub fn leader(notice: &LeaderNotice, metrics: &Metrics) {
 
 fn no_leader_reason(report: &NoLeader) -> String {
     let voters = report.voters;
-    let answering = report.answering();
-    let needed = report.needed();
     if voters == 0 {
         return "this member has not yet heard from the cluster that it joins".to_owned();
     }
+
     let since = |voter: &SilentVoter| {
         let time = voter.since_unix_ms.and_then(|ms| Timestamp::from_millisecond(ms as i64).ok());
         time.map_or("this member started".to_owned(), |time| time.strftime("%F %T UTC").to_string())
@@ -38,6 +39,9 @@ fn no_leader_reason(report: &NoLeader) -> String {
     });
     let groups = groups.collect::<Vec<_>>().join(", ");
     let silent = if groups.is_empty() { groups } else { format!(" ({groups})") };
+
+    let answering = report.answering();
+    let needed = report.needed();
     let answer = if answering == 1 { "answers" } else { "answer" };
     let are = if needed == 1 { "is" } else { "are" };
     format!("{answering} of {voters} voters {answer}{silent}, {needed} {are} needed")
@@ -49,6 +53,7 @@ pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64) {
                          with automatic TLS, delete the file and its key and restart";
     const REPLACE: &str = "write a current list, in PEM or DER, over the file";
     let see = "docs/errors.md";
+
     for (file, warning) in monitor.check(unix_seconds) {
         let file = file.display();
         match warning {

@@ -30,30 +30,36 @@ impl Certificates {
     /// Blocks while it reads the files.
     pub fn check(&mut self, unix_seconds: i64, metrics: &Metrics) {
         advice::certificates(&mut self.files, unix_seconds);
+
         let mut clients = self.clients.list(unix_seconds);
         if let Some(keyring) = &self.keyring {
             follow_secrets(keyring, metrics);
             let connected = keyring.secrets().trusted().filter_map(|it| it.clients.first_expiry()).min();
             clients.extend(connected.map(|(validity, user)| (user, validity)));
         }
+
         metrics.certificate_days_left.clear();
         metrics.certificate_percent_left.clear();
         let set = |label: &str, left: TimeLeft| {
             metrics.certificate_days_left.with([label]).set(left.days);
             metrics.certificate_percent_left.with([label]).set(left.percent);
         };
-        self.files.time_left(unix_seconds).for_each(|(file, left)| set(&file.to_string_lossy(), left));
+        for (file, left) in self.files.time_left(unix_seconds) {
+            set(&file.to_string_lossy(), left);
+        }
+
         // A user's earlier expiry overwrites its later one.
         clients.sort_by_key(|(_, validity)| Reverse(*validity));
-        clients
-            .iter()
-            .for_each(|(user, validity)| set(&format!("client:{user}"), validity.left(unix_seconds)));
+        for (user, validity) in &clients {
+            set(&format!("client:{user}"), validity.left(unix_seconds));
+        }
     }
 }
 
 fn follow_secrets(keyring: &Keyring, metrics: &Metrics) {
     metrics.secret_file_unusable.with([]).set((!keyring.refresh()).into());
     metrics.secret_uncertified_connections.with([]).set(keyring.uncertified.connections() as i64);
+
     metrics.secret_signs.clear();
     metrics.secret_client_connections.clear();
     for (place, entry) in keyring.secrets().trusted().enumerate() {

@@ -24,9 +24,12 @@ impl Heartbeats {
 
     pub fn observe(&mut self, outgoing: &[Message]) {
         for message in outgoing.iter().filter(|message| message.r#type() == MessageType::MsgHeartbeat) {
-            if std::mem::replace(&mut self.term, message.term()) != message.term() {
+            // The pause between two terms as the leader is no delay.
+            if self.term != message.term() {
+                self.term = message.term();
                 self.sent.clear();
             }
+
             let now = Instant::now();
             let expected = 2 * self.interval;
             let previous = self.sent.insert(message.to(), now);

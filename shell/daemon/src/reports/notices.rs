@@ -17,11 +17,13 @@ pub fn listening(config: &Config) {
     if config.http.pprof_enabled {
         log::info!(path = "/debug/pprof"; "pprof is enabled");
     }
+
     let address = config.listen.reuse_address;
     let port = config.listen.reuse_port;
     if address || port {
         log::info!("reuse-address" = address, "reuse-port" = port; "configuring socket options");
     }
+
     log::info!("listen-peer-urls":serde = config.listen.peer_urls; "configuring peer listeners");
     log::info!("listen-client-urls":serde = config.listen.client_urls; "configuring client listeners");
     if config.tracing.is_some() {
@@ -32,6 +34,7 @@ pub fn listening(config: &Config) {
 pub fn opened(config: &Config, opened: &Opened) {
     let read_tx = opened.state.read_tx();
     log::info!(path:% = config.member.backend_path().display(); "opened backend db");
+
     if let Some(forced) = opened.forced {
         if forced.discarded > 0 {
             log::info!(
@@ -55,10 +58,12 @@ pub fn opened(config: &Config, opened: &Opened) {
             "starting local member"
         );
     }
+
     if opened.restarted {
         recovered(opened, read_tx);
     }
     log::info!("current-rev" = opened.state.revision(); "kvstore restored");
+
     let id = hex(opened.member_id);
     let release = config.cluster.release;
     match opened.state.members().version() {
@@ -86,6 +91,7 @@ fn recovered(opened: &Opened, read_tx: &ReadTx) {
         "backend-size-in-use-bytes" = read_tx.size_in_use(), "backend-size-in-use":% = si_size(read_tx.size_in_use());
         "recovered v3 backend"
     );
+
     let version = opened.state.members().version().map(|version| version.to_string());
     if let Some(version) = &version {
         log::info!("cluster-version" = short(version); "enabled capabilities for version");
@@ -113,6 +119,7 @@ pub fn started(config: &Config, member_id: u64, alone: bool) {
             "started as single-node; fast-forwarding election ticks"
         );
     }
+
     log::info!(
         "local-member-id":% = hex(member_id),
         "initial-advertise-peer-urls":serde = texts(&config.advertise.peer_urls),
@@ -136,6 +143,7 @@ fn peer_addresses(config: &Config) -> Vec<String> {
 pub fn write(notice: &Notice, member: &Member, config: &Config) {
     let id = hex(member.settings().member_id);
     let cluster = hex(member.settings().cluster_id);
+
     match notice {
         Notice::RaftStatusChanged { before, now } => leader(&id, before, now),
         Notice::Published => log::info!(
@@ -203,6 +211,7 @@ fn members(cluster: &str, own: &str, change: &ConfChange, member: &Member) {
     let Some(changed) = member.state().members().get(change.node_id()) else { return };
     let id = hex(changed.id);
     let urls = &changed.peer_urls;
+
     match change.r#type() {
         ConfChangeType::ConfChangeUpdateNode => log::info!(
             "cluster-id":% = cluster, "local-member-id":% = own, "updated-remote-peer-id":% = id,
@@ -273,9 +282,13 @@ pub fn defragmenting(config: &Config, read_tx: &ReadTx) {
 /// Logs the outcome of a defragmentation. `requested` is true if a client asked for it.
 pub fn defragmented(outcome: &Result<ReadTx, member::Abandoned>, took: Duration, requested: bool) {
     match outcome {
-        Ok(read_tx) if !requested => return defragment_finished(read_tx, took),
+        Ok(read_tx) if !requested => {
+            defragment_finished(read_tx, took);
+            return;
+        }
         Err(error) if !requested => {
-            return log::debug!(error:%; "free space is not returned");
+            log::debug!(error:%; "free space is not returned");
+            return;
         }
         Ok(read_tx) => {
             defragment_finished(read_tx, took);
@@ -283,6 +296,7 @@ pub fn defragmented(outcome: &Result<ReadTx, member::Abandoned>, took: Duration,
         }
         Err(error) => log::warn!(error:%; "failed to defragment"),
     }
+
     log::info!(service = "", status = "SERVING"; "grpc service status changed");
 }
 
@@ -305,6 +319,7 @@ pub fn serving(config: &Config) {
         log::info!("ready to serve client requests");
     }
     log::info!(service = "", status = "SERVING"; "grpc service status changed");
+
     for listener in startup::client_listeners(&config.listen).unwrap_or_default() {
         let traffic = match listener.protocols {
             Protocols::Both => "grpc+http",

@@ -25,14 +25,16 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     rpcs(metrics, server);
     totals(metrics, member);
     times(metrics, member.times());
+
     let state = member.state();
-    let standing = member.consensus().status();
-    metrics.has_leader.set(i64::from(standing.leader != 0));
-    metrics.is_leader.set(i64::from(standing.role == Role::Leader));
+    let raft = member.consensus().status();
+    metrics.has_leader.set(i64::from(raft.leader != 0));
+    metrics.is_leader.set(i64::from(raft.role == Role::Leader));
     let learner = state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner);
     metrics.is_learner.set(i64::from(learner));
-    metrics.proposals_committed.set(standing.commit as i64);
+    metrics.proposals_committed.set(raft.commit as i64);
     metrics.proposals_applied.set(member.applied_index() as i64);
+
     metrics.quota_backend_bytes.set(config.storage.quota_bytes.map_or(0, |bytes| bytes as i64));
     metrics.db_size.set(state.read_tx().size() as i64);
     metrics.db_size_in_use.set(state.read_tx().size_in_use() as i64);
@@ -41,12 +43,15 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     metrics.current_revision.set(state.revision());
     metrics.compact_revision.set(state.mvcc().compact_revision());
     metrics.auth_revision.set(state.auth().revision() as i64);
+
     metrics.watch_streams.set(member.hub().stream_count() as i64);
     metrics.watchers.set(member.hub().watcher_count() as i64);
     metrics.slow_watchers.set(member.hub().slow_count() as i64);
+
     if let Some(version) = state.members().version() {
         metrics.set_cluster_version(&format!("{}.{}", version.major, version.minor));
     }
+
     metrics.alarms.each(|gauge| gauge.set(0));
     for alarm in state.alarms().list(AlarmType::None as i32) {
         metrics.alarms.with([alarm.alarm().as_str_name(), &hex(alarm.member_id)]).set(1);
@@ -62,6 +67,7 @@ pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: 
         metrics.db_part_bytes.with([part]).set(bytes as i64);
     }
     metrics.db_full_in.with([]).set(usage.full_in_ms.map_or(-1, |ms| (ms / 1000) as i64));
+
     for volume in upkeep::Volume::ALL {
         let (free, total) =
             space.disks().space(volume).map_or((0, 0), |disk| (disk.free_bytes, disk.total_bytes));
@@ -77,6 +83,7 @@ pub fn memory(metrics: &Metrics, api: &Api, server: &Server, config: &Config) {
     for purpose in Purpose::ALL {
         metrics.client_memory_used.with([purpose.label()]).set(gauge(api.budget().used_for(purpose)));
     }
+
     for work in Work::ALL {
         raise(&metrics.client_memory_waits.with([work.label()]), api.memory_waits().total_ms(work) / 1000);
         metrics
@@ -84,6 +91,7 @@ pub fn memory(metrics: &Metrics, api: &Api, server: &Server, config: &Config) {
             .with([work.label()])
             .set((api.memory_waits().current_ms(work) / 1000) as i64);
     }
+
     raise(&metrics.client_memory_evictions.with([]), server.evictions() as u64);
     raise(&metrics.client_memory_refused_watchers.with([]), api.refused_watchers());
 }
@@ -105,6 +113,7 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
 
     raise(&metrics.slow_apply, api.slow_reads() + slow_applies);
     raise(&metrics.slow_read_indexes, api.reads_timed_out());
+
     for calls in api.client_calls() {
         for (kind, count) in [("unary", calls.unary), ("stream", calls.streams)] {
             if count > 0 {
@@ -113,10 +122,12 @@ pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
         }
     }
     metrics.pending_events.set(api.pending_events() as i64);
+
     raise(&metrics.learner_promote_successes, api.promotions().succeeded);
     for (reason, count) in &api.promotions().failed {
         raise(&metrics.learner_promote_failures.with([reason]), *count);
     }
+
     let figures = api.proposal_counts();
     metrics.proposals_pending.set(figures.pending as i64);
     raise(&metrics.proposals_failed, figures.failed);
@@ -198,11 +209,13 @@ pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
 /// Updates the metrics of the peer transport and the known members.
 pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_heartbeats: u64) {
     raise(&metrics.heartbeat_send_failures, late_heartbeats);
+
     let own = hex(member.settings().member_id);
     let is_removed = |id: u64| member.state().members().is_removed(id);
     metrics.forget_peers(is_removed);
     metrics.known_peers.each(|gauge| gauge.set(0));
     raise(&metrics.foreign_calls.with([]), totals.foreign_calls);
+
     metrics.peer_dial_fault.clear();
     for member in member.state().members().iter() {
         metrics.known_peers.with([&own, &hex(member.id)]).set(1);
@@ -211,9 +224,11 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
             metrics.peer_dial_fault.with([cause, claimed, detail, &hex(member.id)]).set(1);
         }
     }
+
     for (id, figures) in totals.peers.iter().filter(|(id, _)| !is_removed(**id)) {
         one_peer(metrics, &own, &hex(*id), figures);
     }
+
     for (remote, count) in &totals.malformed_requests {
         raise(&metrics.peer_received_failures.with([remote]), *count);
     }
@@ -232,6 +247,7 @@ fn one_peer(metrics: &Metrics, own: &str, id: &str, figures: &peer::PeerTotals) 
     if figures.disconnects > 0 {
         raise(&metrics.disconnected_peers.with([own, id]), figures.disconnects);
     }
+
     for (family, total) in [
         (&metrics.peer_sent_bytes, figures.sent_bytes),
         (&metrics.peer_received_bytes, figures.received_bytes),
@@ -246,6 +262,7 @@ fn one_peer(metrics: &Metrics, own: &str, id: &str, figures: &peer::PeerTotals) 
             raise(&family.with([id]), total);
         }
     }
+
     for (family, now) in [
         (&metrics.snapshots_sending, figures.snapshots_sending),
         (&metrics.snapshots_receiving, figures.snapshots_receiving),
@@ -269,8 +286,10 @@ fn totals(metrics: &Metrics, member: &Member) {
     raise(&metrics.mvcc_delete, operations.deletes);
     raise(&metrics.mvcc_txn, operations.txns);
     metrics.put_size.set(operations.put_bytes as i64);
+
     raise(&metrics.read_indexes_failed, totals.reads_cut_off);
     raise(&metrics.proposals_repeated.with([]), member.consensus().repeated_proposals());
+
     metrics.lease_ttl.raise(&totals.lease_ttls, totals.lease_seconds as f64);
     raise(&metrics.lease_granted, totals.leases_granted);
     raise(&metrics.lease_revoked, totals.leases_revoked);
@@ -290,6 +309,7 @@ fn times(metrics: &Metrics, times: &member::times::Times) {
     for (took, good) in times.ranges().iter().zip([false, true]).filter(|(took, _)| !took.is_empty()) {
         raise_times(&metrics.range_duration.with([text(good)]), took);
     }
+
     let watches = times.watches();
     raise(&metrics.events, watches.events.counts.iter().sum());
     raise_times(&metrics.watch_send_stream, &watches.responses);
@@ -313,14 +333,17 @@ fn rpcs(metrics: &Metrics, server: &Server) {
         raise(&figures.received, totals.received);
         raise(&figures.sent, totals.sent);
         figures.raise_handled(&totals);
+
         let unreadable = UNREADABLE_MESSAGE_CODES.iter().map(|code| totals.handled[*code]).sum();
         if rpc.kind() == Kind::Bidirectional && unreadable > 0 {
             let api = if *rpc == Rpc::Watch { "watch" } else { "lease-keepalive" };
             raise(&metrics.stream_failures.with([api, "receive"]), unreadable);
         }
+
         sent += totals.sent_bytes;
         received += totals.received_bytes;
     }
+
     raise(&metrics.client_sent_bytes, sent);
     raise(&metrics.client_received_bytes, received);
 }

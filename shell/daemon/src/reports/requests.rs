@@ -25,6 +25,7 @@ use std::fmt::{Arguments, Display, Write};
 pub fn entry(entry: &raftpb::Entry) -> String {
     let Some(Ok(request)) = entry.data.as_ref().map(command::read) else { return String::new() };
     let command::Request { id, caller: Caller { name, revision }, command } = request;
+
     // `own` is true for the requests that etcd logs in its own format, `<…>`. It logs the others in protobuf's text
     // format, `{…}`.
     let own = matches!(
@@ -32,8 +33,10 @@ pub fn entry(entry: &raftpb::Entry) -> String {
         Command::Put(_) | Command::Txn(_) | Command::LeaseGrant(_) | Command::LeaseRevoke(_)
     );
     let (open, close) = if own { ('<', '>') } else { ('{', '}') };
+
     let mut out = format!("header:{open}");
     Fields::of(&mut out).number("ID", id).text("username", &name).number("auth_revision", revision);
+
     let kind = snake(command.op().map_or("nothing", Op::name));
     add(&mut out, format_args!("{close} {kind}:{open}"));
     match &command {
@@ -182,6 +185,7 @@ fn add_compare(compare: &Compare, out: &mut String) {
         .word("result", compare.result, result)
         .word("target", compare.target, target)
         .text("key", &compare.key);
+
     let fields = match &compare.target_union {
         Some(TargetUnion::Value(value)) => fields.number("value_size", value.len()),
         Some(TargetUnion::Version(n)) => fields.number("version", *n),
@@ -191,6 +195,7 @@ fn add_compare(compare: &Compare, out: &mut String) {
         None => fields,
     };
     fields.text("range_end", &compare.range_end);
+
     if let Some(TargetUnion::Value(_)) = compare.target_union {
         out.push(' ');
     }

@@ -85,11 +85,13 @@ impl TurnTimer {
             ];
             points.into_iter().for_each(failpoints::pass);
         }
+
         let took = self.lap();
         self.applying = took;
         if compacted {
             metrics.compaction_pause.observe(took.as_millis() as f64);
         }
+
         let entries = member.times_mut().applying_took(took.as_micros() as u64);
         if entries > 0 && took > config.observe.slow_apply {
             self.slow_applies += 1;
@@ -127,6 +129,7 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
     if !api.has_slow() {
         return;
     }
+
     let (slow, omitted) = api.take_slow();
     let unix_origin_ms = clock.unix_ms().saturating_sub(clock.now_ms());
     for call in slow {
@@ -138,29 +141,28 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
             request_stats(&call, took, unix_origin_ms);
         }
     }
+
     if omitted > 0 {
         log::warn!(count = omitted; "more requests took too long");
     }
 }
 
 fn slow_read(call: &SlowCall, took: Duration, expected: Duration) {
-    let size = call.response_bytes;
-    let (prefix, request, response, read_index_ms) = match &call.request {
-        SlowRequest::Range { request, read_index_ms } => {
-            let count = call.response_rows.map(|rows| format!("range_response_count:{rows} "));
-            let response = format!("{}size:{size}", count.unwrap_or_default());
-            (
-                "read-only range ",
-                request.as_ref().map(requests::range).unwrap_or_default(),
-                response,
-                *read_index_ms,
-            )
-        }
-        SlowRequest::Txn { read_index_ms } => {
-            ("read-only txn ", String::new(), format!("size:{size}"), *read_index_ms)
-        }
+    let (prefix, read_index_ms) = match call.request {
+        SlowRequest::Range { read_index_ms, .. } => ("read-only range ", read_index_ms),
+        SlowRequest::Txn { read_index_ms } => ("read-only txn ", read_index_ms),
         SlowRequest::Write { .. } => return,
     };
+
+    let mut request = String::new();
+    let mut response = format!("size:{}", call.response_bytes);
+    if let SlowRequest::Range { request: range, .. } = &call.request {
+        request = range.as_ref().map(requests::range).unwrap_or_default();
+        if let Some(rows) = call.response_rows {
+            response = format!("range_response_count:{rows} {response}");
+        }
+    }
+
     log::warn!(
         took:% = GoDuration::from(took), "expected-duration":% = GoDuration::from(expected), prefix, request,
         response, steps = steps_text(&[("read-index", read_index_ms), ("read", call.took_ms - read_index_ms)]);
@@ -171,6 +173,7 @@ fn slow_read(call: &SlowCall, took: Duration, expected: Duration) {
 fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
     let start = logging::time_text(unix_origin_ms + call.since_ms);
     let remote = call.remote.map_or_else(|| "No remote client info.".into(), |remote| remote.to_string());
+
     let mut request = String::new();
     let mut size = -1;
     let mut count = -1;
@@ -199,6 +202,7 @@ fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
             steps = steps_text(&[("read-index", *read_index_ms), ("read", call.took_ms - read_index_ms)]);
         }
     }
+
     log::warn!(
         "start time" = start, "time spent":% = GoDuration::from(took), remote, "response type" = call.path,
         "request count" = count, "request size" = size, "response count" = call.response_rows.unwrap_or(0),

@@ -166,18 +166,21 @@ impl Keys {
         let option = |name| options.get(name).copied().filter(|value| !value.is_empty());
         let ttl = option("ttl").map(notation::parse_duration).transpose();
         let ttl = ttl.map_err(invalid_options)?.map_or(TTL_DEFAULT, |ttl| ttl.to_std());
+
         let file = |name| {
             let file = option(name).map(KeyFile::read).transpose().map_err(invalid_options);
             file.map(|file| file.filter(|file| !file.bytes.is_empty()))
         };
         let public = file("pub-key")?;
         let private = file("priv-key")?;
+
         let name = option("sign-method").unwrap_or_default();
         if name == "none" {
             return Err(Error::MethodNone);
         }
         let method =
             Method::of(name).ok_or_else(|| invalid_options("auth: invalid auth signature method"))?;
+
         let unknown: Vec<&str> = options.keys().copied().filter(|name| !OPTIONS.contains(name)).collect();
         if !unknown.is_empty() {
             log::warn!(keys:? = unknown; "unknown JWT options");
@@ -191,6 +194,7 @@ impl Keys {
         let claims = SignedClaims { exp: (now + self.ttl).as_secs(), revision, username };
         let header = Header { alg: self.method.clone(), typ: "JWT".into() };
         let text = format!("{}.{}", encode(&header), encode(&claims));
+
         let signature = match &self.key {
             Key::Shared(key) => hmac::sign(key, text.as_bytes()).as_ref().to_vec(),
             Key::Pair { private: None, .. } => return Err(Error::VerifyOnly),
@@ -198,6 +202,7 @@ impl Keys {
                 private.sign(text.as_bytes()).map_err(|_| Error::Signing)?
             }
         };
+
         let caller = Caller { name: username.to_owned(), revision };
         Ok((
             format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)),
@@ -219,11 +224,13 @@ impl Verify for Keys {
         if header.alg != self.method {
             return None;
         }
+
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
         match &self.key {
             Key::Shared(key) => hmac::verify(key, text.as_bytes(), &signature).ok()?,
             Key::Pair { public, .. } => public.verify(text.as_bytes(), &signature).ok()?,
         }
+
         let claims: ParsedClaims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()?;
         let seconds = |time: f64| time.ceil() as u64;
         Some(Claims {
@@ -244,18 +251,21 @@ impl Key {
             let private = private.ok_or(Error::MissingKey)?;
             return Ok(Key::Shared(hmac::Key::new(algorithm, &private.bytes)));
         }
+
         let parse_private = |file: KeyFile| {
             Private::read(method, &file.parse(tls::private_key_der)?)
                 .ok_or(Error::KeyOfOtherMethod { path: file.path })
         };
         let private = private.map(parse_private).transpose()?;
         let public = public.map(|file| file.parse(tls::public_key_bytes)).transpose()?;
+
         let bytes = match (public, &private) {
             (Some(public), _) => public,
             (None, Some(private)) => private.public(),
             (None, None) => return Err(Error::MissingKey),
         };
         let public = UnparsedPublicKey::new(method.verification(), bytes);
+
         if let Some(private) = &private {
             // The keys match if the public key verifies a signature of the private key.
             let signature = private.sign(b"etcd").map_err(|_| Error::Signing)?;

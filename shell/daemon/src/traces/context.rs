@@ -47,14 +47,17 @@ impl Sampler {
             let Parent { trace_id, span_id, exported } = parent;
             return exported.then_some(Context { trace_id, parent: Some(span_id), state });
         }
+
         if self.below == 0 {
             return None;
         }
+
         let high = self.ids.next();
         let low = self.ids.next();
         let mut trace_id = [0; 16];
         trace_id[..8].copy_from_slice(&high);
         trace_id[8..].copy_from_slice(&low);
+
         let exported = u64::from_be_bytes(low) >> 1 < self.below;
         exported.then_some(Context { trace_id, parent: None, state: String::new() })
     }
@@ -69,6 +72,8 @@ impl Parent {
         let trace_id = digits::<16>(parts.next()?)?;
         let span_id = digits::<8>(parts.next()?)?;
         let flags = digits::<1>(parts.next()?)?;
+
+        // Version 0 has exactly four fields and two flags. Version 0xff and IDs of only zeros are invalid.
         let ends = parts.next().is_none() && flags[0] <= 3;
         let known = version[0] != 0xff && (version[0] != 0 || ends);
         let valid = known && trace_id != [0; 16] && span_id != [0; 8];
@@ -83,6 +88,7 @@ fn digits<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
     if text.len() != 2 * BYTES || !text.bytes().all(plain) {
         return None;
     }
+
     for (at, byte) in bytes.iter_mut().enumerate() {
         *byte = u8::from_str_radix(&text[2 * at..2 * at + 2], 16).ok()?;
     }
@@ -150,7 +156,7 @@ mod tests {
     fn as_many_as_asked_for_are_exported() {
         let share = |rate| {
             let mut sampler = Sampler::new(rate);
-            (0..100_000).filter(|_| sampler.sample(&[]).is_some()).count()
+            std::iter::repeat_with(|| sampler.sample(&[])).take(100_000).flatten().count()
         };
         assert_eq!((share(0), share(1_000_000)), (0, 100_000));
         assert!((24_000..26_000).contains(&share(250_000)), "a quarter, give or take ten deviations");

@@ -26,6 +26,7 @@ pub struct Operation {
 pub fn of(rpc: Rpc, body: &[u8]) -> Option<Operation> {
     let read = |name, attributes| Operation { name, attributes, proposes: false, ends_with_call: false };
     let write = |name, attributes| Operation { proposes: true, ..read(name, attributes) };
+
     Some(match rpc {
         Rpc::Range => {
             let request = RangeRequest::decode(body).ok()?;
@@ -97,6 +98,7 @@ fn txn(request: &TxnRequest, reads_only: bool) -> Vec<KeyValue> {
         Some(Request::RequestPut(put)) => Some(put.lease),
         _ => None,
     });
+
     let none = bytes::Bytes::new();
     vec![
         KeyValue::new("compare_first_key", key.unwrap_or(&none)),

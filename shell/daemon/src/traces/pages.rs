@@ -80,10 +80,12 @@ impl Pages {
             if let Some(request) = &started.request {
                 call.event(at, received(rpc, request));
             }
+
             self.services.entry(rpc.service()).or_default().active += 1;
             self.active.insert(id, call);
             return;
         }
+
         let Some(call) = self.active.get_mut(&id) else { return };
         match kind {
             EventKind::Received(message) => call.event(at, received(call.rpc, message)),
@@ -106,6 +108,7 @@ impl Pages {
         call.took = at.duration_since(call.started).unwrap_or_default();
         let service = self.services.entry(call.rpc.service()).or_default();
         service.active -= 1;
+
         let call = Arc::new(call);
         for (number, kept) in service.kept.iter_mut().enumerate() {
             let belongs = match BUCKETS_MS.get(number) {
@@ -129,7 +132,6 @@ impl Pages {
     }
 
     fn requests(&self, query: &str, now: SystemTime) -> String {
-        let value = |name| query_values(query, name).into_iter().next();
         let mut out = "<table id=\"tr-status\">\n".to_owned();
         for (name, service) in &self.services {
             let link = |number: i32, count: usize, text: &str| match count {
@@ -145,14 +147,17 @@ impl Pages {
             let _ = writeln!(out, "<tr><td>grpc.Recv.{name}</td>{active}{kept}</tr>");
         }
         out.push_str("</table>\n");
+
+        let value = |name| query_values(query, name).into_iter().next();
         let chosen =
             value("fam").and_then(|name| self.services.get_key_value(name.strip_prefix("grpc.Recv.")?));
-        if let (Some((name, service_kept)), Some(number)) =
-            (chosen, value("b").and_then(|b| b.parse::<i32>().ok()))
+        if let Some((name, service_kept)) = chosen
+            && let Some(number) = value("b").and_then(|b| b.parse::<i32>().ok())
         {
             let expanded = matches!(value("exp").as_deref(), Some("1" | "t" | "true"));
             let _ = writeln!(out, "<p><a href=\"?fam=grpc.Recv.{name}&b={number}&exp=1\">[Expanded]</a></p>");
             out.push_str("<table id=\"reqs\">\n<tr><th>When</th><th>Elapsed (s)</th></tr>\n");
+
             if number == -1 {
                 let mut calls: Vec<&Call> =
                     self.active.values().filter(|call| call.rpc.service() == *name).collect();
@@ -162,7 +167,9 @@ impl Pages {
                     row(&mut out, call, took, expanded);
                 }
             } else if let Some(kept) = service_kept.kept.get(number as usize) {
-                kept.iter().for_each(|call| row(&mut out, call, call.took, expanded));
+                for call in kept {
+                    row(&mut out, call, call.took, expanded);
+                }
             }
             out.push_str("</table>\n");
         }
@@ -190,12 +197,16 @@ fn row(out: &mut String, call: &Call, took: Duration, expanded: bool) {
         took.as_secs_f64(),
         call.rpc.path()
     );
-    for (at, text) in call.events.iter().filter(|_| expanded) {
+
+    if !expanded {
+        return;
+    }
+    for (at, text) in &call.events {
         let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
         let since = at.duration_since(call.started).unwrap_or_default().as_secs_f64();
         let _ = writeln!(out, "<tr><td>{}</td><td>{since:.6}</td><td>... {text}</td></tr>", time(*at));
     }
-    if expanded && call.more > 0 {
+    if call.more > 0 {
         let _ = writeln!(out, "<tr><td></td><td></td><td>... {} more events</td></tr>", call.more);
     }
 }
@@ -205,9 +216,11 @@ fn time(at: SystemTime) -> String {
 }
 
 fn received(rpc: Rpc, message: &Message) -> String {
-    let body = message.body.as_ref().filter(|_| message.bytes <= READ_BYTES_MAX);
-    match body.and_then(|(body, _)| requests::format_call(rpc, body)) {
-        Some(text) => format!("recv: {text}"),
-        None => format!("recv: {} bytes", message.bytes),
+    if message.bytes <= READ_BYTES_MAX
+        && let Some((body, _)) = &message.body
+        && let Some(text) = requests::format_call(rpc, body)
+    {
+        return format!("recv: {text}");
     }
+    format!("recv: {} bytes", message.bytes)
 }

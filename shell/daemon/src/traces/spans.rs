@@ -80,6 +80,7 @@ impl Spans {
             }
             _ => Vec::new(),
         };
+
         Spans {
             ids: Ids::new(),
             server,
@@ -101,8 +102,9 @@ impl Spans {
             }
             EventKind::Sent(_) => {
                 let Some(open) = self.open.get_mut(&id) else { return };
-                if open.within.front().is_some_and(|within| !within.ends_with_call) {
-                    let done = open.within.pop_front();
+                if open.within.front().is_some_and(|child| !child.ends_with_call)
+                    && let Some(done) = open.within.pop_front()
+                {
                     self.ended(done, now);
                 }
             }
@@ -114,6 +116,7 @@ impl Spans {
 
     fn begin(&mut self, id: CallId, now: u64, started: &Started) {
         let Some(Context { trace_id, parent, state }) = &started.context else { return };
+
         let name = started.rpc.path().trim_start_matches('/');
         let mut attributes =
             vec![KeyValue::new("rpc.method", name), KeyValue::new("rpc.system.name", "grpc")];
@@ -131,6 +134,7 @@ impl Spans {
             ..Span::default()
         };
         self.open.insert(id, Open { rpc: started.rpc, span, within: VecDeque::new() });
+
         if let Some((body, _)) = started.request.as_ref().and_then(|request| request.body.as_ref()) {
             self.begin_operation(id, now, body);
         }
@@ -145,6 +149,7 @@ impl Spans {
         else {
             return;
         };
+
         let span = Span {
             trace_id: open.span.trace_id.clone(),
             span_id: self.ids.next().to_vec(),
@@ -169,27 +174,36 @@ impl Spans {
             // The server may have chosen the lease ID.
             grant.span.attributes[0] = KeyValue::new("id", granted.id);
         }
+
         let code = status.map_or(code::OK, |status| status.code);
         // An invalid request is rejected before its operation starts, so it has no child span.
-        for within in within.into_iter().filter(|_| code != code::INVALID_ARGUMENT) {
-            self.ended(Some(within), now);
+        if code != code::INVALID_ARGUMENT {
+            for child in within {
+                self.ended(child, now);
+            }
         }
+
         let (name, fault) = code::NAMES
             .get(usize::from(code))
             .map_or(("UNKNOWN", true), |name| (*name, SERVER_FAULTS.contains(&code)));
         span.attributes.push(KeyValue::new("rpc.response.status_code", name));
-        span.status = Some(match status.filter(|_| fault) {
-            Some(status) => SpanStatus { code: STATUS_ERROR, message: status.message.clone() },
-            None => SpanStatus::default(),
+        span.status = Some(match status {
+            Some(status) if fault => SpanStatus { code: STATUS_ERROR, message: status.message.clone() },
+            _ => SpanStatus::default(),
         });
         span.end_unix_ns = now;
+
         if self.has_room() {
             self.calls.push(span);
         }
     }
 
-    fn ended(&mut self, within: Option<ChildSpan>, now: u64) {
-        let Some(ChildSpan { mut span, proposes, .. }) = within.filter(|_| self.has_room()) else { return };
+    fn ended(&mut self, child: ChildSpan, now: u64) {
+        if !self.has_room() {
+            return;
+        }
+
+        let ChildSpan { mut span, proposes, .. } = child;
         if proposes {
             let event =
                 |unix_ns, name: &str| Event { unix_ns, name: name.to_owned(), attributes: Vec::new() };
@@ -223,6 +237,7 @@ impl Spans {
             scope(instrumentation, "0.68.0", std::mem::take(&mut self.calls)),
             scope("go.etcd.io/etcd", "", std::mem::take(&mut self.operations)),
         ];
+
         let spans = scopes.into_iter().filter(|scope| !scope.spans.is_empty()).collect();
         (spans, std::mem::take(&mut self.dropped))
     }

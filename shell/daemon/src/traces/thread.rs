@@ -27,16 +27,15 @@ pub fn start(
 ) -> io::Result<(SyncSender<Vec<TraceEvent>>, JoinHandle<()>)> {
     let export = config.tracing.as_ref().map(|tracing| Export::start(tracing, &config.listen.client_urls));
     let export = export.transpose().map_err(notation::os_context("start the export of traces"))?;
+
     let (sender, events) = sync_channel(turns_max);
     let pages = config.http.requests.then(Pages::new);
     let to_main = to_main.clone();
-    let thread = thread::Builder::new().name("traces".into());
-    Ok((
-        sender,
-        thread
-            .spawn(move || listen(&events, pages, export, &to_main))
-            .map_err(notation::os_context("start thread traces"))?,
-    ))
+    let thread = thread::Builder::new()
+        .name("traces".into())
+        .spawn(move || listen(&events, pages, export, &to_main))
+        .map_err(notation::os_context("start thread traces"))?;
+    Ok((sender, thread))
 }
 
 fn listen(
@@ -51,6 +50,7 @@ fn listen(
             Err(RecvTimeoutError::Timeout) => Vec::new(),
             Err(RecvTimeoutError::Disconnected) => break,
         };
+
         for TraceEvent { id, at, kind } in events {
             if let Some(export) = &mut export {
                 export.spans.record(id, at, &kind);
@@ -63,10 +63,12 @@ fn listen(
                 pages.record(id, at, &kind);
             }
         }
+
         if let Some(export) = &mut export {
             export.send();
         }
     }
+
     if let Some(export) = export {
         export.finish();
     }

@@ -76,6 +76,7 @@ pub fn handle(
     if port != Port::Client {
         return route(port, request, facts, rules, metrics);
     }
+
     let added = match wrapper::check(origin, request, rules) {
         wrapper::Verdict::Refused(response) => return Handled::Response(response),
         wrapper::Verdict::Options(headers) => {
@@ -83,6 +84,7 @@ pub fn handle(
         }
         wrapper::Verdict::Passed(headers) => headers,
     };
+
     match route(port, request, facts, rules, metrics) {
         Handled::Response(response) => Handled::Response(with_headers(response, added)),
         Handled::HealthCheck(plan) => Handled::HealthCheck(plan.with_headers(added)),
@@ -105,6 +107,7 @@ fn route(
     if let Some(route) = server::Route::find(port, &clean) {
         return Handled::Operator(route, Headers::new());
     }
+
     let client = port == Port::Client;
     Handled::Response(match clean.as_str() {
         "/health" => return health::health(request, facts, metrics),

@@ -27,6 +27,7 @@ impl Operator {
         self.last_token += 1;
         let token = self.last_token;
         let port = super::port(origin.listener_tag);
+
         match server.serve_route(route, &RouteRequest { token, port, origin, http }) {
             RouteReply::Now(response) => server.outbox().http(call, with_headers(response, headers)),
             RouteReply::Later => unreachable!("{} is no route of the peer port", route.path),
@@ -42,6 +43,8 @@ impl Operator {
     }
 
     pub fn deliver(&mut self, outbox: &mut Outbox) {
-        self.answered.drain(..).for_each(|(call, response)| outbox.http(call, response));
+        for (call, response) in self.answered.drain(..) {
+            outbox.http(call, response);
+        }
     }
 }

@@ -71,6 +71,7 @@ impl Gateway {
         let budget = limits.budget.clone();
         let (worker, counts) = server.add_external_worker();
         let gateway = ::gateway::Gateway::new((worker, counts), &api::table(), limits);
+
         let to_main = to_main.clone();
         thread::Builder::new()
             .name("gateway".into())
@@ -113,13 +114,15 @@ impl Gateway {
     fn submit(&mut self, id: CallId, event: Event, outbox: &mut Outbox) {
         let Some(exchange) = self.exchanges.get(&id) else { return };
         if let Some(charge) = self.budget.try_charge(event.bytes()) {
-            return self.send(Job::Event(event, charge));
+            self.send(Job::Event(event, charge));
+            return;
         }
-        let word = match exchange.response_started {
+
+        let part = match exchange.response_started {
             false => ResponsePart::Http(Box::new(text_error(503, "too much waits for clients"))),
             true => ResponsePart::HttpFinish,
         };
-        outbox.push(id, word);
+        outbox.push(id, part);
         self.cancel(id);
     }
 
@@ -147,7 +150,9 @@ impl Gateway {
     pub fn stop(mut self, results: impl Iterator<Item = Done>, outbox: &mut Outbox) {
         let (sender, final_turn) = mpsc::channel();
         self.send(Job::Stop(sender));
+        // Wait first, so that `results` has all earlier turns of the thread.
         let last = final_turn.recv().map(Done::Gateway);
+
         for done in results.chain(last) {
             if let Done::Gateway(turn) = done {
                 self.take(turn, outbox);
@@ -157,17 +162,18 @@ impl Gateway {
 
     /// Puts the responses for exchanges that are still open into the outbox. Returns the events for the API.
     pub fn take(&mut self, turn: Turn, outbox: &mut Outbox) -> Vec<Event> {
-        for (id, mut word) in turn.responses {
+        for (id, mut part) in turn.responses {
             let Some(exchange) = self.exchanges.get_mut(&id) else { continue };
             exchange.response_started = true;
-            if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut word {
+            if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut part {
                 let headers = mem::take(&mut exchange.headers);
                 **response = with_headers(mem::take(response), headers);
             }
-            if matches!(word, ResponsePart::Http(_) | ResponsePart::HttpFinish) {
+
+            if matches!(part, ResponsePart::Http(_) | ResponsePart::HttpFinish) {
                 self.exchanges.remove(&id);
             }
-            outbox.push(id, word);
+            outbox.push(id, part);
         }
         turn.events
     }
@@ -186,7 +192,8 @@ fn work(mut gateway: ::gateway::Gateway, queue: &mpsc::Receiver<Job>, to_main: &
             Ok(Job::Responses(mut batch, _charge)) => gateway.deliver(&mut batch),
             Ok(Job::Stop(final_turn)) => {
                 gateway.stop();
-                return drop(final_turn.send(gateway.take()));
+                _ = final_turn.send(gateway.take());
+                return;
             }
             Err(mpsc::RecvTimeoutError::Timeout) => {}
             Err(mpsc::RecvTimeoutError::Disconnected) => return,

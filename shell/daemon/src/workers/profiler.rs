@@ -34,10 +34,13 @@ impl Profiler {
         let respond = move |response: HttpResponse| {
             to_main.send(Done::HttpResponse { call, response: with_headers(response, headers) });
         };
+
         if self.in_flight.fetch_add(1, Relaxed) >= IN_FLIGHT_MAX {
             self.in_flight.fetch_sub(1, Relaxed);
-            return respond(refusal(500, "too many profiles are being made"));
+            respond(refusal(500, "too many profiles are being made"));
+            return;
         }
+
         let refused = respond.clone();
         let in_flight = self.in_flight.clone();
         let work = move || {

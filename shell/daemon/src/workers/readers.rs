@@ -36,13 +36,16 @@ impl Readers {
     pub fn start(to_main: &ResultSender) -> io::Result<Readers> {
         let (entry, queue) = mpsc::channel();
         start_thread("reader-entry", to_main, move |to_main| run_whole(queue.iter(), to_main))?;
+
         let (few, turns) = Turns::shared();
         for n in 0..FEW_THREADS {
             let jobs = Turns::jobs(turns.clone());
             start_thread(&format!("reader-few-{n}"), to_main, move |to_main| run_whole(jobs, to_main))?;
         }
+
         let (background, queue) = mpsc::channel();
         start_thread("reader-upkeep", to_main, move |to_main| run_in_slices(&queue, to_main))?;
+
         let (many, turns) = Turns::shared();
         for n in 0..MANY_THREADS {
             let jobs = Turns::jobs(turns.clone());
@@ -52,6 +55,7 @@ impl Readers {
                 run_whole(jobs, to_main);
             })?;
         }
+
         Ok(Readers { entry, few, many, background })
     }
 
@@ -84,8 +88,10 @@ impl Turns {
     }
 
     fn next(&mut self) -> Option<ReadJob> {
-        self.arrivals.try_iter().for_each(|(party, job)| _ = self.queue.push(party, job));
-        self.queue.pop().or_else(|| Some(self.arrivals.recv().ok()?.1))
+        for (party, job) in self.arrivals.try_iter() {
+            self.queue.push(party, job);
+        }
+        self.queue.pop().or_else(|| self.arrivals.recv().ok().map(|(_, job)| job))
     }
 }
 
@@ -131,6 +137,7 @@ fn run_in_slices(queue: &mpsc::Receiver<ReadJob>, to_main: &ResultSender) {
             Err(mpsc::RecvTimeoutError::Timeout) => jobs.remove(0),
             Err(mpsc::RecvTimeoutError::Disconnected) => return,
         };
+
         let started = Instant::now();
         let outcome = reader::run_slice(job).unwrap_or_else(|fault| crate::damage::stop(fault));
         let slice = started.elapsed();

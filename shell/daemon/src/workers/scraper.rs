@@ -47,6 +47,7 @@ impl Scraper {
                 let interval = certificates.interval();
                 let mut check_certificates = || certificates.check((clock.unix_ms() / 1000) as i64, &metrics);
                 check_certificates();
+
                 loop {
                     let first = match queue.recv_timeout(interval) {
                         Err(RecvTimeoutError::Disconnected) => return,
@@ -54,10 +55,12 @@ impl Scraper {
                     };
                     check_certificates();
                     let Some(first) = first else { continue };
+
                     // All queued requests share one rendering, which keeps the queue short.
                     let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
                     let text = http::scrape(&metrics);
                     metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
+
                     let mut packed = None;
                     for Scrape { call, headers, accepts_gzip } in requested {
                         let page = if accepts_gzip {

@@ -52,7 +52,9 @@ impl PasswordCache {
             aws_lc_rs::rand::fill(&mut key).ok()?;
             Some(hmac::Key::new(hmac::HMAC_SHA256, &key))
         });
+
         let mut text = hmac::Context::with_key(key.as_ref()?);
+        // The length keeps the border between the hash and the password unambiguous.
         text.update(&(hash.len() as u64).to_le_bytes());
         text.update(hash.as_bytes());
         text.update(password.as_bytes());
@@ -66,6 +68,7 @@ impl PasswordCache {
         if digest.as_ref().is_some_and(is_known) {
             return true;
         }
+
         let right = bcrypt::verify(password, hash).unwrap_or(false);
         if right
             && let Some(digest) = digest
@@ -106,6 +109,7 @@ impl Secrets {
             }
             io::Result::Ok(jobs)
         };
+
         let threads = thread::available_parallelism().map_or(1, |n| n.get().min(THREADS_MAX));
         let verifiers = usize::from(secret_settings.keys.as_ref().is_some_and(|keys| keys.is_slow()));
         Ok(Secrets { jobs: start(0..threads)?, verifications: start(threads..threads + verifiers)? })
@@ -128,7 +132,9 @@ fn work(
     loop {
         let Ok(queue) = queue.lock() else { return };
         let Ok(SecretJob { ticket, secret }) = queue.recv() else { return };
+        // Let another thread take the next job while this one works.
         drop(queue);
+
         let result = run_job(secret, cache, secret_settings).unwrap_or_else(SecretResult::Failed);
         to_main.send(Done::Secret { ticket, result });
     }
@@ -169,6 +175,7 @@ fn token_prefix() -> Result<String, String> {
         let mut byte = [0];
         aws_lc_rs::rand::fill(&mut byte).map_err(|_| "no random numbers")?;
         let byte = usize::from(byte[0]);
+        // 256 is no multiple of 52, so the bytes from 208 on would favor some letters.
         if byte < 4 * LETTERS.len() {
             text.push(LETTERS[byte % LETTERS.len()].into());
         }

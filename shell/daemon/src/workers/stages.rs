@@ -136,8 +136,6 @@ impl Stages {
         backend: Backend,
         to_main: &ResultSender,
     ) -> io::Result<Stages> {
-        let (log, log_queue) = mpsc::channel();
-        let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
         let layout = backend.layout.clone();
         let file_sender = to_main.clone();
@@ -146,16 +144,21 @@ impl Stages {
             .name("purge".into())
             .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &file_sender))
             .map_err(notation::os_context("start thread purge"))?;
+
+        let (log, log_queue) = mpsc::channel();
         let log_sender = to_main.clone();
-        let commit_sender = to_main.clone();
         let log_thread = thread::Builder::new()
             .name("wal".into())
             .spawn(move || write_log(writer, &log_queue, &log_sender))
             .map_err(notation::os_context("start thread wal"))?;
+
+        let (commit, commit_queue) = mpsc::channel();
+        let commit_sender = to_main.clone();
         let commit_thread = thread::Builder::new()
             .name("commit".into())
             .spawn(move || commit::run(backend, &commit_queue, &commit_sender))
             .map_err(notation::os_context("start thread commit"))?;
+
         Ok(Stages { log, commit, file_jobs, threads: vec![log_thread, commit_thread] })
     }
 
@@ -226,6 +229,7 @@ fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogJob>, to_main: &Re
 fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone>, LogTiming)> {
     let started = Instant::now();
     let before = writer.written();
+
     let mut encode = Duration::ZERO;
     let pending = writer.write_with(jobs, &mut |snapshot| {
         let started = Instant::now();
@@ -234,9 +238,11 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
         file
     })?;
     let write = started.elapsed();
+
     let saved = pending.saved.is_some();
     let done = writer.finish(pending)?;
     let sync = started.elapsed() - write;
+
     let now = writer.written();
     Ok((
         done,

@@ -18,8 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub fn before_delivery(outbox: &mut Outbox) {
     let mut streams = false;
     for batch in outbox.batches_mut() {
-        batch.each(|_, word, _| {
-            streams |= matches!(word, ResponsePart::Message { .. } | ResponsePart::Head { .. })
+        batch.each(|_, part, _| {
+            streams |= matches!(part, ResponsePart::Message { .. } | ResponsePart::Head { .. })
         });
     }
     if streams {
@@ -41,6 +41,7 @@ impl Shell {
             pass("beforeWritebackBuf");
             pass("afterWritebackBuf");
         }
+
         for notice in server.pending_outputs().notices.clone() {
             match notice {
                 Notice::MembersChanged(_) => self.stall_at("beforeApplyOneConfChange", server),
@@ -52,6 +53,7 @@ impl Shell {
                 _ => {}
             }
         }
+
         let out = server.pending_outputs();
         let leads = server.member().consensus().is_leader();
         // Go etcd evaluates the send failpoints for every raft output, even without peers.
@@ -76,6 +78,7 @@ impl Shell {
         if duration.is_zero() {
             return;
         }
+
         let until = Instant::now() + duration;
         while Instant::now() < until {
             let polled = self.clients.rpc.poll(Some(POLL_INTERVAL), &mut self.clients.events);

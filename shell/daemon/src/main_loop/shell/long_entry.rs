@@ -25,10 +25,13 @@ impl Shell {
             main_loop.unpark();
             applied
         };
+
         thread::scope(|scope| {
             let builder = thread::Builder::new().name("apply".into()).stack_size(state::STACK_BYTES);
             let Ok(worker) = builder.spawn_scoped(scope, apply) else { return apply() };
+
             while !worker.is_finished() {
+                // `RaftOnly` takes only the results of the WAL. All others wait until the entry is applied.
                 let mut logged = Vec::new();
                 for result in self.workers.results.try_iter() {
                     match result {
@@ -39,6 +42,7 @@ impl Shell {
                         other => self.workers.deferred.push_back(other),
                     }
                 }
+
                 raft.turn(logged, self.peers.messages(RaftOnly::accepts), self);
                 thread::park_timeout(POLL_INTERVAL);
             }

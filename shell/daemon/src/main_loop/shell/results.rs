@@ -42,8 +42,11 @@ impl Shell {
                 JobResult::HandledByDriver
             }
             Done::Gateway(turn) => {
-                let events = self.clients.gateway.as_mut().map(|gateway| gateway.take(turn, server.outbox()));
-                events.into_iter().flatten().for_each(|event| self.client_event(event, server));
+                if let Some(gateway) = &mut self.clients.gateway {
+                    for event in gateway.take(turn, server.outbox()) {
+                        self.client_event(event, server);
+                    }
+                }
                 JobResult::HandledByDriver
             }
             Done::HttpResponse { call, response } => {

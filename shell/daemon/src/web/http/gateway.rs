@@ -34,14 +34,19 @@ pub fn for_gateway(
     if let Some(rest) = request.path.strip_prefix("/v3beta/") {
         request.path = format!("/v3/{rest}");
     }
+
     let below = request.path.starts_with("/v3/");
-    if !below && request.path != "/v3" || path::clean(&request.path) != request.path {
+    let is_gateway_path = below || request.path == "/v3";
+    if !is_gateway_path || path::clean(&request.path) != request.path {
         return GatewayRoute::NotGateway;
     }
+
+    // A certificate's name does not identify a caller through the gateway, so such a request is refused, as in etcd.
     let named = origin.common_name.as_ref().is_some_and(|name| !name.is_empty());
     if below && named && auth_enabled {
         return GatewayRoute::Respond(text_error(400, REFUSED_NAME));
     }
+
     match wrapper::check(origin, request, rules) {
         wrapper::Verdict::Refused(response) => GatewayRoute::Respond(response),
         wrapper::Verdict::Options(headers) => {

@@ -106,6 +106,7 @@ pub fn health(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
         log::warn!("status-code" = 405; "/health error");
         return Handled::Response(method_not_allowed("GET"));
     }
+
     let excluded = non_empty(query_values(&request.query, "exclude"));
     let serializable =
         query_values(&request.query, "serializable").first().is_some_and(|value| value == "true");
@@ -114,6 +115,7 @@ pub fn health(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
         log::warn!(alarm:% = shown; "serving /health false due to an alarm");
         return Handled::Response(health_response(Some(format!("ALARM {}", alarm_name(alarm))), metrics));
     }
+
     // A serializable check is a liveness probe, and a restart would not mend the data.
     if !serializable && facts.is_outvoted {
         return Handled::Response(health_response(Some(OUTVOTED.to_string()), metrics));
@@ -122,6 +124,7 @@ pub fn health(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
         log::warn!("serving /health false; no leader");
         return Handled::Response(health_response(Some("RAFT NO LEADER".to_string()), metrics));
     }
+
     Handled::HealthCheck(HealthCheck { kind: Kind::Health { serializable }, headers: Vec::new() })
 }
 
@@ -137,6 +140,7 @@ pub fn checks(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
         "readyz" => ("readyz", READYZ),
         _ => return Handled::Response(not_found()),
     };
+
     let selected: Vec<Check> = match sub {
         None => all.to_vec(),
         Some(name) => all.iter().copied().filter(|check| check.name() == name).collect(),
@@ -148,6 +152,7 @@ pub fn checks(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
         log::warn!(path:%, "status-code" = 405; "Health request error");
         return Handled::Response(method_not_allowed("GET"));
     }
+
     let checks = if sub.is_none() { without_excluded(selected, &request.query) } else { selected };
     let verbose = !query_values(&request.query, "verbose").is_empty();
     let reads = checks.iter().any(|check| matches!(check, Check::SerializableRead | Check::LinearizableRead));
@@ -156,6 +161,7 @@ pub fn checks(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
     if reads {
         return Handled::HealthCheck(plan);
     }
+
     let unused = ReadResults { serializable: Ok(()), linearizable: Ok(()) };
     Handled::Response(plan.answer(&unused, facts, metrics))
 }
@@ -203,10 +209,12 @@ fn checks_response(
             Err(error) => lines.push_str(&format!("[-]{} failed: {error}\n", check.name())),
         }
     }
+
     if results.iter().any(|(_, result)| result.is_err()) {
         log::error!(path:%, reason:% = lines, "status-code" = 503; "Health check error");
         return text_error(503, &lines);
     }
+
     log::debug!(path:%, reason:% = lines, "status-code" = 200; "Health check OK");
     let details = if verbose { lines.as_str() } else { "" };
     declared_text(200, format!("{details}ok\n"))
@@ -225,6 +233,7 @@ fn health_response(reason: Option<String>, metrics: &Metrics) -> HttpResponse {
         log::debug!("status-code" = 200; "/health OK");
         return sniffed_text(json_text(&Health { health: "true", reason: "" }));
     };
+
     metrics.health_failures.increment();
     let output = json_text(&Health { health: "false", reason: &reason });
     log::warn!(output:%, "status-code" = 503; "/health error");

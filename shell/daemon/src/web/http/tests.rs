@@ -178,7 +178,8 @@ fn hosts_and_origins_are_checked() {
     let refused = ask("OPTIONS", "127.0.0.1:2379", "http://y:2");
     let begin = "\netcd received your request, but the Host header was unrecognized.\n";
     assert!(refused.starts_with(&format!("421\n{TEXT}\n{begin}")), "{refused}");
-    assert!(refused.contains("etcd --host-whitelist \"127.0.0.1\"") && refused.contains("CVE-2018-5702"));
+    assert!(refused.contains("etcd --host-whitelist \"127.0.0.1\""));
+    assert!(refused.contains("CVE-2018-5702"));
     let anywhere = request("GET", "/livez", &[("Host", "elsewhere")]);
     assert_eq!(world.ask(Port::Metrics, &anywhere), format!("200\n{TEXT}\nok\n"));
 }

@@ -44,6 +44,7 @@ pub fn variables(facts: &MemberStatus<'_>) -> HttpResponse {
         ("memstats", format!("{{\"Sys\":{}}}", whole(process.resident_bytes))),
         ("raft.status", raft_status(&facts.raft)),
     ];
+
     let lines: Vec<String> = entries.iter().map(|(key, value)| format!("\"{key}\": {value}")).collect();
     plain(200, "application/json; charset=utf-8", format!("{{\n{}\n}}\n", lines.join(",\n")))
 }
@@ -58,6 +59,7 @@ fn raft_status(raft: &RaftStatus) -> String {
             (format!("{:x}", p.id), shown)
         })
         .collect();
+
     format!(
         "{{\"id\":{},\"term\":{},\"vote\":{},\"commit\":{},\"lead\":{},\"raftState\":\"{}\",\"applied\":{},\
          \"progress\":{},\"leadtransferee\":{}}}",

@@ -59,6 +59,7 @@ fn cors_headers(rules: &Http, origin: Option<&str>) -> Headers {
             None => return Headers::new(),
         }
     };
+
     vec![
         ("Access-Control-Allow-Headers", "accept, content-type, authorization".to_string()),
         ("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE".to_string()),

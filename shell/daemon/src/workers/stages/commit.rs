@@ -19,7 +19,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The pause between two steps of freeing the old database file. A chunk counts for at most this long in the rest after it.
+/// The pause between two steps of freeing the old database file. It also caps the duration of a chunk, from which the
+/// rest after that chunk is computed.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Nobody waits for an automatic defragmentation, so it rests this many times as long as it works.
@@ -51,6 +52,7 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
     let mut is_automatic = false;
     // When to copy the next defragmentation chunk, or to free the next part of the old database file.
     let mut due: Option<Instant> = None;
+
     loop {
         let work = match due {
             Some(due) => queue.recv_timeout(due.saturating_duration_since(Instant::now())),
@@ -66,19 +68,27 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
             }
             Ok(Work::Install(job)) => {
                 backend = install(backend, job, to_main);
+                // `install` has abandoned the copy of the old database.
                 if defragmenting_since.is_some() {
                     backend.committer.begin_defragmentation(is_automatic);
                 }
             }
-            Ok(Work::Stop) => return backend.committer.abandon_defragmentation(),
+            Ok(Work::Stop) => {
+                backend.committer.abandon_defragmentation();
+                return;
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
+
         if due.is_some_and(|due| Instant::now() >= due) {
             let rest_factor = if is_automatic { AUTOMATIC_REST_FACTOR } else { 1 };
             let next = defragmenting_since
                 .and_then(|started| defragment_chunk(&mut backend.committer, started, rest_factor, to_main));
-            defragmenting_since = defragmenting_since.filter(|_| next.is_some());
+            if next.is_none() {
+                defragmenting_since = None;
+            }
+
             let more = backend.committer.shrink_replaced_file();
             due = next.or_else(|| more.then(|| Instant::now() + PAUSE_MAX));
         }
@@ -95,11 +105,13 @@ fn commit(committer: &mut Committer, batch: &Batch, to_main: &ResultSender) {
         "beforeCommit",
     ];
     before.into_iter().for_each(pass);
+
     let mut took = CommitTiming::default();
     let read_tx = committer
         .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = started.elapsed())
         .unwrap_or_else(|error| damage::stop(error));
     pass("afterCommit");
+
     took.whole = started.elapsed();
     to_main.send(Done::Committed { read_tx, took, open_commits: committer.open_commits() });
 }
@@ -107,11 +119,13 @@ fn commit(committer: &mut Committer, batch: &Batch, to_main: &ResultSender) {
 fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend {
     let Backend { mut committer, disk, layout, options } = backend;
     committer.abandon_defragmentation();
+
     pass("applyBeforeOpenSnapshot");
     let (committer, state) = restart::install(&disk, &layout, committer, options.clone(), job)
         .unwrap_or_else(|error| damage::stop(error));
     log::info!("applySnapshot: opened snapshot backend");
     pass("applyAfterOpenSnapshot");
+
     to_main.send(Done::Installed(Box::new(state)));
     Backend { committer, disk, layout, options }
 }
