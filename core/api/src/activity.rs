@@ -38,8 +38,13 @@ const LARGE_PART_BYTES: u64 = 64 << 10;
 /// Only this many bytes of a key are kept.
 const KEY_BYTES_MAX: usize = 128;
 
-/// A user or a certificate's name, and an address. Connections from one host count together.
-type Client = (Option<Arc<str>>, Option<IpAddr>);
+/// Connections from one host count together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Client {
+    /// The user, or the name in the certificate.
+    user: Option<Arc<str>>,
+    address: Option<IpAddr>,
+}
 
 /// A call that is counted.
 #[derive(Debug)]
@@ -70,10 +75,11 @@ pub struct Activity {
     /// Covers `calls`.
     charge: Charge,
     sampler: Sampler,
-    /// The earlier one is first.
-    windows: [Window; 2],
-    /// Each is sorted, slowest first, and has the time at which each call has ended.
-    slowest: [Vec<(u64, SlowEntry)>; 2],
+    window: Window,
+    previous_window: Window,
+    /// The slowest calls of the current window, slowest first, each with the time at which it has ended.
+    slowest: Vec<(u64, SlowEntry)>,
+    previous_slowest: Vec<(u64, SlowEntry)>,
     slow_since_ms: u64,
 }
 
@@ -83,8 +89,10 @@ impl Activity {
             calls: CallMap::with_hasher(hash),
             charge: budget.charge(0),
             sampler: Sampler { seen: 0, passed: 0, gap: 1, random: seeded::Rng::new(seed) },
-            windows: Default::default(),
-            slowest: Default::default(),
+            window: Window::default(),
+            previous_window: Window::default(),
+            slowest: Vec::new(),
+            previous_slowest: Vec::new(),
             slow_since_ms: 0,
         }
     }
@@ -139,13 +147,13 @@ impl Activity {
     pub fn tick(&mut self, now_ms: u64) {
         self.charge.set(self.calls.len() * (size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX));
 
-        if now_ms >= self.windows[1].since_ms + WINDOW_MS {
-            self.windows[0] =
-                mem::replace(&mut self.windows[1], Window { since_ms: now_ms, ..Window::default() });
+        if now_ms >= self.window.since_ms + WINDOW_MS {
+            self.previous_window =
+                mem::replace(&mut self.window, Window { since_ms: now_ms, ..Window::default() });
         }
 
         if now_ms >= self.slow_since_ms + SLOW_WINDOW_MS {
-            self.slowest[0] = mem::take(&mut self.slowest[1]);
+            self.previous_slowest = mem::take(&mut self.slowest);
             self.slow_since_ms = now_ms;
         }
     }
@@ -167,7 +175,7 @@ impl Activity {
 
         let key = if call.rpc == Rpc::Watch { Some(key()) } else { None };
         call.pending += counts.times(weight);
-        self.windows[1].add(call, key, tokens);
+        self.window.add(call, key, tokens);
     }
 
     #[inline]
@@ -179,13 +187,13 @@ impl Activity {
 
     fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: u64) {
         call.pending.bytes_out += bytes as u64;
-        self.windows[1].add(&mut call, None, tokens);
+        self.window.add(&mut call, None, tokens);
 
         let took_ms = now_ms - call.since_ms;
-        let slowest = &mut self.slowest[1];
+        let slowest = &mut self.slowest;
         let to_beat_ms = slowest.get(SLOW_CALLS_MAX - 1).map_or(SLOW_MS_MIN - 1, |(_, last)| last.took_ms);
         if took_ms > to_beat_ms && !subject::waits_by_design(call.rpc) {
-            let client = client_name(&(call.identity.name(tokens), call.address));
+            let client = client_name(&call.client(tokens));
             let entry = SlowEntry {
                 method: call.rpc.name().into(),
                 client,
@@ -199,10 +207,10 @@ impl Activity {
     }
 
     pub fn report(&self, member: &Member, now_ms: u64) -> Report {
-        let [before, now] = &self.windows;
+        let Activity { previous_window: before, window: now, .. } = self;
         let aged =
             |(ended_ms, entry): &(u64, SlowEntry)| SlowEntry { age_ms: now_ms - ended_ms, ..entry.clone() };
-        let mut slowest: Vec<_> = self.slowest.iter().flatten().map(aged).collect();
+        let mut slowest: Vec<_> = self.previous_slowest.iter().chain(&self.slowest).map(aged).collect();
         slowest.sort_by_key(|entry| Reverse(entry.took_ms));
         slowest.truncate(SLOW_CALLS_MAX);
 
@@ -238,6 +246,10 @@ impl Tracked {
             },
         }
     }
+
+    fn client(&mut self, tokens: &Tokens) -> Client {
+        Client { user: self.identity.name(tokens), address: self.address }
+    }
 }
 
 impl Window {
@@ -248,7 +260,7 @@ impl Window {
             return;
         }
 
-        self.clients.add(&(call.identity.name(tokens), call.address), Client::clone, counts);
+        self.clients.add(&call.client(tokens), Client::clone, counts);
         self.methods.add(&(call.rpc as usize), |index| *index, counts);
 
         let key = key.unwrap_or(&call.key);
@@ -291,7 +303,7 @@ impl Sampler {
     }
 }
 
-fn client_name((user, address): &(Option<Arc<str>>, Option<IpAddr>)) -> ClientName {
+fn client_name(Client { user, address }: &Client) -> ClientName {
     /// A user's name may have 32 kB.
     const CHARACTERS_MAX: usize = 128;
     ClientName {

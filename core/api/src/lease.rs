@@ -43,6 +43,14 @@ enum Waiter {
     Peer(RequestId, Renewals, Confirmation),
 }
 
+/// A renewal that waits for a read round.
+#[derive(Debug)]
+struct Unconfirmed {
+    waiter: Waiter,
+    proof: Proof,
+    since_ms: u64,
+}
+
 /// The renewals in progress.
 #[derive(Debug, Default)]
 pub struct Leases {
@@ -50,8 +58,7 @@ pub struct Leases {
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
     expired: Vec<Waiter>,
     /// Renewals that wait for a read round, in the order in which they began to wait.
-    /// Each has the time at which its wait began.
-    unconfirmed: VecDeque<(Waiter, Proof, u64)>,
+    unconfirmed: VecDeque<Unconfirmed>,
 }
 
 impl Leases {
@@ -120,13 +127,13 @@ impl Leases {
 
     /// Retries the renewals that wait for a confirmation or a revocation.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        while let Some(&(_, proof, since_ms)) = self.unconfirmed.front() {
+        while let Some(&Unconfirmed { proof, since_ms, .. }) = self.unconfirmed.front() {
             let awaits = proof.is_pending(env);
             if awaits && env.now_ms < since_ms + env.member.settings().request_timeout_ms {
                 break;
             }
 
-            let Some((waiter, ..)) = self.unconfirmed.pop_front() else { break };
+            let Some(Unconfirmed { waiter, .. }) = self.unconfirmed.pop_front() else { break };
             match waiter {
                 waiter if !awaits => self.retry(waiter, env),
                 // Raft stands still. The client must try another member before its lease expires.
@@ -192,9 +199,11 @@ impl Leases {
         match state {
             Ok(StreamState::Open) => {}
             Ok(StreamState::AwaitsRevocation) => self.expired.push(Waiter::Stream(id)),
-            Ok(StreamState::AwaitsProof(proof)) => {
-                self.unconfirmed.push_back((Waiter::Stream(id), proof, env.now_ms))
-            }
+            Ok(StreamState::AwaitsProof(proof)) => self.unconfirmed.push_back(Unconfirmed {
+                waiter: Waiter::Stream(id),
+                proof,
+                since_ms: env.now_ms,
+            }),
             Ok(StreamState::Finished) => {
                 self.close(id);
                 env.finish(id);
@@ -217,11 +226,12 @@ impl Leases {
         env: &mut Env<'_>,
     ) {
         if env.member.awaits_confirmation(confirmation) {
-            return self.unconfirmed.push_back((
-                Waiter::Peer(id, renewals, confirmation),
-                Proof::Leadership(confirmation),
-                env.now_ms,
-            ));
+            self.unconfirmed.push_back(Unconfirmed {
+                waiter: Waiter::Peer(id, renewals, confirmation),
+                proof: Proof::Leadership(confirmation),
+                since_ms: env.now_ms,
+            });
+            return;
         }
 
         let response = match env.member.renew(renewals.lease) {
@@ -265,7 +275,7 @@ pub fn grant(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     env.check_quota(&call, state::lease_grant_cost())?;
 
     while request.id == 0 {
-        // As in etcd, an ID that the server chooses is positive.
+        // The mask keeps the ID from being negative.
         request.id = (env.member.next_id() & i64::MAX as u64) as i64;
     }
     env.propose(&call, Payload::LeaseGrant(&request))

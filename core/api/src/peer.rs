@@ -64,7 +64,7 @@ fn promote_request(id: &str, request: &HttpRequest, cluster_id: u64) -> Result<P
         return Err(method_not_allowed("POST"));
     }
 
-    // Rust's parser accepts a leading `+`, which Go's `ParseUint` refuses.
+    // `parse` alone would accept a leading `+`.
     let is_unsigned = id.bytes().all(|b| b.is_ascii_digit());
     let parsed = if is_unsigned { id.parse().ok() } else { None };
     let Some(id) = parsed else {

@@ -50,11 +50,18 @@ const POSTPONED_PER_TURN: usize = 32;
 /// A read whose keys take at most this many bytes, a page of about 500, keeps no other list from its memory.
 const FEW_KEYS_BYTES: usize = 8 << 10;
 
+#[derive(Debug)]
+struct PostponedRead {
+    step: ReadStep,
+    timing: CallTiming,
+    charge: Charge,
+}
+
 /// The reads in progress. Each collection is bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Ranges {
     /// The reads that have not begun, because their client must first read earlier responses.
-    postponed: CallQueue<(ReadStep, CallTiming, Charge)>,
+    postponed: CallQueue<PostponedRead>,
     scans: Scans,
     /// The RangeStream calls that are between two messages.
     streams: StreamQueue<Box<RangeStream>>,
@@ -135,7 +142,7 @@ impl Ranges {
             env.fail(id, &status::too_many_requests());
             return;
         }
-        self.postponed.push(id, (step, env.timer.current, charge));
+        self.postponed.push(id, PostponedRead { step, timing: env.timer.current, charge });
     }
 
     fn read_range(
@@ -260,7 +267,12 @@ impl Ranges {
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         for _ in 0..POSTPONED_PER_TURN {
             let must_wait = |connection| env.backlogs.must_wait(connection);
-            let Some((id, (step, timing, _))) = self.postponed.pop_unless(must_wait) else { break };
+            let Some((id, PostponedRead { step, timing, charge })) = self.postponed.pop_unless(must_wait)
+            else {
+                break;
+            };
+            drop(charge);
+
             env.timer.current = timing;
             self.read(id, step, env);
             if env.outbox.bytes() >= bytes_max {
@@ -546,7 +558,7 @@ mod tests {
         backlogs.add(id, 500);
         ranges.streams.push(id, stream, &backlogs);
         assert!(!ranges.has_long_responses(), "its client must read first");
-        assert!(!ranges.is_idle(), "its client must read first");
+        assert!(!ranges.is_idle());
         ranges.on_room(id);
         assert!(ranges.has_long_responses());
     }

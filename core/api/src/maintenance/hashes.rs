@@ -31,11 +31,18 @@ pub enum HashTarget {
     File,
 }
 
+#[derive(Debug)]
+struct HashRequest {
+    requester: Requester,
+    target: HashTarget,
+    timing: CallTiming,
+}
+
 #[derive(Debug, Default)]
 pub struct Hashes {
     /// Requests from peers, which are corruption checks. They go before those from clients.
-    peers: VecDeque<(Requester, HashTarget, CallTiming)>,
-    clients: CallQueue<(Requester, HashTarget, CallTiming)>,
+    peers: VecDeque<HashRequest>,
+    clients: CallQueue<HashRequest>,
     running: Option<Ticket>,
     /// The client of the latest hash. Its job ends early once this is dropped.
     interest: Option<(CallId, Interest)>,
@@ -54,15 +61,15 @@ impl Hashes {
     /// Queues a request. Returns false for a peer's request if [`PEERS_MAX`] of them are already queued.
     fn enqueue(&mut self, requester: Requester, target: HashTarget, timing: CallTiming) -> bool {
         match requester {
-            Requester::Client(id) => self.clients.push(id, (requester, target, timing)),
+            Requester::Client(id) => self.clients.push(id, HashRequest { requester, target, timing }),
             Requester::Peer(_) if self.peers.len() >= PEERS_MAX => return false,
-            Requester::Peer(_) => self.peers.push_back((requester, target, timing)),
+            Requester::Peer(_) => self.peers.push_back(HashRequest { requester, target, timing }),
         }
         true
     }
 
-    fn dequeue(&mut self) -> Option<(Requester, HashTarget, CallTiming)> {
-        self.peers.pop_front().or_else(|| Some(self.clients.pop()?.1))
+    fn dequeue(&mut self) -> Option<HashRequest> {
+        self.peers.pop_front().or_else(|| self.clients.pop().map(|(_, request)| request))
     }
 
     /// Starts the next queued hash if the finished job, `ticket`, was the running hash.
@@ -74,7 +81,7 @@ impl Hashes {
 
     fn start_next(&mut self, env: &mut Env<'_>) {
         while self.running.is_none()
-            && let Some((requester, target, timing)) = self.dequeue()
+            && let Some(HashRequest { requester, target, timing }) = self.dequeue()
         {
             env.timer.current = timing;
             let pace = match (requester, target) {
@@ -147,7 +154,7 @@ mod tests {
         assert!(!add(Requester::Peer(RequestId(99))));
         assert!(add(client(100)));
         hashes.cancel(CallId { connection: 1, stream: 1 });
-        let mut first = std::iter::from_fn(|| hashes.dequeue()).map(|(requester, ..)| requester);
+        let mut first = std::iter::from_fn(|| hashes.dequeue()).map(|request| request.requester);
         assert!((0..PEERS_MAX as u64).all(|id| first.next() == Some(Requester::Peer(RequestId(id)))));
         assert!(first.eq((2..101).map(client)));
     }

@@ -45,8 +45,13 @@ pub struct Scan {
     pub charge: Charge,
 }
 
-/// The bytes to reserve for a waiting scan, and the number of its arrival.
-type Place = (usize, u64);
+/// The position of a waiting scan: the smallest goes first, and the oldest among equals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    /// The memory to reserve when the scan begins again.
+    bytes: usize,
+    arrival: u64,
+}
 
 #[derive(Debug, Default)]
 pub struct Scans {
@@ -85,7 +90,7 @@ impl Scans {
 
         scan.charge.set(0);
         self.arrivals += 1;
-        let place = ((2 * bytes).min(budget.limit()), self.arrivals);
+        let place = Place { bytes: (2 * bytes).min(budget.limit()), arrival: self.arrivals };
         self.places.insert(id, place);
         self.waiting.insert(place, (id, scan));
     }
@@ -93,7 +98,7 @@ impl Scans {
     /// Lets the smallest waiting scan begin again, if it fits.
     pub fn admit(&mut self, budget: &Budget) {
         if self.may_admit(budget)
-            && let Some(((bytes, _), (id, mut scan))) = self.waiting.pop_first()
+            && let Some((Place { bytes, .. }, (id, mut scan))) = self.waiting.pop_first()
         {
             self.places.remove(&id);
             scan.charge.set(bytes);
@@ -104,7 +109,7 @@ impl Scans {
     #[inline]
     fn may_admit(&self, budget: &Budget) -> bool {
         let first = self.waiting.first_key_value();
-        first.is_some_and(|((bytes, _), _)| fits(*bytes, budget.used_for(Purpose::Scans), budget))
+        first.is_some_and(|(place, _)| fits(place.bytes, budget.used_for(Purpose::Scans), budget))
     }
 
     pub fn pop(&mut self) -> Option<(CallId, Scan)> {
