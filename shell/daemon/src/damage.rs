@@ -11,31 +11,37 @@ use std::sync::Mutex;
 use telemetry::metrics::Metrics;
 use upkeep::repair::{Files, Progress, Step};
 
-/// The member's files, and whether a stop signal has arrived. The lock also lets only one thread handle a fault.
-static MEMBER: Mutex<(Option<Files>, bool)> = Mutex::new((None, false));
+struct Run {
+    files: Option<Files>,
+    /// True once a stop signal has arrived.
+    is_stopping: bool,
+}
 
-fn lock() -> std::sync::MutexGuard<'static, (Option<Files>, bool)> {
-    MEMBER.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+/// This run of the member. The lock also lets only one thread handle a fault.
+static RUN: Mutex<Run> = Mutex::new(Run { files: None, is_stopping: false });
+
+fn lock() -> std::sync::MutexGuard<'static, Run> {
+    RUN.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 pub fn set_files(files: Files) {
-    lock().0 = Some(files);
+    lock().files = Some(files);
 }
 
 pub fn files() -> Option<Files> {
-    lock().0.clone()
+    lock().files.clone()
 }
 
 /// From now on, damage is left to the next start that an operator makes.
 pub fn set_stopping() {
-    lock().1 = true;
+    lock().is_stopping = true;
 }
 
 /// Ends this run of the member. After damage, the next one follows at once.
 pub fn stop(error: impl Into<Fault>) -> ! {
     let error = error.into();
-    let member = lock();
-    let (Some(files), is_stopping) = &*member else { fault::die(&error) };
+    let run = lock();
+    let Run { files: Some(files), is_stopping } = &*run else { fault::die(&error) };
     let Some(damage) = files.damage(&error) else { fault::die(&error) };
 
     match files.record(damage.clone()) {
@@ -57,7 +63,7 @@ pub fn stop(error: impl Into<Fault>) -> ! {
 
 /// Sets the time of the last repair, which an earlier process may have made.
 pub fn recall_repair(metrics: &Metrics) {
-    let last_ms = lock().0.as_ref().and_then(|files| files.repairs().ok()?.pop());
+    let last_ms = lock().files.as_ref().and_then(|files| files.repairs().ok()?.pop());
     metrics.last_repair.with([]).set((last_ms.unwrap_or(0) / 1000) as i64);
 }
 
@@ -65,14 +71,14 @@ pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
     if matches!(progress, Progress::Repaired(_)) {
         metrics.last_repair.with([]).set((unix_ms / 1000) as i64);
     }
-    if let Some(files) = &lock().0 {
+    if let Some(files) = &lock().files {
         files.advance(progress, unix_ms).unwrap_or_else(|error| fault::die(&error));
     }
 }
 
 /// Changes one of the notes beside the data. The member can do without any of them.
 pub fn note(what: &str, change: impl FnOnce(&Files) -> std::io::Result<()>) {
-    if let Some(Err(error)) = lock().0.as_ref().map(change) {
+    if let Some(Err(error)) = lock().files.as_ref().map(change) {
         log::warn!(error:%; "failed to update the note of {what}");
     }
 }

@@ -64,7 +64,8 @@ impl Web {
     /// Responds at once, starts a health read, or returns the work for a worker thread.
     pub fn request(
         &mut self,
-        (call, origin): (CallId, &Origin),
+        call: CallId,
+        origin: &Origin,
         request: &HttpRequest,
         config: &Config,
         metrics: &Metrics,
@@ -82,7 +83,7 @@ impl Web {
                 self.plans.insert(call, plan);
             }
             Handled::Operator(route, headers) => {
-                self.operator.request((route, headers), (call, origin), request, server)
+                self.operator.request(route, headers, call, origin, request, server)
             }
             Handled::Deferred(what, headers) => return Some((what, headers)),
         }

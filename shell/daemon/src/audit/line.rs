@@ -18,12 +18,20 @@ use server::Route;
 use state::auth::Refusal;
 use std::{mem, net::SocketAddr, sync::Arc};
 
-/// The limits of a line, in keys and in bytes of each text. A call that has succeeded lists all its keys.
-const WHOLE: (usize, usize) = (usize::MAX, 4096);
-/// For a call that may have been applied.
-const UNCERTAIN: (usize, usize) = (10_000, 4096);
-/// For a call without an effect. Anyone can make such calls, which must not push other lines out of the files.
-const BRIEF: (usize, usize) = (8, 256);
+/// Limits the length of a line.
+#[derive(Clone, Copy)]
+struct Limits {
+    keys_max: usize,
+    text_bytes_max: usize,
+}
+
+/// A call that has succeeded lists all its keys.
+const WHOLE: Limits = Limits { keys_max: usize::MAX, text_bytes_max: 4096 };
+/// The limits for a call that may have been applied.
+const UNCERTAIN: Limits = Limits { keys_max: 10_000, text_bytes_max: 4096 };
+/// The limits for a call without an effect. Anyone can make such calls, which must not push other lines out of the files.
+const BRIEF: Limits = Limits { keys_max: 8, text_bytes_max: 256 };
+
 /// Room for this many keys is kept between lines.
 const KEYS_KEPT: usize = 256;
 /// The formatted addresses that are kept, by port. Formatting one costs as much as the rest of a line.
@@ -64,7 +72,7 @@ impl Outcome<'_> {
         }
     }
 
-    fn limits(&self, caller: &Caller) -> (usize, usize) {
+    fn limits(&self, caller: &Caller) -> Limits {
         const LEAVE_OPEN: [u8; 4] =
             [code::CANCELLED, code::UNKNOWN, code::DEADLINE_EXCEEDED, code::UNAVAILABLE];
         match self {
@@ -249,14 +257,8 @@ impl Lines {
     }
 
     /// Writes a line up to its keys.
-    fn begin(
-        &mut self,
-        user: Option<&str>,
-        address: Option<SocketAddr>,
-        method: &str,
-        (keys_max, text_bytes_max): (usize, usize),
-    ) {
-        self.json.text_bytes_max = text_bytes_max;
+    fn begin(&mut self, user: Option<&str>, address: Option<SocketAddr>, method: &str, limits: Limits) {
+        self.json.text_bytes_max = limits.text_bytes_max;
         self.write_time();
         self.json.text("user", user.unwrap_or_default());
 
@@ -269,7 +271,7 @@ impl Lines {
         });
 
         self.json.word("address", address).word("method", method);
-        self.write_keys(keys_max);
+        self.write_keys(limits.keys_max);
     }
 
     fn write_keys(&mut self, count_max: usize) {

@@ -269,7 +269,7 @@ impl Driver for Shell {
             if let Some(audit) = &mut clients.audit {
                 audit.on_http(call, &origin, &request, server);
             }
-            let later = clients.web.request((call, &origin), &request, config, metrics, server);
+            let later = clients.web.request(call, &origin, &request, config, metrics, server);
             match (later, &mut clients.traces) {
                 (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers, &request),
                 (Some((Deferred::Profile(wanted), headers)), _) => {
