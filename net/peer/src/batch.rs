@@ -33,14 +33,18 @@ impl Batch {
         Batch { messages: Vec::new(), backlog }
     }
 
-    /// Adds a message. Returns false, and drops the message, if the backlog is full.
+    /// Adds a message. Returns false, and drops the message, if the backlog is full. `bytes_max` applies only to
+    /// messages with entries, so that heartbeats and votes still pass.
     pub(crate) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
         let count = self.backlog.count(&message);
         let bytes = message.entry_bytes();
         // Other threads only decrease the count, so the check and the increment need not be one atomic operation.
-        if count.load(Relaxed) >= BACKLOG_MAX || bytes > 0 && self.backlog.bytes.load(Relaxed) >= bytes_max {
+        let is_full = count.load(Relaxed) >= BACKLOG_MAX
+            || (bytes > 0 && self.backlog.bytes.load(Relaxed) >= bytes_max);
+        if is_full {
             return false;
         }
+
         count.fetch_add(1, Relaxed);
         self.backlog.bytes.fetch_add(bytes, Relaxed);
         self.messages.push(message);
@@ -64,7 +68,9 @@ impl Batch {
     }
 
     fn release(&self) {
-        self.messages.iter().for_each(|message| self.backlog.release(message));
+        for message in &self.messages {
+            self.backlog.release(message);
+        }
     }
 }
 

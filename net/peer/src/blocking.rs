@@ -26,6 +26,7 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
             addresses.into_iter().map(Address::Tcp).collect()
         }
     };
+
     let mut last_error = format!("dial tcp: lookup {}: no such host", endpoint.host);
     for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
         // Divide the remaining time among the untried addresses, so that an unresponsive address does not use it all.
@@ -33,6 +34,7 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
         if left.is_zero() {
             return Err(dial_error(&address, &io::ErrorKind::TimedOut.into()));
         }
+
         match dialer.connect(&address, left) {
             Ok(stream) if endpoint.secure => {
                 return stream.secure(&dialer.connector, &endpoint.host, deadline);
@@ -77,7 +79,6 @@ pub(crate) fn read_response(
     body_bytes_max: usize,
 ) -> Result<ReceivedResponse, String> {
     let mut input = BytesMut::new();
-    let mut body_bytes = BytesMut::new();
     let head = loop {
         match response_head(&mut input).map_err(|error| error.to_string())? {
             Some(head) => break head,
@@ -85,7 +86,9 @@ pub(crate) fn read_response(
             None => {}
         }
     };
+
     let mut body = head.body();
+    let mut body_bytes = BytesMut::new();
     loop {
         body.advance(&mut input, &mut body_bytes).map_err(|error| error.to_string())?;
         if body_bytes.len() > body_bytes_max {
@@ -94,6 +97,7 @@ pub(crate) fn read_response(
         if body.is_done() {
             break;
         }
+
         if read_some(stream, &mut input, deadline)? == 0 {
             if body.ends_with_connection() {
                 break;
@@ -101,6 +105,7 @@ pub(crate) fn read_response(
             return Err("unexpected EOF".into());
         }
     }
+
     Ok(ReceivedResponse { status: head.status, headers: head.headers, body: body_bytes.freeze() })
 }
 
@@ -110,6 +115,7 @@ fn read_some(stream: &mut Blocking, input: &mut BytesMut, deadline: Instant) -> 
         return Err("i/o timeout".into());
     }
     stream.set_timeout(left).map_err(|error| error_text(&error))?;
+
     let start = input.len();
     input.resize(start + READ_BYTES, 0);
     let result = loop {
@@ -119,6 +125,7 @@ fn read_some(stream: &mut Blocking, input: &mut BytesMut, deadline: Instant) -> 
         }
     };
     input.truncate(start + result.as_ref().copied().unwrap_or(0));
+
     result.map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => "i/o timeout".to_owned(),
         _ => error_text(&error),

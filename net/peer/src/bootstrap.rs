@@ -53,6 +53,7 @@ pub fn members(
             Err(_) => {}
         }
     }
+
     Err("could not retrieve cluster information from the given URLs".into())
 }
 
@@ -70,9 +71,11 @@ struct Failure {
 fn get_members(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Cluster, Failure> {
     let failed = |stage| move |error| Failure { stage, error };
     let response = get(url, "/members", dialer, timeout).map_err(failed(Stage::Fetch))?;
+
     // Go encodes a nil slice as `null`.
     let members: Option<Vec<Member>> = serde_json::from_slice(&response.body)
         .map_err(|error| Failure { stage: Stage::Parse, error: error.to_string() })?;
+
     let id = response.header("X-Etcd-Cluster-ID").unwrap_or_default();
     let id = u64::from_str_radix(id, 16).map_err(|error| Failure {
         stage: Stage::ClusterId,
@@ -92,7 +95,11 @@ pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions
 
 /// Fetches the version of the member at a peer URL, if it is Go etcd. Quorate may announce any version.
 pub fn go_version(url: &str, dialer: &Dialer, timeout: Duration) -> Option<String> {
-    get(url, process::PATH, dialer, timeout).ok().filter(|response| response.status == 404)?;
+    // Only Quorate serves this path.
+    let response = get(url, process::PATH, dialer, timeout).ok()?;
+    if response.status != 404 {
+        return None;
+    }
     Some(version(url, dialer, timeout).ok()?.server)
 }
 
@@ -117,6 +124,7 @@ pub fn database_size(url: &str, dialer: &Dialer, timeout: Duration) -> Option<(u
 /// The request failed or the response is not a boolean.
 pub fn downgrade_enabled(url: &str, dialer: &Dialer, timeout: Duration) -> Result<bool, String> {
     let response = get(url, "/downgrade/enabled", dialer, timeout)?;
+    // These are the spellings that Go's `strconv.ParseBool` accepts.
     match &response.body[..] {
         b"1" | b"t" | b"T" | b"true" | b"TRUE" | b"True" => Ok(true),
         b"0" | b"f" | b"F" | b"false" | b"FALSE" | b"False" => Ok(false),
@@ -164,6 +172,7 @@ fn get_with_body(
     let exchange = || -> Result<ReceivedResponse, String> {
         let endpoint = Endpoint::parse(url)?;
         let mut stream = connect(&endpoint, dialer, timeout)?;
+
         let mut request = BytesMut::new();
         put_request(
             &mut request,
@@ -175,8 +184,10 @@ fn get_with_body(
         );
         request.extend_from_slice(body);
         stream.set_timeout(timeout).and_then(|()| stream.write_all(&request)).map_err(|e| error_text(&e))?;
+
         read_response(&mut stream, deadline, RESPONSE_BYTES_MAX)
     };
+
     exchange().map_err(|error| format!("Get \"{url}{path}\": {error}"))
 }
 

@@ -25,9 +25,11 @@ impl Endpoint {
         if url.scheme().is_unix() {
             return Ok(Endpoint { host, port: 0, secure, url });
         }
-        let port = url.port().parse().ok().filter(|_| !host.is_empty());
-        let port = port.ok_or_else(|| format!("URL address does not have the form \"host:port\": {text}"))?;
-        Ok(Endpoint { host, port, secure, url })
+
+        match url.port().parse() {
+            Ok(port) if !host.is_empty() => Ok(Endpoint { host, port, secure, url }),
+            _ => Err(format!("URL address does not have the form \"host:port\": {text}")),
+        }
     }
 
     /// Returns `host:port`, for the `Host` header.

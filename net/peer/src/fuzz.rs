@@ -10,6 +10,7 @@ pub fn stream<'a>(appends: bool, chunks: impl IntoIterator<Item = &'a [u8]>) -> 
     let mut decoder = Decoder::new(kind, 2, 1);
     let mut input = BytesMut::new();
     let mut read = String::new();
+
     for chunk in chunks {
         input.extend_from_slice(chunk);
         loop {

@@ -22,8 +22,9 @@ pub(crate) fn hex(id: u64) -> String {
 }
 
 pub(crate) fn parse_id(text: &str) -> Option<u64> {
+    // `from_str_radix` alone would accept a leading `+`.
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    digits.then(|| u64::from_str_radix(text, 16).ok()).flatten()
+    if digits { u64::from_str_radix(text, 16).ok() } else { None }
 }
 
 /// The first two numbers of a version `X.Y.Z`, which may have a pre-release or build suffix.
@@ -38,8 +39,9 @@ impl MajorMinor {
         let core = text.split(['-', '+']).next()?;
         let mut numbers = core.split('.').map(|part| {
             let digits = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-            digits.then(|| part.parse().ok()).flatten()
+            if digits { part.parse().ok() } else { None }
         });
+
         let major = numbers.next()??;
         let minor = numbers.next()??;
         let _patch = numbers.next()??;
@@ -84,6 +86,7 @@ impl Identity {
         let major_minor = MajorMinor::parse(&config.server_version).expect("the announced version is X.Y.Z");
         let urls = config.peer_urls.join(",");
         assert!(urls.bytes().all(|byte| byte.is_ascii_graphic()), "our own URLs fit into a header");
+
         let version = config.server_version.clone();
         let cluster_id = hex(config.cluster_id);
         let mut headers = format!(
@@ -91,7 +94,10 @@ impl Identity {
              X-Etcd-Cluster-ID: {cluster_id}\r\nX-PeerURLs: {urls}\r\n",
             config.member_id
         );
-        headers.extend(config.token_digest.map(|digest| format!("{TOKEN}: {digest:x}\r\n")));
+        if let Some(digest) = config.token_digest {
+            headers += &format!("{TOKEN}: {digest:x}\r\n");
+        }
+
         Identity {
             member_id: config.member_id,
             cluster_id,
@@ -109,6 +115,7 @@ impl Identity {
         let sender = parse_id(name).unwrap_or_default();
         let version = header("X-Server-Version").unwrap_or(VERSION_WITHOUT_HEADER);
         let minimum = header("X-Min-Cluster-Version").unwrap_or(VERSION_WITHOUT_HEADER);
+
         if let Err(error) = self.check_versions(name, version, minimum) {
             throttled!(
                 self.throttle,
@@ -124,6 +131,7 @@ impl Identity {
             );
             return Err(Incompatible::Version);
         }
+
         let cluster_id = header("X-Etcd-Cluster-ID").unwrap_or_default();
         if cluster_id != self.cluster_id {
             throttled!(
@@ -147,6 +155,7 @@ impl Identity {
         let oldest = MajorMinor::parse(CLUSTER_VERSION_MIN);
         let server = MajorMinor::parse(version);
         let cluster = MajorMinor::parse(minimum);
+
         // etcd's handler panics on an unparsable version. Here it counts as incompatible.
         if server.is_none() || server < oldest {
             return Err(format!(
@@ -169,6 +178,7 @@ impl Identity {
         let Some(version) = MajorMinor::parse(version.unwrap_or(VERSION_WITHOUT_HEADER)) else {
             return false;
         };
+
         version >= self.major_minor
             || matches!(
                 version,

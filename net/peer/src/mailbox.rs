@@ -101,6 +101,8 @@ impl Mailbox {
             inbox.commands.push(command);
         }
         drop(inbox);
+
+        // Only the first command needs a wake-up, because the reader takes the whole inbox at once.
         if idle {
             self.wake();
         }

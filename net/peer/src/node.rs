@@ -104,6 +104,7 @@ impl Node {
         );
         let listeners = Listeners::new(listeners, poll.registry(), config.non_member_connections_max)?;
         let cx = Context::new(config, poll, mailbox, sink, counts);
+
         Ok(Node {
             listeners,
             server: Server::default(),
@@ -149,20 +150,27 @@ impl Node {
     /// Waits for events for at most `timeout`, and runs one iteration.
     pub(crate) fn iterate(&mut self, readiness: &mut Events, timeout: Duration) {
         match self.cx.poll(readiness, timeout) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => return self.has_more = true,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                self.has_more = true;
+                return;
+            }
             result => result.expect("poll failed despite valid arguments"),
         }
+
         for event in &*readiness {
             self.on_readiness(event);
             self.run_tasks();
         }
         self.listeners.retry(&mut self.cx);
         self.run_tasks();
+
         self.execute_commands();
         self.read_all();
         if self.cx.take_timers_due() {
             self.run_timers();
         }
+
+        // A poll that has filled the event buffer may have left further events behind.
         self.has_more = self.write_all() || readiness.iter().count() == EVENTS_PER_POLL;
         self.cx.outbox.deliver();
     }
@@ -178,19 +186,25 @@ impl Node {
     pub(crate) fn send_now(&mut self, messages: Vec<Message>) {
         self.cx.now = Instant::now();
         self.execute_commands();
-        messages.into_iter().for_each(|message| self.send(message));
+
+        for message in messages {
+            self.send(message);
+        }
         self.has_more |= self.write_all();
         self.cx.outbox.deliver();
     }
 
     fn on_readiness(&mut self, event: &mio::event::Event) {
         let token = event.token();
+        // The waker only ends the poll. Each iteration looks at the mailbox anyway.
         if token == WAKER {
             return;
         }
         if let Some(index) = self.listeners.index_of(token) {
-            return self.listeners.accept(&mut self.cx, index);
+            self.listeners.accept(&mut self.cx, index);
+            return;
         }
+
         let key = token.0;
         if event.is_writable() || event.is_error() {
             self.on_writable(key);
@@ -227,7 +241,11 @@ impl Node {
     fn execute(&mut self, command: Command) {
         let cx = &mut self.cx;
         match command {
-            Command::Send(messages) => messages.into_iter().for_each(|message| self.send(message)),
+            Command::Send(messages) => {
+                for message in messages {
+                    self.send(message);
+                }
+            }
             Command::SendSnapshot(message, image) => self.snapshots.send(cx, message, image),
             Command::AddPeer(id, urls) => self.add_peer(id, &urls),
             Command::AddRemote(id, urls) => cx.peers.add_remote(id, &urls),
@@ -286,6 +304,7 @@ impl Node {
         if to == 0 {
             return;
         }
+
         let cx = &mut self.cx;
         let queued = if let Some(writer) = self.writers.select(&message) {
             writer.push(message, cx.config.queued_bytes_max)
@@ -298,8 +317,10 @@ impl Node {
             );
             return;
         };
+
         if !queued {
             let active = cx.peers.is_active(to);
+            // Warn at most once per member and iteration.
             if !cx.outbox.is_unreachable(to) {
                 log::warn!(
                     "message-type" = kind.as_str_name(), "local-member-id":% = hex(cx.identity.member_id),
@@ -312,9 +333,12 @@ impl Node {
     }
 
     fn read_all(&mut self) {
+        // Fix the count first, so that a connection that is queued again waits for the next iteration.
         for _ in 0..self.cx.connections.readable_count() {
             let Some(key) = self.cx.connections.pop_readable() else { break };
-            if (0..READS_PER_ITERATION).all(|_| self.read(key)) {
+            let has_more = (0..READS_PER_ITERATION).all(|_| self.read(key));
+            if has_more {
+                // Readiness is edge-triggered, so no event would announce the remaining input.
                 self.cx.connections.mark_readable(key, false);
             }
         }
@@ -330,6 +354,7 @@ impl Node {
                 false
             }
         };
+
         self.run_tasks();
         again
     }
@@ -339,6 +364,7 @@ impl Node {
         let cx = &mut self.cx;
         let connection = &mut cx.connections[key];
         connection.eof |= read.eof;
+
         let open = match connection.role.take() {
             Role::Serving(serving) if read.bytes > 0 => self.serve(key, serving),
             Role::Reading(reading) if read.bytes > 0 => self.readers.on_input(cx, key, reading),
@@ -359,6 +385,7 @@ impl Node {
                 true
             }
         };
+
         if open && read.eof && !self.cx.connections[key].role.allows_half_close() {
             self.cx.close(key, CloseReason::Eof);
             return false;
@@ -386,13 +413,16 @@ impl Node {
 
     /// Checks all timers together whenever the earliest is due. A cluster has so few timers that a scan is cheap.
     fn run_timers(&mut self) {
+        // After a failed accept, no event announces the connections that still wait.
         self.listeners.schedule_retry();
+
         for key in self.cx.expired_connections() {
             // Check the deadline again: the tasks that ran for an earlier key may have reused this connection for
             // another request.
             self.cx.close_if_expired(key);
             self.run_tasks();
         }
+
         self.review_connections();
         self.dials.expire_lookups(&mut self.cx);
         self.run_tasks();
@@ -423,6 +453,7 @@ impl Node {
     fn write_all(&mut self) -> bool {
         let more = self.writers.write(&mut self.cx);
         self.run_tasks();
+
         // Run the tasks after each POST. If the POST fails immediately, it no longer counts as in flight, and the next
         // POST can start.
         while self.pipelines.post_next(&mut self.cx) {

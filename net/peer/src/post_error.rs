@@ -70,6 +70,7 @@ fn precondition_error(text: &str, response: &ReceivedResponse, to: u64, identity
         );
         return PostError::Incompatible(Incompatible::Version);
     }
+
     if line == Incompatible::ClusterId.to_string() {
         throttled!(
             identity.throttle,
@@ -83,5 +84,6 @@ fn precondition_error(text: &str, response: &ReceivedResponse, to: u64, identity
         );
         return PostError::Incompatible(Incompatible::ClusterId);
     }
+
     PostError::Failed(format!("unhandled error {text:?} when precondition failed"))
 }

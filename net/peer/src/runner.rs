@@ -26,16 +26,22 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) struct Runner {
     /// The thread `peer` holds this lock while it waits for events, but not once the loop runs inline.
-    node: Mutex<(Node, Events)>,
+    poll_loop: Mutex<PollLoop>,
     descriptor: RawFd,
     inline: AtomicBool,
+}
+
+struct PollLoop {
+    node: Node,
+    /// The buffer for the events of one poll.
+    readiness: Events,
 }
 
 impl Runner {
     pub(crate) fn new(node: Node) -> Runner {
         let descriptor = node.descriptor();
         Runner {
-            node: Mutex::new((node, Events::with_capacity(EVENTS_PER_POLL))),
+            poll_loop: Mutex::new(PollLoop { node, readiness: Events::with_capacity(EVENTS_PER_POLL) }),
             descriptor,
             inline: AtomicBool::new(false),
         }
@@ -55,12 +61,13 @@ impl Runner {
     pub(crate) fn run(&self) -> io::Result<Vec<Listener>> {
         loop {
             let mut guard = self.lock();
-            let (node, readiness) = &mut *guard;
+            let PollLoop { node, readiness } = &mut *guard;
             let inline = self.is_inline();
             node.iterate(readiness, if inline { Duration::ZERO } else { node.timeout() });
             if node.is_stopped() {
                 return node.close();
             }
+
             if inline {
                 // Leave remaining work to the main loop, which could starve if this thread took the lock again.
                 let pause = if wake_if_busy(node) { PAUSE_MAX } else { node.timeout().min(PAUSE_MAX) };
@@ -71,19 +78,19 @@ impl Runner {
     }
 
     pub(crate) fn poll(&self) {
-        let (node, readiness) = &mut *self.lock();
+        let PollLoop { node, readiness } = &mut *self.lock();
         node.iterate(readiness, Duration::ZERO);
         wake_if_busy(node);
     }
 
     pub(crate) fn send(&self, messages: Vec<Message>) {
-        let (node, _) = &mut *self.lock();
+        let PollLoop { node, .. } = &mut *self.lock();
         node.send_now(messages);
         wake_if_busy(node);
     }
 
-    fn lock(&self) -> MutexGuard<'_, (Node, Events)> {
-        self.node.lock().expect("no panic while held")
+    fn lock(&self) -> MutexGuard<'_, PollLoop> {
+        self.poll_loop.lock().expect("no panic while held")
     }
 }
 

@@ -18,6 +18,7 @@ fn size_text(bytes: u64) -> String {
     if bytes < 10 {
         return format!("{bytes} B");
     }
+
     let exponent = bytes.ilog10() / 3;
     let value = (bytes as f64 / 1000f64.powi(exponent as i32) * 10.0 + 0.5).floor() / 10.0;
     let digits = usize::from(value < 10.0);

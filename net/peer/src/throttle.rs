@@ -23,6 +23,7 @@ impl Throttle {
         let mut messages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = messages.entry(message).or_default();
         recent.retain(|(_, logged_at)| now < *logged_at + INTERVAL);
+
         let allowed = recent.len() < MEMBERS_MAX && recent.iter().all(|(id, _)| *id != member);
         if allowed {
             recent.push((member, now));

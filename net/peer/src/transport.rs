@@ -43,6 +43,7 @@ impl Transport {
         let node = Node::new(config, listeners, events, check, counts.clone())?;
         let mailbox = node.mailbox();
         let runner = Arc::new(Runner::new(node));
+
         let for_thread = runner.clone();
         let thread = thread::Builder::new()
             .name("peer".into())
@@ -134,6 +135,7 @@ impl Transport {
     fn end(&mut self) -> io::Result<Vec<Listener>> {
         let Some(thread) = self.thread.take() else { return Ok(Vec::new()) };
         self.mailbox.post(Command::Stop);
+        // While the loop runs inline, the thread is parked and does not see the mailbox's waker.
         thread.thread().unpark();
         thread.join().map_err(|_| io::Error::other("the peer thread has panicked"))?
     }

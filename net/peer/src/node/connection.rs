@@ -72,11 +72,9 @@ impl Connection {
             match self.socket.read(scratch) {
                 Ok(bytes) => {
                     self.input.extend_from_slice(&scratch[..bytes]);
-                    return Ok(ReadResult {
-                        bytes,
-                        eof: bytes == 0,
-                        more: bytes == scratch.len() || self.hung_up && bytes > 0 || self.socket.has_more(),
-                    });
+                    let must_reach_eof = self.hung_up && bytes > 0;
+                    let more = bytes == scratch.len() || must_reach_eof || self.socket.has_more();
+                    return Ok(ReadResult { bytes, eof: bytes == 0, more });
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -101,6 +99,7 @@ impl Connection {
                 Err(error) => return Err(error),
             }
         }
+
         if self.output.is_empty() && self.output.capacity() > RETAINED_BYTES_MAX {
             self.output = BytesMut::new();
         }

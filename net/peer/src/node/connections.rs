@@ -61,6 +61,8 @@ impl Connections {
     ) -> io::Result<usize> {
         let key = self.open.vacant_key();
         socket.register(self.poll.registry(), Token(key))?;
+
+        // The TLS handshake may have buffered input that no readiness event will announce.
         if socket.has_more() {
             self.readable.push_back(key);
         }
@@ -134,7 +136,10 @@ impl Connections {
     /// Reads once. Returns `None` if the connection is closed or not established yet.
     pub(super) fn read(&mut self, key: usize) -> Option<io::Result<ReadResult>> {
         let connection = self.open.get_mut(key)?;
-        (!matches!(connection.role, Role::Dialling(_))).then(|| connection.fill(&mut self.scratch))
+        if matches!(connection.role, Role::Dialling(_)) {
+            return None;
+        }
+        Some(connection.fill(&mut self.scratch))
     }
 
     /// Counts a connection against the limit of `pool`, as the pool's newest connection. `pool` is a member's ID or

@@ -63,6 +63,7 @@ impl Context {
     ) -> Context {
         let identity = Arc::new(Identity::new(&config));
         let now = Instant::now();
+
         Context {
             connections: Connections::new(poll, config.non_member_connections_max),
             peers: Peers::new(config.member_id),
@@ -148,19 +149,26 @@ impl Context {
         let Some(connection) = self.connections.get_mut(key) else { return };
         let written = match connection.flush() {
             Ok(written) => written,
-            Err(error) => return self.close(key, error.into()),
+            Err(error) => {
+                self.close(key, error.into());
+                return;
+            }
         };
+
+        // A connection that waits for the main loop keeps the longer deadline of that wait.
         if written > 0 && !matches!(connection.role, Role::Serving(Serving::Waiting { .. })) {
             connection.deadline = Some(self.now + self.config.write_timeout);
         }
         if !connection.output.is_empty() {
             return;
         }
+
         match &connection.role {
             Role::Serving(Serving::Closing { lingering: false }) => {
                 let lingering = connection.shutdown_write();
                 if lingering && connection.eof {
-                    return self.close(key, CloseReason::Eof);
+                    self.close(key, CloseReason::Eof);
+                    return;
                 }
                 connection.role = Role::Serving(Serving::Closing { lingering });
                 connection.deadline = Some(self.now + self.config.read_timeout);
@@ -170,6 +178,7 @@ impl Context {
             }
             _ => {}
         }
+
         if let Some(deadline) = connection.deadline {
             self.wake_at(deadline);
         }

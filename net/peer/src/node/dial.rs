@@ -48,7 +48,9 @@ impl StreamAddresses {
     ) -> Result<Vec<SocketAddr>, String> {
         if is_stream {
             self.0.remove(host);
-            self.0.extend(result.iter().map(|addresses| (host.to_owned(), addresses.clone())));
+            if let Ok(addresses) = &result {
+                self.0.insert(host.to_owned(), addresses.clone());
+            }
         }
         result.or_else(|error| self.0.get(host).cloned().ok_or(error))
     }
@@ -71,6 +73,7 @@ impl Dials {
         if let Target::Exchange(exchange) = &target {
             deadline = deadline.min(exchange.deadline);
         }
+
         let attempt = Attempt { target, endpoint, deadline };
         match attempt.endpoint.address() {
             Some(address) => connect(cx, attempt, VecDeque::from([address])),
@@ -80,16 +83,20 @@ impl Dials {
 
     fn look_up(&mut self, cx: &mut Context, attempt: Attempt) {
         cx.wake_at(attempt.deadline);
+
         let host = attempt.endpoint.host.clone();
         if let Some(waiting) = self.lookups.get_mut(&host) {
-            return waiting.push(attempt);
+            waiting.push(attempt);
+            return;
         }
         self.lookups.insert(host.clone(), vec![attempt]);
+
         let mailbox = cx.mailbox.clone();
         let name = host.clone();
         let spawned = thread::Builder::new()
             .name("peer-resolve".into())
             .spawn(move || {
+                // The attempts that share this lookup each set their own port.
                 let result = blocking::resolve(&name, 0);
                 mailbox.post(Command::Resolved { host: name, result });
             })
@@ -129,7 +136,9 @@ impl Dials {
             for attempt in waiting.extract_if(.., |attempt| attempt.deadline <= now) {
                 finish(cx, attempt, Err(OpenError::Other(format!("dial tcp: lookup {host}: i/o timeout"))));
             }
-            waiting.iter().for_each(|attempt| cx.wake_at(attempt.deadline));
+            for attempt in waiting {
+                cx.wake_at(attempt.deadline);
+            }
         }
     }
 
@@ -144,7 +153,8 @@ impl Dials {
                     unreachable!("the caller checked the role")
                 };
                 if dialling.attempt.endpoint.secure {
-                    return self.start_handshake(cx, key, dialling);
+                    self.start_handshake(cx, key, dialling);
+                    return;
                 }
                 finish(cx, dialling.attempt, Ok(key));
             }
@@ -154,12 +164,14 @@ impl Dials {
     /// Moves a connection to the handshake thread. The result arrives as [`Command::OutgoingSecured`].
     fn start_handshake(&mut self, cx: &mut Context, key: usize, dialling: Dialling) {
         let connection = cx.connections.remove(key).expect("it is just connected");
+
         self.last_handshake_id += 1;
         let id = self.last_handshake_id;
         let mailbox = cx.mailbox.clone();
         let done = move |result: Result<Stream, link::Failure>| {
             mailbox.post(Command::OutgoingSecured { id, result });
         };
+
         self.handshakes.begin(Handshake {
             stream: connection.socket,
             remote: dialling.address.tcp(),
@@ -180,6 +192,7 @@ impl Dials {
     ) {
         // The entry is missing if the member was removed during the handshake.
         let Some(Dialling { attempt, address, .. }) = self.handshaking.remove(&id) else { return };
+
         let failed = |link::Failure { error, is_tls, .. }| {
             if is_tls { OpenError::Tls(error) } else { OpenError::Other(error) }
         };
@@ -207,11 +220,13 @@ fn connect(cx: &mut Context, attempt: Attempt, mut untried: VecDeque<Address>) {
         // The remaining addresses share the remaining time equally.
         let left = attempt.deadline.saturating_duration_since(cx.now);
         let deadline = cx.now + left / (untried.len() as u32 + 1);
+
         let socket = cx.config.dialer.start_connect(&address);
         match socket.and_then(|socket| cx.connections.insert(socket, address.tcp(), deadline)) {
             Ok(key) => {
                 cx.connections[key].role = Role::Dialling(Dialling { attempt, address, untried });
-                return cx.wake_at(deadline);
+                cx.wake_at(deadline);
+                return;
             }
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 last_error = OpenError::Refused(blocking::dial_error(&address, &error))
@@ -219,6 +234,7 @@ fn connect(cx: &mut Context, attempt: Attempt, mut untried: VecDeque<Address>) {
             Err(error) => last_error = OpenError::Other(blocking::dial_error(&address, &error)),
         }
     }
+
     finish(cx, attempt, Err(last_error));
 }
 
@@ -230,8 +246,10 @@ fn finish(cx: &mut Context, attempt: Attempt, result: Result<usize, OpenError>) 
 pub(super) fn on_closed(cx: &mut Context, dialling: Dialling, reason: &CloseReason) {
     let Dialling { attempt, address, untried } = dialling;
     if !untried.is_empty() && cx.now < attempt.deadline {
-        return connect(cx, attempt, untried);
+        connect(cx, attempt, untried);
+        return;
     }
+
     let network = address.network();
     let error = match reason {
         CloseReason::TimedOut | CloseReason::Eof => {

@@ -27,8 +27,10 @@ pub(super) struct HttpClient {
 impl HttpClient {
     pub(super) fn start(&mut self, cx: &mut Context, exchange: Exchange) {
         while let Some(key) = self.idle.get_mut(exchange.endpoint.url.as_str()).and_then(Vec::pop) {
+            // A connection from before a change of the secrets may lose its trust during the request.
             if cx.connections[key].socket.standing(cx.now) == Standing::Current {
-                return send(cx, exchange, key, true);
+                send(cx, exchange, key, true);
+                return;
             }
             cx.connections.discard(key);
         }
@@ -47,6 +49,7 @@ impl HttpClient {
         if read.bytes > 0 {
             connection.deadline = Some(requesting.deadline(cx.now, cx.config.read_timeout));
         }
+
         let Some(result) = advance(&mut requesting, connection, read.eof).transpose() else {
             connection.role = Role::Requesting(requesting);
             if read.eof {
@@ -54,8 +57,10 @@ impl HttpClient {
             }
             return !read.eof;
         };
+
         let drained = connection.input.is_empty() && connection.output.is_empty();
-        if result.is_ok() && drained && !read.eof && !requesting.closes() {
+        let is_reusable = result.is_ok() && drained && !read.eof && !requesting.closes();
+        if is_reusable {
             self.add_idle(cx, key, requesting.exchange.endpoint.url.as_str().to_owned());
         } else {
             cx.connections.discard(key);
@@ -67,8 +72,10 @@ impl HttpClient {
     fn add_idle(&mut self, cx: &mut Context, key: usize, url: String) {
         let keys = self.idle.entry(url.clone()).or_default();
         if keys.len() >= IDLE_MAX {
-            return cx.connections.discard(key);
+            cx.connections.discard(key);
+            return;
         }
+
         keys.push(key);
         let connection = &mut cx.connections[key];
         connection.role = Role::Idle(url);
@@ -97,10 +104,12 @@ fn dial(cx: &mut Context, exchange: Exchange) {
 pub(super) fn send(cx: &mut Context, exchange: Exchange, key: usize, reused: bool) {
     let connection = &mut cx.connections[key];
     connection.output.extend_from_slice(&exchange.request);
+
     let requesting = Requesting { exchange, reused, state: ResponseState::Head };
     let deadline = requesting.deadline(cx.now, cx.config.read_timeout);
     connection.deadline = Some(deadline);
     connection.role = Role::Requesting(requesting);
+
     cx.wake_at(deadline);
     cx.flush(key);
 }
@@ -116,8 +125,10 @@ pub(super) fn on_closed(cx: &mut Context, requesting: Requesting, reason: &Close
     let is_proposal =
         matches!(requesting.exchange.purpose, Purpose::Post(post) if post.kind == MessageType::MsgProp);
     if stale && !is_proposal && cx.now < requesting.exchange.deadline {
-        return dial(cx, requesting.exchange);
+        dial(cx, requesting.exchange);
+        return;
     }
+
     let error = match reason {
         CloseReason::TimedOut => ExchangeError::TimedOut,
         CloseReason::Eof | CloseReason::Refused | CloseReason::Error(_) => {
@@ -137,10 +148,12 @@ fn advance(
         ParseError::TooLarge => ExchangeError::TooLarge,
         ParseError::Malformed | ParseError::Unsupported => ExchangeError::Error(error.to_string()),
     };
+
     if matches!(requesting.state, ResponseState::Head) {
         let Some(head) = response_head(&mut connection.input).map_err(convert)? else { return Ok(None) };
         requesting.state = ResponseState::Body { body: head.body(), head, bytes: BytesMut::new() };
     }
+
     let ResponseState::Body { head, body, bytes } = &mut requesting.state else {
         unreachable!("the head was read")
     };
@@ -148,7 +161,8 @@ fn advance(
     if bytes.len() > requesting.exchange.response_bytes_max {
         return Err(ExchangeError::TooLarge);
     }
-    let complete = body.is_done() || eof && body.ends_with_connection();
+
+    let complete = body.is_done() || (eof && body.ends_with_connection());
     Ok(complete.then(|| ReceivedResponse {
         status: head.status,
         headers: std::mem::take(&mut head.headers),

@@ -27,12 +27,14 @@ pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Op
     if let Err(rejected) = check_members(cx, &message).and_then(|()| check_type(&message)) {
         return Some(rejected);
     }
+
     let from = message.from();
     let to = message.to();
     let kind = message.r#type();
     if batch.push(message, cx.config.queued_bytes_max) {
         return None;
     }
+
     log::warn!(
         "message-type" = kind.as_str_name(), "local-member-id":% = hex(cx.identity.member_id),
         "from":% = hex(from), "remote-peer-id":% = hex(to),
@@ -57,6 +59,7 @@ pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), R
         );
         return Err(Rejected::Removed);
     }
+
     if message.to() != local {
         throttled!(
             cx.identity.throttle,
@@ -68,12 +71,14 @@ pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), R
         );
         return Err(Rejected::Mismatch);
     }
+
     // A proposal or ReadIndex request may name the local member as its sender. This happens when the local member
     // forwards the request to a former leader, which forwards it back.
     let forwarded = matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex);
-    if cx.peers.contains(message.from()) || forwarded && message.from() == local {
+    if cx.peers.contains(message.from()) || (forwarded && message.from() == local) {
         return Ok(());
     }
+
     throttled!(
         cx.identity.throttle,
         message.from(),
@@ -92,6 +97,7 @@ pub(super) fn may_be_forwarded(kind: MessageType) -> bool {
 }
 
 fn check_type(message: &Message) -> Result<(), Rejected> {
+    // A missing type means protobuf's default, which is `MsgHup`.
     match message.r#type.map_or(Ok(MessageType::MsgHup), MessageType::try_from) {
         Ok(MessageType::MsgSnap) => Err(Rejected::BareSnapshot),
         Ok(kind) if is_sent_by_members(kind) => Ok(()),

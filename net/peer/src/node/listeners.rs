@@ -30,13 +30,16 @@ impl Listeners {
         for (index, listener) in listeners.iter_mut().enumerate() {
             listener.socket.register(registry, Token(WAKER.0 - 1 - index))?;
         }
+
         let handshakes = Handshakes::start("peer-tls-in", 1, handshakes_max)?;
         Ok(Listeners { listeners, handshakes, handshakes_in_flight: 0, handshakes_max, needs_retry: false })
     }
 
     /// Returns the sockets, ready to be registered with another poll instance.
     pub(super) fn release(&mut self, registry: &Registry) -> io::Result<Vec<Listener>> {
-        self.listeners.iter_mut().try_for_each(|listener| listener.socket.deregister(registry))?;
+        for listener in &mut self.listeners {
+            listener.socket.deregister(registry)?;
+        }
         Ok(std::mem::take(&mut self.listeners))
     }
 
@@ -58,7 +61,9 @@ impl Listeners {
     /// Accepts from all listeners if a retry is scheduled.
     pub(super) fn retry(&mut self, cx: &mut Context) {
         if std::mem::take(&mut self.needs_retry) {
-            (0..self.listeners.len()).for_each(|index| self.accept(cx, index));
+            for index in 0..self.listeners.len() {
+                self.accept(cx, index);
+            }
         }
     }
 
@@ -67,8 +72,10 @@ impl Listeners {
             let listener = &self.listeners[index];
             if listener.acceptor.is_some() && self.handshakes_in_flight >= self.handshakes_max {
                 // Accepting resumes when any handshake ends.
-                return self.handshakes.evict_oldest();
+                self.handshakes.evict_oldest();
+                return;
             }
+
             let (stream, remote) = match listener.socket.accept() {
                 Ok(accepted) => accepted,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
@@ -82,11 +89,14 @@ impl Listeners {
                     continue;
                 }
             };
+
             match &listener.acceptor {
                 Some(acceptor) => self.start_handshake(cx, stream, remote, acceptor.clone()),
                 None => server::add_connection(cx, stream, remote),
             }
         }
+
+        // The listener is not drained, and readiness is edge-triggered.
         self.schedule_retry();
     }
 
@@ -106,12 +116,14 @@ impl Listeners {
                 mailbox.post(Command::IncomingRejected);
             }
         };
+
         self.handshakes_in_flight += 1;
         let side = Side::Accept { acceptor, plain: false };
         self.handshakes.begin(Handshake { stream, remote, side, done: HandshakeCallback::new(done) });
     }
 
     pub(super) fn on_handshake_ended(&mut self) {
+        // At the limit, `accept` may have left connections waiting.
         self.needs_retry |= self.handshakes_in_flight >= self.handshakes_max;
         self.handshakes_in_flight -= 1;
     }

@@ -38,6 +38,7 @@ impl MemberLookup {
         if cx.now < self.next_at {
             return;
         }
+
         let endpoint = match (cx.peers.next_after(self.last_member), &self.seeds) {
             (Some((id, endpoint)), _) => {
                 self.last_member = id;
@@ -47,6 +48,7 @@ impl MemberLookup {
             (None, None) => return,
         };
         self.next_at = cx.now + INTERVAL;
+
         let mut request = BytesMut::new();
         put_request(&mut request, "GET", "/members", endpoint.authority(), &[], Framing::Length(0));
         cx.queue(Task::Exchange(Exchange {
@@ -87,6 +89,8 @@ fn parse_members(cx: &Context, response: &ReceivedResponse) -> Result<Vec<Member
     if response.status != 200 || response.header("X-Etcd-Cluster-ID") != Some(&cx.identity.cluster_id) {
         return Err(format!("status {}, or another cluster", response.status));
     }
+
+    // Go encodes a nil slice as `null`.
     let members: Option<Vec<Member>> =
         serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
     Ok(members.unwrap_or_default())

@@ -4,7 +4,7 @@
 //! data only if a majority of the configured members responds with the same foreign cluster ID. Incoming requests do
 //! not count towards that majority, because anyone can send them.
 
-use super::context::Context;
+use super::{context::Context, peers::PeerCounts};
 use crate::{
     Mode,
     identity::{TOKEN, hex, parse_id},
@@ -27,13 +27,13 @@ enum WrongSide {
 }
 
 impl WrongSide {
-    /// Decides by majority which side has the wrong data. The local member has `peers` peers: `agreeing` of them have
-    /// the local cluster ID, and `disagreeing` of them share one foreign ID.
-    fn find(peers: usize, agreeing: usize, disagreeing: usize) -> WrongSide {
-        let is_majority = |members: usize| members * 2 > peers + 1;
-        if is_majority(agreeing + 1) {
+    /// Decides by majority which side has the wrong data.
+    fn find(peers: PeerCounts) -> WrongSide {
+        // The local member counts too: in the total, and as one that agrees.
+        let is_majority = |members: usize| members * 2 > peers.total + 1;
+        if is_majority(peers.agreeing + 1) {
             WrongSide::Remote
-        } else if is_majority(disagreeing) {
+        } else if is_majority(peers.disagreeing) {
             WrongSide::Local
         } else {
             WrongSide::Unknown
@@ -48,9 +48,9 @@ pub(super) fn refused_by_other_cluster(cx: &mut Context, id: u64, cluster_id: u6
     if cx.now < since + SETTLE_TIME {
         return;
     }
+
     let Some(endpoint) = cx.peers.endpoint(id) else { return };
-    let (peers, agreeing, disagreeing) = cx.peers.count_by_cluster(cluster_id);
-    let side = WrongSide::find(peers, agreeing, disagreeing);
+    let side = WrongSide::find(cx.peers.count_by_cluster(cluster_id));
     advise(cx, side, &format!("the member at {}", endpoint.url), cluster_id);
 }
 
@@ -72,6 +72,7 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
     if !cx.identity.throttle.allows(message, cluster_id, cx.now) {
         return;
     }
+
     // Snapshots are in `<data directory>/member/snap`.
     let data_dir = cx.config.snap_dir.ancestors().nth(2).unwrap_or(&cx.config.snap_dir).display();
     let steps = match side {
@@ -92,6 +93,7 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
             "auto; after `quorate restore`, the old members do this themselves, or ask for `quorate cluster keep`"
         }
     };
+
     log::error!(
         "local-member-cluster-id" = cx.identity.cluster_id, "remote-peer-cluster-id":% = hex(cluster_id),
         "likely-cause" = CAUSES,
@@ -106,6 +108,7 @@ pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
     let sender = head.header("X-Server-From").and_then(parse_id).unwrap_or_default();
     let urls = head.header("X-PeerURLs").unwrap_or_default();
     let is_copy = digests.is_some_and(|(own, other)| own != other) && !cx.peers.is_at(sender, urls);
+
     if is_copy {
         throttled!(
             cx.identity.throttle,
@@ -121,7 +124,10 @@ pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::WrongSide::{self, Local, Remote, Unknown};
+    use super::{
+        PeerCounts,
+        WrongSide::{self, Local, Remote, Unknown},
+    };
 
     #[test]
     fn only_a_majority_decides_which_side_is_wrong() {
@@ -135,7 +141,7 @@ mod tests {
             (4, 2, 2, Remote),
         ] {
             assert_eq!(
-                WrongSide::find(peers, agreeing, disagreeing),
+                WrongSide::find(PeerCounts { total: peers, agreeing, disagreeing }),
                 side,
                 "{peers} {agreeing} {disagreeing}"
             );

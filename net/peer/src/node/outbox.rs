@@ -18,8 +18,13 @@ pub(super) struct Outbox {
     /// The members to which messages were dropped in this iteration.
     unreachable: BTreeSet<u64>,
     removal_reported: bool,
-    /// The start of the current second, and the strangers reported in it.
-    strangers: Option<(Instant, u32)>,
+    strangers: Option<RateWindow>,
+}
+
+/// Counts the events of one second.
+struct RateWindow {
+    start: Instant,
+    count: u32,
 }
 
 impl Outbox {
@@ -71,10 +76,10 @@ impl Outbox {
 
     /// `urls` is the caller's header `X-PeerURLs`. Only its first URL is reported.
     pub(super) fn stranger(&mut self, id: u64, urls: &str, now: Instant) {
-        self.strangers.take_if(|(since, _)| now >= *since + Duration::from_secs(1));
-        let (_, count) = self.strangers.get_or_insert((now, 0));
-        if *count < STRANGERS_PER_SECOND {
-            *count += 1;
+        self.strangers.take_if(|window| now >= window.start + Duration::from_secs(1));
+        let window = self.strangers.get_or_insert(RateWindow { start: now, count: 0 });
+        if window.count < STRANGERS_PER_SECOND {
+            window.count += 1;
             self.push(Event::Stranger { id, urls: urls.split(',').take(1).map(str::to_owned).collect() });
         }
     }

@@ -39,6 +39,15 @@ struct Mismatch {
     since: Instant,
 }
 
+/// The listed members, counted by the cluster to which they belong.
+pub(super) struct PeerCounts {
+    pub(super) total: usize,
+    /// The active members that have the local cluster ID.
+    pub(super) agreeing: usize,
+    /// The members that share one foreign cluster ID.
+    pub(super) disagreeing: usize,
+}
+
 impl Peer {
     fn new(urls: Picker, is_remote: bool) -> Peer {
         Peer { urls, is_remote, active: false, mismatch: None, backlog: Arc::default() }
@@ -105,6 +114,7 @@ impl Peers {
             return false;
         }
         let Some(picker) = parse_urls(id, urls) else { return false };
+
         log::info!("remote-peer-id":% = hex(id); "starting remote peer");
         self.known.insert(id, Peer::new(picker, false));
         log::info!(
@@ -120,6 +130,7 @@ impl Peers {
             return;
         }
         let Some(picker) = parse_urls(id, urls) else { return };
+
         self.known.insert(id, Peer::new(picker, true));
         log::info!(
             "local-member-id":% = hex(self.local_id), "remote-peer-id":% = hex(id),
@@ -131,6 +142,7 @@ impl Peers {
     pub(super) fn update(&mut self, id: u64, urls: &[String]) -> bool {
         let Some(peer) = self.known.get_mut(&id).filter(|peer| !peer.is_remote) else { return false };
         let Some(picker) = parse_urls(id, urls) else { return false };
+
         peer.urls = picker;
         peer.mismatch = None;
         log::info!(
@@ -153,6 +165,7 @@ impl Peers {
             );
             return;
         };
+
         if peer.active {
             outbox.active_peer_removed(id);
         }
@@ -197,13 +210,12 @@ impl Peers {
         Some(since)
     }
 
-    /// Returns three counts of listed members: the total, the active members of the local cluster, and the members that
-    /// respond with `other_cluster_id`.
-    pub(super) fn count_by_cluster(&self, other_cluster_id: u64) -> (usize, usize, usize) {
+    /// A member counts as disagreeing only if it responds with `other_cluster_id`.
+    pub(super) fn count_by_cluster(&self, other_cluster_id: u64) -> PeerCounts {
         let listed = || self.known.values().filter(|peer| !peer.is_remote);
         let local = listed().filter(|peer| peer.active && peer.mismatch.is_none());
         let other = listed().filter_map(|peer| peer.mismatch).filter(|m| m.cluster_id == other_cluster_id);
-        (listed().count(), local.count(), other.count())
+        PeerCounts { total: listed().count(), agreeing: local.count(), disagreeing: other.count() }
     }
 }
 

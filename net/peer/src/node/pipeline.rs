@@ -78,33 +78,39 @@ impl Pipelines {
         let to = post.peer;
         let Some(pipeline) = self.by_peer.get_mut(&to) else { return };
         pipeline.in_flight -= 1;
+
         let result = match result {
+            // The peer would ignore the tag, so it must not get this proposal. It has responded, so it is not
+            // deactivated.
             Ok(response) if post.is_tagged && term_tags::is_unserved(response.status) => {
                 cx.outbox.push(Event::TermTags { id: to, honored: false });
-                return cx.outbox.message_dropped(to, post.kind);
+                cx.outbox.message_dropped(to, post.kind);
+                return;
             }
             Ok(response) => PostError::check(&response, endpoint, post.path(), to, &cx.identity),
             Err(error) => Err(PostError::Failed(error.to_string())),
         };
-        // A peer refuses a message by the sender that it names. For a forwarded message, the refusal says nothing about
-        // the local member or the connection.
-        if result == Err(PostError::Removed) && post.from != cx.identity.member_id {
-            return;
-        }
-        let Err(error) = result else {
-            cx.peers.activate(&mut cx.outbox, to);
-            cx.counts.peer(to, |totals| totals.sent_bytes += post.bytes);
-            if post.kind == MessageType::MsgSnap {
-                cx.outbox.push(Event::SnapshotSent { to, delivered: true, took: Duration::ZERO });
+
+        match result {
+            Ok(()) => {
+                cx.peers.activate(&mut cx.outbox, to);
+                cx.counts.peer(to, |totals| totals.sent_bytes += post.bytes);
+                if post.kind == MessageType::MsgSnap {
+                    cx.outbox.push(Event::SnapshotSent { to, delivered: true, took: Duration::ZERO });
+                }
             }
-            return;
-        };
-        cx.peers.endpoint_failed(to, endpoint);
-        if error == PostError::Removed {
-            cx.outbox.local_member_removed();
+            // A peer refuses a message by the sender that it names. For a forwarded message, the refusal says nothing
+            // about the local member or the connection.
+            Err(PostError::Removed) if post.from != cx.identity.member_id => {}
+            Err(error) => {
+                cx.peers.endpoint_failed(to, endpoint);
+                if error == PostError::Removed {
+                    cx.outbox.local_member_removed();
+                }
+                cx.peers.deactivate(&mut cx.outbox, to, "pipeline", "write", &error.to_string());
+                cx.outbox.message_dropped(to, post.kind);
+            }
         }
-        cx.peers.deactivate(&mut cx.outbox, to, "pipeline", "write", &error.to_string());
-        cx.outbox.message_dropped(to, post.kind);
     }
 }
 
@@ -112,10 +118,12 @@ fn post(cx: &mut Context, message: &Message, endpoint: Endpoint) {
     let bytes = message.encoded_len() as u64;
     let is_tagged = message.term_tag().is_some();
     let post = Post { peer: message.to(), from: message.from(), kind: message.r#type(), bytes, is_tagged };
+
     let mut request = BytesMut::new();
     let headers = ["Content-Type: application/protobuf\r\n", &cx.identity.headers];
     put_request(&mut request, "POST", post.path(), endpoint.authority(), &headers, Framing::Length(bytes));
     message.encode(&mut request).expect("a BytesMut grows");
+
     cx.queue(Task::Exchange(Exchange {
         purpose: Purpose::Post(post),
         endpoint,

@@ -73,6 +73,7 @@ impl Probes {
                     prober.report(id, NAMES[index], now);
                     cx.outbox.push(Event::RoundTrip { id, smoothed: prober.smoothed });
                 }
+
                 if prober.probe_at <= now {
                     prober.probe_at = now + INTERVAL;
                     if !prober.in_flight
@@ -82,6 +83,7 @@ impl Probes {
                         send(cx, Probe { peer: id, prober: index, started: now }, endpoint);
                     }
                 }
+
                 cx.wake_at(prober.report_at.min(prober.probe_at));
             }
         }
@@ -97,6 +99,7 @@ impl Probes {
         let Some(probers) = self.by_peer.get_mut(&probe.peer) else { return };
         let prober = &mut probers[probe.prober];
         prober.in_flight = false;
+
         match result.map_err(|error| error.to_string()).and_then(|response| parse_health(&response, endpoint))
         {
             Ok(theirs) => prober.succeeded(now - probe.started, theirs, Timestamp::now()),
@@ -123,6 +126,8 @@ impl Prober {
         self.smoothed = last.mul_f64(1.0 - WEIGHT) + round_trip.mul_f64(WEIGHT);
         self.healthy = true;
         self.error.clear();
+
+        // The member read its clock about half a round trip ago.
         let half = self.smoothed.as_nanos() as i128 / 2;
         self.drift_nanos = ours.as_nanosecond() - theirs.as_nanosecond() - half;
     }
@@ -140,6 +145,7 @@ impl Prober {
                 error = self.error.as_str(); "prober detected unhealthy status"
             );
         }
+
         if self.drift_nanos > DRIFT_MAX.as_nanos() as i128 {
             let drift = Duration::from_nanos(u64::try_from(self.drift_nanos).unwrap_or(u64::MAX));
             log::warn!(
@@ -147,6 +153,7 @@ impl Prober {
                 rtt:? = self.smoothed; "prober found high clock drift"
             );
         }
+
         self.report_at = now + if self.healthy { REPORT_INTERVAL } else { REPORT_INTERVAL_UNHEALTHY };
     }
 }
@@ -154,6 +161,7 @@ impl Prober {
 fn send(cx: &mut Context, probe: Probe, endpoint: Endpoint) {
     let mut request = BytesMut::new();
     put_request(&mut request, "GET", "/raft/probing", endpoint.authority(), &[], Framing::Length(0));
+
     cx.queue(Task::Exchange(Exchange {
         purpose: Purpose::Probe(probe),
         endpoint,
@@ -169,6 +177,7 @@ fn parse_health(response: &ReceivedResponse, endpoint: &Endpoint) -> Result<Time
     if response.status != 200 {
         return Err(format!("got unexpected HTTP status code {} from {}", response.status, endpoint.url));
     }
+
     let health: Health = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
     if !health.ok {
         return Err("the member says that it is not well".into());

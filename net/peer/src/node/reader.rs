@@ -36,7 +36,7 @@ const HEARTBEAT_BYTES: u64 = 2;
 pub(super) struct Readers {
     schedules: BTreeMap<(u64, StreamKind), DialSchedule>,
     open: BTreeSet<(u64, StreamKind)>,
-    /// The members that have closed a stream, and whose end has not been reported since.
+    /// The members that have closed a stream, and for which [`Event::Refused`] has not been reported since.
     closed: BTreeSet<u64>,
 }
 
@@ -102,6 +102,7 @@ impl Readers {
     /// Processes newly read bytes. Returns false if the connection was closed.
     pub(super) fn on_input(&mut self, cx: &mut Context, key: usize, mut reading: Box<Reading>) -> bool {
         cx.connections[key].deadline = Some(cx.now + cx.config.read_timeout);
+
         let is_new = matches!(reading.state, StreamState::Requested);
         match advance(cx, key, &mut reading) {
             Step::Wait => {
@@ -116,6 +117,7 @@ impl Readers {
             }
             Step::Closed(reason) => self.on_closed(cx, &reading, &reason),
         }
+
         cx.connections.discard(key);
         false
     }
@@ -123,19 +125,16 @@ impl Readers {
     pub(super) fn on_closed(&mut self, cx: &mut Context, reading: &Reading, reason: &CloseReason) {
         let id = reading.peer;
         let kind = reading.kind;
+        // The successor of a replaced stream is already being dialled, or open.
         if reading.is_replaced {
             self.closed.insert(id);
             return;
         }
         if !matches!(reading.state, StreamState::Open { .. }) {
-            return self.on_open_failed(
-                cx,
-                id,
-                kind,
-                &reading.endpoint,
-                &OpenError::Other(reason.to_string()),
-            );
+            self.on_open_failed(cx, id, kind, &reading.endpoint, &OpenError::Other(reason.to_string()));
+            return;
         }
+
         log::warn!(
             "stream-reader-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
             "remote-peer-id":% = hex(id), error:% = reason;
@@ -159,10 +158,14 @@ impl Readers {
         error: &OpenError,
     ) {
         cx.peers.endpoint_failed(id, endpoint);
+
+        // Silence does not prove that a peer's process has ended. A closed stream followed by a refused connection
+        // does.
         let is_connected = StreamKind::ALL.iter().any(|kind| self.open.contains(&(id, *kind)));
         if matches!(error, OpenError::Refused(_)) && !is_connected && self.closed.remove(&id) {
             cx.outbox.push(Event::Refused(id));
         }
+
         if *error != OpenError::Unsupported {
             cx.counts.dialled(id, Some(error.fault()));
             cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "dial", &error.to_string());
@@ -186,6 +189,7 @@ pub(super) fn request_stream(cx: &mut Context, key: usize, peer: u64, kind: Stre
     let to = format!("X-Raft-To: {peer:x}\r\n{}: 1\r\n", term_tags::HEADER);
     let headers = [cx.identity.headers.as_str(), &to];
     put_request(&mut connection.output, "GET", &path, endpoint.authority(), &headers, Framing::Length(0));
+
     connection.role = Role::Reading(Box::new(Reading {
         peer,
         kind,
@@ -210,6 +214,7 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
             Err(error) => return Step::Failed(error),
         }
     }
+
     let input = &mut cx.connections[key].input;
     match &mut reading.state {
         StreamState::Requested => Step::Wait,
@@ -228,6 +233,7 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
             if let Err(error) = body.advance(input, frames) {
                 return Step::Closed(CloseReason::Error(error.to_string()));
             }
+
             if let Err(reason) = read_frames(cx, reading) {
                 return Step::Closed(reason);
             }
@@ -244,6 +250,7 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
     if !cx.identity.supports_streams(version) {
         return Err(OpenError::Unsupported);
     }
+
     match head.status {
         200 => {
             cx.counts.dialled(id, None);
@@ -273,6 +280,7 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
 fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) -> OpenError {
     let text = String::from_utf8_lossy(text);
     let line = text.strip_suffix('\n').unwrap_or(&text);
+
     if line == Incompatible::Version.to_string() {
         throttled!(
             cx.identity.throttle,
@@ -294,6 +302,7 @@ fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) 
                 "request sent was ignored by remote peer due to cluster ID mismatch"
             )
         );
+
         let cluster_id = parse_id(theirs).unwrap_or_default();
         mismatch::refused_by_other_cluster(cx, id, cluster_id);
         return OpenError::OtherCluster(cluster_id);
@@ -307,6 +316,7 @@ fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) 
 fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReason> {
     let StreamState::Open { frames, decoder, .. } = &mut reading.state else { unreachable!("it is open") };
     let Some(backlog) = cx.peers.backlog(reading.peer) else { return Ok(()) };
+
     let mut batch = Batch::new(backlog);
     let mut received = 0;
     let mut heartbeats = 0;
@@ -315,6 +325,7 @@ fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReaso
         match decoder.decode(frames) {
             Ok(Some(Frame::Message(message))) => {
                 received += (before - frames.len()) as u64;
+                // A stream has no response in which to report a rejected message.
                 inbound::admit(cx, *message, &mut batch);
             }
             Ok(Some(Frame::Heartbeat)) => heartbeats += HEARTBEAT_BYTES,
@@ -322,14 +333,17 @@ fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReaso
             Err(error) => break Err(CloseReason::Error(error.to_string())),
         }
     };
+
     if received > 0 {
         cx.counts.peer(reading.peer, |totals| totals.received_bytes += received);
     }
     if heartbeats > 0 {
         // A request from before a partition may fail after the streams are back. Go etcd then keeps the peer inactive.
         cx.peers.activate(&mut cx.outbox, reading.peer);
+        // A link heartbeat names no sender, so it is counted under the ID 0.
         cx.counts.peer(0, |totals| totals.received_bytes += heartbeats);
     }
+
     cx.outbox.push_messages(batch);
     result
 }

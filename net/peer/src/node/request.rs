@@ -20,6 +20,7 @@ impl Requests {
             cx.outbox.push(Event::Response { token: request.token, result: Err(RequestError::TooMany) });
             return;
         }
+
         self.in_flight += 1;
         let pending = PendingRequest { deadline: cx.now + request.timeout, request, urls_tried: 0 };
         self.try_next_url(cx, pending, ExchangeError::Error("no valid urls given".into()));
@@ -40,7 +41,8 @@ impl Requests {
                     continue;
                 }
             };
-            return cx.queue(Task::Exchange(Exchange {
+
+            cx.queue(Task::Exchange(Exchange {
                 request: encode(&pending, &endpoint).freeze(),
                 endpoint,
                 response_bytes_max: pending.request.response_bytes_max,
@@ -48,7 +50,9 @@ impl Requests {
                 uses_read_timeout: false,
                 purpose: Purpose::Request(Box::new(pending)),
             }));
+            return;
         }
+
         if cx.now >= pending.deadline {
             last_error = ExchangeError::TimedOut;
         }
@@ -77,9 +81,11 @@ fn encode(pending: &PendingRequest, endpoint: &Endpoint) -> BytesMut {
     let Request { method, path, headers, body, .. } = &pending.request;
     let mut lines = String::new();
     for (name, value) in headers {
+        // A line break in a value would begin another header.
         let value: String = value.chars().filter(|letter| !matches!(letter, '\r' | '\n')).collect();
         let _ = write!(lines, "{name}: {value}\r\n");
     }
+
     let mut out = BytesMut::new();
     put_request(&mut out, method, path, endpoint.authority(), &[&lines], Framing::Length(body.len() as u64));
     out.extend_from_slice(body);

@@ -116,6 +116,7 @@ impl Server {
                     if connection.input.len() <= PIPELINED_BYTES_MAX {
                         break serving;
                     }
+
                     connection.role = Role::Serving(serving);
                     cx.close(key, CloseReason::Error("too much pipelined input".into()));
                     return None;
@@ -126,6 +127,7 @@ impl Server {
                 }
             }
         };
+
         let connection = &mut cx.connections[key];
         if let Some(timeout) =
             next_timeout(&mut serving, !connection.input.is_empty(), cx.config.read_timeout)
@@ -164,7 +166,8 @@ impl Server {
     pub(super) fn on_snapshot_question(&mut self, cx: &mut Context, question: Question) {
         let Question { message, checked, responder } = question;
         if let Err(rejected) = inbound::check_members(cx, &message) {
-            return respond_to_snapshot(&responder, rejection(rejected, cx.config.mode));
+            respond_to_snapshot(&responder, rejection(rejected, cx.config.mode));
+            return;
         }
 
         let request_id = RequestId(self.add_pending(Responder::SnapshotThread(responder)));
@@ -246,6 +249,7 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
     if head.path.starts_with(STREAMS) {
         return on_stream_request(cx, key, &head);
     }
+
     let sender = match head.path.as_str() {
         MESSAGES | term_tags::PATH | SNAPSHOTS => match check_sender(cx, &head) {
             Ok(sender) => sender,
@@ -258,11 +262,14 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
         },
         _ => NON_MEMBERS,
     };
+
     assign_slot(cx, key, sender);
     cx.connections[key].deadline = Some(cx.now + cx.config.read_timeout);
     if head.path == SNAPSHOTS {
         return Break(Handover::Snapshot { head, sender });
     }
+
+    // A client that has already begun its body does not wait for the interim response.
     if head.expects_continue && cx.connections[key].input.is_empty() {
         cx.connections[key].output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
     }
@@ -278,6 +285,7 @@ fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpRespons
     if let Some(response) = reject_incompatible(cx, head, Vec::new()) {
         return Err(response);
     }
+
     let sender = head.header(SENDER).and_then(parse_id).unwrap_or_default();
     let rejected = if cx.peers.is_removed(sender) {
         Rejected::Removed
@@ -287,6 +295,7 @@ fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpRespons
         cx.queue(Task::LookUpMembers);
         Rejected::Unknown
     };
+
     throttled!(
         cx.identity.throttle,
         sender,
@@ -306,6 +315,7 @@ fn reject_incompatible(
 ) -> Option<HttpResponse> {
     let incompatible = cx.identity.check(&head.headers).err();
     let incompatible = incompatible.or_else(|| mismatch::is_copy(cx, head).then_some(Incompatible::Token))?;
+
     if incompatible == Incompatible::ClusterId
         && let Some(cluster_id) = head.header(CLUSTER_ID).and_then(parse_id)
     {
@@ -327,18 +337,20 @@ fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> Contro
             head.response_mode.with_close(),
         ));
     }
+
     let mut headers = vec![("X-Server-Version", cx.identity.version.clone())];
     if let Some(response) = reject_incompatible(cx, head, headers.clone()) {
         return Continue(queue_response(cx, key, &response, head.response_mode));
     }
     headers.extend(cluster_header(cx));
+
     match check_stream(cx, head) {
         Ok((peer, kind)) => {
             let output = &mut cx.connections[key].output;
             put_response_head(output, 200, &headers, ResponseMode::default(), Framing::Chunked);
             Break(Handover::Stream { peer, kind, honors_tags: head.header(term_tags::HEADER) == Some("1") })
         }
-        Err((status, text)) => Continue(queue_response(
+        Err(StreamRefusal { status, text }) => Continue(queue_response(
             cx,
             key,
             &with_headers(text_error(status, text), headers),
@@ -347,19 +359,27 @@ fn on_stream_request(cx: &mut Context, key: usize, head: &RequestHead) -> Contro
     }
 }
 
-/// Returns the requesting member and the stream type, or the status and text of the rejection.
-fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind), (u16, &'static str)> {
+/// The HTTP status and the body with which a request for a stream is refused.
+struct StreamRefusal {
+    status: u16,
+    text: &'static str,
+}
+
+/// Returns the requesting member and the stream type.
+fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind), StreamRefusal> {
     let (directory, last) = head.path.rsplit_once('/').unwrap_or_default();
     let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == directory);
-    let kind = kind.ok_or((404, "invalid path"))?;
+    let kind = kind.ok_or(StreamRefusal { status: 404, text: "invalid path" })?;
+
     let local = hex(cx.identity.member_id);
     let Some(from) = parse_id(last) else {
         log::warn!(
             "local-member-id" = local, "remote-peer-id-stream-handler" = local, path = last;
             "failed to parse path into ID"
         );
-        return Err((404, "invalid from"));
+        return Err(StreamRefusal { status: 404, text: "invalid from" });
     };
+
     if cx.peers.is_removed(from) {
         throttled!(
             cx.identity.throttle,
@@ -370,11 +390,15 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind
                 "rejected stream from remote peer because it was removed"
             )
         );
-        return Err((410, "removed member"));
+        return Err(StreamRefusal { status: 410, text: "removed member" });
     }
+
     if !cx.peers.is_listed(from) {
         cx.queue(Task::LookUpMembers);
-        if let Some(urls) = head.header("X-PeerURLs").filter(|_| !cx.peers.contains(from)) {
+        // A remote is no stranger: it is a member that the local state does not list yet.
+        if let Some(urls) = head.header("X-PeerURLs")
+            && !cx.peers.contains(from)
+        {
             cx.outbox.stranger(from, urls, cx.now);
         }
         throttled!(
@@ -386,8 +410,9 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind
                 "failed to find remote peer in cluster"
             )
         );
-        return Err((404, "error sender not found"));
+        return Err(StreamRefusal { status: 404, text: "error sender not found" });
     }
+
     let to = head.header("X-Raft-To").unwrap_or_default();
     if to != local {
         throttled!(
@@ -399,8 +424,9 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind
                 "cluster-id" = cx.identity.cluster_id; "ignored streaming request; ID mismatch"
             )
         );
-        return Err((412, "to field mismatch"));
+        return Err(StreamRefusal { status: 412, text: "to field mismatch" });
     }
+
     cx.counts.claimed(from, head.header("X-PeerURLs").unwrap_or_default());
     Ok((from, kind))
 }
@@ -417,15 +443,20 @@ fn receive_message(cx: &mut Context, key: usize, head: &RequestHead, body: Bytes
             return text_error(400, "error unmarshalling raft message");
         }
     };
+
     let sender = head.header(SENDER).and_then(parse_id).unwrap_or_default();
     cx.counts.peer(sender, |totals| totals.received_bytes += bytes);
     let backlog = cx.peers.backlog(sender);
     let mut batch = Batch::new(backlog.unwrap_or_default());
+
     let is_forwarded = message.from() != sender && inbound::may_be_forwarded(message.r#type());
-    let rejected = inbound::admit(cx, message, &mut batch);
-    // Drop a removed member's forwarded message silently. A 403 would make a Go member that forwarded it stop.
-    let rejected = rejected.filter(|rejected| !(is_forwarded && *rejected == Rejected::Removed));
+    let rejected = match inbound::admit(cx, message, &mut batch) {
+        // Drop a removed member's forwarded message silently. A 403 would make a Go member that forwarded it stop.
+        Some(Rejected::Removed) if is_forwarded => None,
+        rejected => rejected,
+    };
     cx.outbox.push_messages(batch);
+
     match rejected {
         None => HttpResponse { status: 204, headers: Vec::new(), body: Bytes::new() },
         Some(rejected) => rejection(rejected, cx.config.mode),
@@ -459,6 +490,7 @@ fn reject_body(cx: &mut Context, key: usize, head: &RequestHead, error: ParseErr
         );
         cx.counts.malformed_request(cx.connections[key].remote);
     }
+
     let response = match error {
         _ if raft => with_headers(text_error(400, "error reading raft message"), cluster_header(cx)),
         ParseError::TooLarge => text_error(413, "request body too large"),
@@ -490,6 +522,7 @@ fn rejection(rejected: Rejected, mode: Mode) -> HttpResponse {
         headers: vec![("Content-Type", "application/json".to_owned())],
         body: Bytes::from(format!("{{\"message\":\"{message}\"}}")),
     };
+
     match rejected {
         Rejected::Removed => forbidden("cannot process message from removed member"),
         Rejected::Mismatch if mode != Mode::Manual => text_error(503, "another member has this address"),

@@ -36,7 +36,7 @@ impl Slots {
         self.last_sequence += 1;
         let slots = self.assigned.entry(pool).or_default();
         let slots_max = if pool == NON_MEMBERS { self.non_members_max } else { MEMBER_MAX };
-        let oldest = (slots.len() >= slots_max).then(|| slots.pop_first()).flatten();
+        let oldest = if slots.len() >= slots_max { slots.pop_first() } else { None };
         slots.insert(self.last_sequence, key);
         (Slot { pool, sequence: self.last_sequence }, oldest.map(|(_, key)| key))
     }

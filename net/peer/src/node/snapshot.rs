@@ -36,7 +36,13 @@ struct SnapshotThread {
     /// Setting this flag makes the thread's socket operations fail.
     stop: Arc<AtomicBool>,
     peer: u64,
-    sends: bool,
+    direction: Direction,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    Outgoing,
+    Incoming,
 }
 
 impl Snapshots {
@@ -46,13 +52,15 @@ impl Snapshots {
 
     pub(super) fn send(&mut self, cx: &mut Context, message: Message, image: Image) {
         let to = message.to();
-        let endpoint = cx.peers.endpoint(to).filter(|_| cx.peers.is_listed(to));
-        let sending = self.threads.values().filter(|thread| thread.sends).count();
-        let Some(endpoint) = endpoint.filter(|_| sending < SENT_MAX) else {
+        let has_room = self.count(Direction::Outgoing) < SENT_MAX;
+        let endpoint = if has_room && cx.peers.is_listed(to) { cx.peers.endpoint(to) } else { None };
+        let Some(endpoint) = endpoint else {
             log::warn!("remote-peer-id":% = hex(to); "ignored snapshot; unknown remote peer, or too many snapshots");
-            return cx.outbox.message_dropped(to, MessageType::MsgSnap);
+            cx.outbox.message_dropped(to, MessageType::MsgSnap);
+            return;
         };
-        let (thread, stop) = self.add_thread(to, true);
+
+        let (thread, stop) = self.add_thread(to, Direction::Outgoing);
         let sender = Sender {
             thread,
             stop,
@@ -63,6 +71,7 @@ impl Snapshots {
             identity: cx.identity.clone(),
             dial_timeout: cx.config.dial_timeout,
         };
+
         let mailbox = cx.mailbox.clone();
         cx.counts.peer(to, |totals| *totals.snapshots_sending.get_or_insert_default() += 1);
         let spawned = thread::Builder::new()
@@ -78,6 +87,7 @@ impl Snapshots {
     pub(super) fn on_sent(&mut self, cx: &mut Context, sent: Sent) {
         let Sent { thread, to, endpoint, bytes, took, result } = sent;
         self.remove_thread(cx, thread);
+
         let delivered = result.is_ok();
         match result {
             Ok(()) => {
@@ -96,6 +106,7 @@ impl Snapshots {
                 if !matches!(error, PostError::Refused(_)) {
                     cx.peers.deactivate(&mut cx.outbox, to, "sendMsgSnap", "post", &error.to_string());
                 }
+
                 cx.outbox.mark_unreachable(to);
                 cx.counts.peer(to, |totals| {
                     totals.sent_failures += 1;
@@ -103,6 +114,7 @@ impl Snapshots {
                 });
             }
         }
+
         cx.outbox.push(Event::SnapshotSent { to, delivered, took });
     }
 
@@ -117,25 +129,28 @@ impl Snapshots {
     ) -> Result<(), HttpResponse> {
         // Cancel any earlier transfer from this sender. A member sends one snapshot at a time, so it has abandoned that
         // transfer.
-        self.cancel_if(|thread| !thread.sends && thread.peer == sender);
-        if self.threads.values().filter(|thread| !thread.sends).count() >= RECEIVED_MAX {
+        self.cancel_if(|thread| thread.direction == Direction::Incoming && thread.peer == sender);
+        if self.count(Direction::Incoming) >= RECEIVED_MAX {
             log::warn!("remote-snapshot-sender-id":% = hex(sender); "refused a snapshot; too many are coming in");
             cx.counts.peer(sender, |totals| totals.snapshot_receive_failures += 1);
             return Err(text_error(500, "failed to save KV snapshot (too many snapshots)"));
         }
+
         let mut connection = cx.connections.remove(key).expect("its head was just read");
         assert!(matches!(connection.role, Role::Taken), "its head was just read");
         let stream = match connection.socket.into_blocking() {
             Ok(stream) => stream,
             Err(error) => {
                 log::warn!(error:% = error; "failed to give a connection to its thread");
+                // The connection is gone, so no response can be sent.
                 return Ok(());
             }
         };
         if head.expects_continue && connection.input.is_empty() {
             connection.output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
         }
-        let (thread, stop) = self.add_thread(sender, false);
+
+        let (thread, stop) = self.add_thread(sender, Direction::Incoming);
         let receiver = Receiver {
             stop,
             stream: Some(stream),
@@ -150,6 +165,7 @@ impl Snapshots {
             identity: cx.identity.clone(),
             counts: cx.counts.clone(),
         };
+
         let mailbox = cx.mailbox.clone();
         let spawned = thread::Builder::new().name("peer-snap-recv".into()).spawn(move || {
             let took = receiver.run(|question| mailbox.post(Command::SnapshotQuestion(question)));
@@ -190,16 +206,22 @@ impl Snapshots {
         }
     }
 
+    fn count(&self, direction: Direction) -> usize {
+        self.threads.values().filter(|thread| thread.direction == direction).count()
+    }
+
     /// Returns the ID and the stop flag for a new thread.
-    fn add_thread(&mut self, peer: u64, sends: bool) -> (u64, Arc<AtomicBool>) {
+    fn add_thread(&mut self, peer: u64, direction: Direction) -> (u64, Arc<AtomicBool>) {
         self.last_id += 1;
         let stop = Arc::new(AtomicBool::new(false));
-        self.threads.insert(self.last_id, SnapshotThread { stop: stop.clone(), peer, sends });
+        self.threads.insert(self.last_id, SnapshotThread { stop: stop.clone(), peer, direction });
         (self.last_id, stop)
     }
 
     fn remove_thread(&mut self, cx: &Context, thread: u64) {
-        if let Some(SnapshotThread { peer, sends: true, .. }) = self.threads.remove(&thread) {
+        if let Some(SnapshotThread { peer, direction: Direction::Outgoing, .. }) =
+            self.threads.remove(&thread)
+        {
             cx.counts.peer(peer, |totals| {
                 let sending = totals.snapshots_sending.get_or_insert_default();
                 *sending = sending.saturating_sub(1);

@@ -97,8 +97,9 @@ impl Writers {
         // A stream does not count against the connection limits, so it is never evicted. Only a newer stream replaces
         // it.
         cx.connections.release_slot(key);
+
         if let Some(mut older) = self.insert(key, id, kind, honors_tags, cx.now) {
-            // A peer that replaces a healthy stream still reads it.
+            // Flush the older stream first: a peer that replaces a healthy stream reads it to its end.
             while older.write_chunk(cx) {}
             cx.connections.discard(older.key);
             log::warn!(
@@ -109,6 +110,7 @@ impl Writers {
                 cx.outbox.mark_unreachable(id);
             }
         }
+
         cx.outbox.push(Event::TermTags { id, honored: honors_tags });
         cx.peers.activate(&mut cx.outbox, id);
         log::info!(
@@ -184,7 +186,9 @@ impl Writers {
         reason: &CloseReason,
     ) {
         let Some(writers) = self.by_peer.get_mut(&id) else { return };
+        // The key differs if a newer stream has already replaced the closed one.
         let Some(writer) = writers[kind as usize].take_if(|writer| writer.key == key) else { return };
+
         cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "write", &reason.to_string());
         log::warn!(
             "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
@@ -198,9 +202,11 @@ impl Writer {
     /// Queues a message. Returns false if the queue is full.
     pub(super) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
         let bytes = message.entry_bytes();
-        if self.queue.len() >= QUEUED_MAX || bytes > 0 && self.queued_bytes >= bytes_max {
+        // The limit in bytes applies only to messages with entries, so that heartbeats and votes still pass.
+        if self.queue.len() >= QUEUED_MAX || (bytes > 0 && self.queued_bytes >= bytes_max) {
             return false;
         }
+
         self.queued_bytes += bytes;
         self.queue.push_back(message);
         true
@@ -223,6 +229,7 @@ impl Writer {
                 }
             });
         }
+
         self.flush(cx)
     }
 
@@ -231,12 +238,14 @@ impl Writer {
         let connection = &mut cx.connections[self.key];
         match connection.flush() {
             Ok(written) => {
+                // The write timeout runs only while output is pending, and any progress restarts it.
                 let done = connection.output.is_empty();
                 if done {
                     connection.deadline = None;
                 } else if written > 0 || connection.deadline.is_none() {
                     connection.deadline = Some(cx.now + cx.config.write_timeout);
                 }
+
                 if written > 0 {
                     cx.counts.peer(self.peer, |totals| totals.sent_bytes += written as u64);
                 }
@@ -256,6 +265,8 @@ fn put_chunk(out: &mut BytesMut, fill: impl FnOnce(&mut BytesMut)) {
     out.extend_from_slice(SIZE_LINE);
     let begin = out.len();
     fill(out);
+
+    // Overwrite the placeholder's digits from the right, before its CRLF.
     let size = out.len() - begin;
     for (place, digit) in out[start..begin - 2].iter_mut().rev().enumerate() {
         *digit = b"0123456789abcdef"[size >> (4 * place) & 0xf];

@@ -97,6 +97,7 @@ impl BodyReader {
             if self.body.is_done() {
                 return Ok(false);
             }
+
             match self.socket.read(&mut self.chunk, IO_TIMEOUT)? {
                 0 => return Err("unexpected EOF".into()),
                 read => self.input.extend_from_slice(&self.chunk[..read]),
@@ -133,10 +134,12 @@ impl Receiver {
                 return None;
             }
         };
+
         let (counted, response) = match incoming.message() {
             Ok(message) => (self.sender, self.receive(&mut incoming, message, start, post)),
             Err(error) => (0, self.reject_unreadable(&error)),
         };
+
         let took = (response.status == 204).then(|| start.elapsed());
         self.count(counted, took.is_some());
         self.respond(incoming, response);
@@ -157,6 +160,7 @@ impl Receiver {
         let stream = self.stream.take().expect("it begins once");
         let mut socket = CancellableSocket::new(stream, self.stop.clone())?;
         socket.write_all(&std::mem::take(&mut self.output), IO_TIMEOUT)?;
+
         Ok(BodyReader {
             socket,
             input: std::mem::take(&mut self.input),
@@ -187,6 +191,7 @@ impl Receiver {
         let from = self.sender;
         let message_bytes = message.encoded_len() as u64;
         self.counts.peer(from, |totals| totals.received_bytes += message_bytes);
+
         if message.r#type() != MessageType::MsgSnap {
             log::warn!(
                 "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
@@ -202,6 +207,7 @@ impl Receiver {
             return text_error(400, "snapshot of another member");
         }
 
+        // Ask the main loop first, so that the database of an unwanted snapshot is not transferred.
         let admission = ask(message.clone(), None, &post);
         if admission.status != 204 {
             return admission;
@@ -213,6 +219,7 @@ impl Receiver {
             Ok(checked) => ask(message, Some(checked), post),
             Err(response) => response,
         };
+
         if response.status == SNAPSHOT_UNWANTED
             && let Err(error) = fs::remove_file(&path)
         {
@@ -241,14 +248,10 @@ impl Receiver {
             "incoming-snapshot-index" = index, "incoming-snapshot-message-size-bytes" = message_bytes,
             "incoming-snapshot-message-size" = size_text(message_bytes); "receiving database snapshot"
         );
+
         let check = |path: &Path| (self.check)(path, message);
-        let Saved { bytes, sync, checked } = match save(
-            incoming,
-            &self.directory,
-            index,
-            check,
-            self.sync_directory,
-        ) {
+        let saved = save(incoming, &self.directory, index, check, self.sync_directory);
+        let Saved { bytes, sync, checked } = match saved {
             Ok(saved) => saved,
             Err(error) => {
                 log::warn!(
@@ -258,6 +261,7 @@ impl Receiver {
                 return Err(text_error(500, &format!("failed to save KV snapshot ({error})")));
             }
         };
+
         self.counts.peer(from, |totals| {
             totals.received_bytes += bytes;
             totals.snapshot_sync = sync;
@@ -275,6 +279,7 @@ impl Receiver {
         response.headers.push(("X-Etcd-Cluster-ID", self.identity.cluster_id.clone()));
         let mut out = BytesMut::new();
         put_response(&mut out, &response, ResponseMode::default().with_close());
+
         match incoming.socket.write_all(&out, IO_TIMEOUT) {
             Ok(()) => incoming.socket.close(IO_TIMEOUT),
             Err(error) => {
@@ -314,6 +319,7 @@ fn save(
     let (mut file, temporary) = create(directory).map_err(failed("create a file in", directory))?;
     let saved = copy(incoming, &mut file, &temporary).and_then(|bytes| {
         let (checked, syncing) = check_and_sync(&file, &temporary, check)?;
+
         let name = saved_path(directory, index);
         let start = Instant::now();
         publish(&temporary, &name)?;
@@ -324,9 +330,12 @@ fn save(
                 "failed to fsync snap directory after saving database snapshot"
             );
         })?;
+
         log::info!(path:% = name.display(), bytes = bytes, size = size_text(bytes); "saved database snapshot to disk");
         Ok(Saved { bytes, sync: syncing + start.elapsed(), checked })
     });
+
+    // The temporary file is already gone if only the sync of the directory has failed.
     if saved.is_err()
         && let Err(error) = fs::remove_file(&temporary)
         && error.kind() != io::ErrorKind::NotFound

@@ -70,6 +70,7 @@ impl Sender {
         encode_message(&self.message, &mut head);
         let bytes = head.len() as u64 + self.image.bytes;
         let size = size_text(bytes);
+
         log::info!(
             "snapshot-index" = index, "remote-peer-id":% = hex(to), bytes = bytes, size = size.as_str();
             "sending database snapshot"
@@ -85,6 +86,7 @@ impl Sender {
                 error:% = error; "failed to send database snapshot"
             ),
         }
+
         Sent { thread: self.thread, to, endpoint: self.endpoint, bytes, took: start.elapsed(), result }
     }
 
@@ -93,6 +95,7 @@ impl Sender {
         let failed = |error: String| PostError::Failed(format!("Post {url:?}: {error}"));
         let stream = blocking::connect(&self.endpoint, &self.dialer, self.dial_timeout).map_err(failed)?;
         let mut socket = CancellableSocket::new(stream, self.stop.clone()).map_err(failed)?;
+
         let timeout = RESPONSE_TIMEOUT + Duration::from_secs(self.image.bytes / VERIFIED_BYTES_PER_SECOND);
         let response = match self.write(&mut socket, envelope) {
             Ok(()) => read_response(&mut socket, timeout).map_err(failed)?,
@@ -103,6 +106,8 @@ impl Sender {
                 Ok(_) | Err(_) => return Err(failed(error)),
             },
         };
+
+        // The receiver has responded, so this is a refusal and not a failed connection. The body names the cause.
         match PostError::check(&response, &self.endpoint, PATH, self.message.to(), &self.identity) {
             Err(PostError::Failed(error)) => {
                 let reason =
@@ -120,6 +125,7 @@ impl Sender {
         put_request(&mut out, "POST", PATH, self.endpoint.authority(), &headers, Framing::Chunked);
         put_chunk(&mut out, envelope);
         socket.write_all(&out, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
+
         let mut chunk = vec![0; CHUNK_BYTES];
         let mut left = self.image.bytes;
         while left > 0 {
@@ -134,11 +140,13 @@ impl Sender {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => return Err(WriteError::Image(blocking::error_text(&error))),
             };
+
             left -= read as u64;
             out.clear();
             put_chunk(&mut out, &chunk[..read]);
             socket.write_all(&out, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
         }
+
         socket.write_all(b"0\r\n\r\n", WRITE_TIMEOUT).map_err(WriteError::Socket)
     }
 }
@@ -156,7 +164,6 @@ fn put_chunk(out: &mut BytesMut, bytes: &[u8]) {
 
 fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<ReceivedResponse, String> {
     let mut input = BytesMut::new();
-    let mut bytes = BytesMut::new();
     let mut chunk = [0; 4096];
     let head = loop {
         if let Some(head) = response_head(&mut input).map_err(|error| error.to_string())? {
@@ -167,7 +174,9 @@ fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<Re
             read => input.extend_from_slice(&chunk[..read]),
         }
     };
+
     let mut body = head.body();
+    let mut bytes = BytesMut::new();
     loop {
         body.advance(&mut input, &mut bytes).map_err(|error| error.to_string())?;
         if body.is_done() || bytes.len() > RESPONSE_BYTES_MAX {
@@ -178,5 +187,6 @@ fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<Re
             read => input.extend_from_slice(&chunk[..read]),
         }
     }
+
     Ok(ReceivedResponse { status: head.status, headers: head.headers, body: bytes.freeze() })
 }

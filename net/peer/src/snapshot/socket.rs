@@ -32,16 +32,12 @@ impl CancellableSocket {
 
     /// Reads the available bytes. Returns 0 at EOF.
     pub(super) fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> Result<usize, String> {
-        let stop = &self.stop;
-        let stream = &mut self.stream;
-        retry_until_timeout(stop, timeout, || stream.read(buffer))
+        retry_until_timeout(&self.stop, timeout, || self.stream.read(buffer))
     }
 
     pub(super) fn write_all(&mut self, mut bytes: &[u8], timeout: Duration) -> Result<(), String> {
         while !bytes.is_empty() {
-            let stop = &self.stop;
-            let stream = &mut self.stream;
-            let written = retry_until_timeout(stop, timeout, || stream.write(bytes))?;
+            let written = retry_until_timeout(&self.stop, timeout, || self.stream.write(bytes))?;
             bytes = &bytes[written..];
         }
         Ok(())
@@ -61,7 +57,8 @@ impl CancellableSocket {
         {
             discarded += read;
             if discarded > DISCARDED_BYTES_MAX {
-                return std::thread::sleep(LINGER);
+                std::thread::sleep(LINGER);
+                return;
             }
         }
     }
@@ -77,6 +74,7 @@ fn retry_until_timeout(
         if stop.load(Relaxed) {
             return Err("stopped".into());
         }
+
         match operation() {
             Ok(bytes) => return Ok(bytes),
             Err(error) => match error.kind() {

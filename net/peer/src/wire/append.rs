@@ -47,6 +47,7 @@ impl AppendEncoder {
         let follows = self.position.index == message.index()
             && self.position.term == message.log_term()
             && message.log_term() == message.term();
+
         if follows {
             out.put_u8(ENTRIES);
             out.put_u64(message.entries.len() as u64);
@@ -106,6 +107,7 @@ impl AppendDecoder {
         if ((input.len() - ENTRIES_START) as u64) < length {
             return Ok(None);
         }
+
         input.advance(1);
         let Some(message) = message::decode(input, FRAME_BYTES_MAX)? else { return Ok(None) };
         self.position = Position::after(&message);
@@ -114,6 +116,8 @@ impl AppendDecoder {
 
     fn entries(&mut self, input: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
         let Some(count) = u64_at(input, 1) else { return Ok(None) };
+
+        // Find the end of the frame first: it states no total length, and nothing is consumed until it is complete.
         let mut scan = self.scan.unwrap_or(Scan { at: ENTRIES_START as u64, entries_left: count });
         while scan.entries_left > 0 {
             let Some(length) = u64_at(input, scan.at) else {
@@ -131,9 +135,12 @@ impl AppendDecoder {
             return Ok(None);
         };
         self.scan = None;
+
         let frame = input.split_to(scan.at as usize + U64_BYTES).freeze();
         let entries = read_entries(&frame, count as usize)?;
+
         let Position { term, index } = self.position;
+        // The index comes from the peer, so it must not be able to cause an overflow panic.
         self.position.index = self.position.index.wrapping_add(count);
         Ok(Some(Frame::Message(Box::new(Message {
             r#type: Some(MessageType::MsgApp as i32),

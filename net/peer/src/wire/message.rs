@@ -10,7 +10,7 @@ pub(crate) fn encode(message: &Message, out: &mut BytesMut) {
     put_framed(out, |out| protobuf::put_message(message, out));
 }
 
-/// Appends what `fill` writes, after its length.
+/// Appends a length prefix, and then the bytes that `fill` writes.
 pub(super) fn put_framed(out: &mut BytesMut, fill: impl FnOnce(&mut BytesMut)) {
     out.put_u64(0);
     let start = out.len();
@@ -26,6 +26,7 @@ pub(crate) fn decode(input: &mut BytesMut, bytes_max: u64) -> Result<Option<Mess
     if length > bytes_max {
         return Err(FrameError::TooLarge);
     }
+
     let length = usize::try_from(length).map_err(|_| FrameError::TooLarge)?;
     if input.len() - LENGTH_BYTES < length {
         return Ok(None);

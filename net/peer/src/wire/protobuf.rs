@@ -39,18 +39,23 @@ const ENTRY_DATA: u8 = bytes(4);
 
 pub(super) fn put_message(message: &Message, out: &mut BytesMut) {
     if message.snapshot.is_some() || !message.responses.is_empty() {
-        return message.encode(out).expect("a BytesMut grows");
+        message.encode(out).expect("a BytesMut grows");
+        return;
     }
+
+    // Like prost, write the fields in the order of their numbers.
     put_number(TYPE, message.r#type.map(|kind| kind as u64), out);
     put_number(TO, message.to, out);
     put_number(FROM, message.from, out);
     put_number(TERM, message.term, out);
     put_number(LOG_TERM, message.log_term, out);
     put_number(INDEX, message.index, out);
+
     for entry in &message.entries {
         put_number(ENTRY, Some(entry.encoded_len() as u64), out);
         put_entry(entry, out);
     }
+
     put_number(COMMIT, message.commit, out);
     put_number(REJECT, message.reject.map(u64::from), out);
     put_number(REJECT_HINT, message.reject_hint, out);
@@ -86,18 +91,25 @@ fn put_bytes(tag: u8, bytes: Option<&[u8]>, out: &mut BytesMut) {
 
 /// The message's byte fields share `frame`.
 pub(super) fn message(frame: &Bytes) -> Result<Message, FrameError> {
-    usual_message(frame).map_or_else(|| Ok(Message::decode(frame.clone())?), Ok)
+    match usual_message(frame) {
+        Some(message) => Ok(message),
+        None => Ok(Message::decode(frame.clone())?),
+    }
 }
 
 /// `text` is a part of `frame`, which the entry's data shares.
 pub(super) fn entry(frame: &Bytes, text: &[u8]) -> Result<Entry, FrameError> {
-    usual_entry(frame, text).map_or_else(|| Ok(Entry::decode(frame.slice_ref(text))?), Ok)
+    match usual_entry(frame, text) {
+        Some(entry) => Ok(entry),
+        None => Ok(Entry::decode(frame.slice_ref(text))?),
+    }
 }
 
 fn usual_message(frame: &Bytes) -> Option<Message> {
     let mut message = Message::default();
     let mut rest = &frame[..];
     while let Some(tag) = rest.split_off_first() {
+        // Each known tag is one byte, and a varint follows it: the field's value, or the length of its bytes.
         let number = decode_varint(&mut rest).ok()?;
         match *tag {
             TYPE => message.r#type = Some(number as i32),
