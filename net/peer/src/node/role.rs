@@ -130,7 +130,7 @@ pub(super) enum Serving {
     /// Reads a request body.
     Body { head: RequestHead, body: Body, bytes: BytesMut, bytes_max: usize },
     /// Waits for the main loop's response.
-    Waiting { id: u64, manner: ResponseMode },
+    Waiting { id: u64, response_mode: ResponseMode },
     /// Flushes the final response, then lingers: discards input until EOF, so that no TCP reset destroys the response.
     Closing { lingering: bool },
 }

@@ -141,23 +141,24 @@ impl Server {
 
     /// Handles a request whose body is complete.
     fn on_request(&mut self, cx: &mut Context, key: usize, head: RequestHead, body: Bytes) -> Serving {
-        let manner = head.response_mode;
+        let response_mode = head.response_mode;
         match head.path.as_str() {
             path if takes_messages(path) => {
                 let response = with_headers(receive_message(cx, key, &head, body), cluster_header(cx));
                 // etcd closes the connection after a message that it could not process.
-                let manner = if response.status == 500 { manner.with_close() } else { manner };
-                queue_response(cx, key, &response, manner)
+                let response_mode =
+                    if response.status == 500 { response_mode.with_close() } else { response_mode };
+                queue_response(cx, key, &response, response_mode)
             }
             "/raft/probing" => {
                 let headers = vec![("Content-Type", "text/plain; charset=utf-8".to_owned())];
                 let response = HttpResponse { status: 200, headers, body: Bytes::from(probe::health()) };
-                queue_response(cx, key, &response, manner)
+                queue_response(cx, key, &response, response_mode)
             }
             _ => {
                 let id = self.add_pending(Responder::Connection(key));
                 cx.outbox.push(Event::Http { id: RequestId(id), request: head.into_request(body) });
-                Serving::Waiting { id, manner }
+                Serving::Waiting { id, response_mode }
             }
         }
     }
@@ -194,10 +195,11 @@ impl Server {
     ) -> Option<(usize, Serving)> {
         match self.pending.remove(&id.0) {
             Some(Responder::Connection(key)) => {
-                let Role::Serving(Serving::Waiting { manner, .. }) = cx.connections[key].role.take() else {
+                let Role::Serving(Serving::Waiting { response_mode, .. }) = cx.connections[key].role.take()
+                else {
                     unreachable!("a connection keeps waiting until it gets its response or closes")
                 };
-                return Some((key, queue_response(cx, key, &response, manner)));
+                return Some((key, queue_response(cx, key, &response, response_mode)));
             }
             Some(Responder::SnapshotThread(responder)) => respond_to_snapshot(&responder, response),
             None => log::debug!("a request is gone before its answer"),
@@ -468,10 +470,10 @@ pub(super) fn queue_response(
     cx: &mut Context,
     key: usize,
     response: &HttpResponse,
-    manner: ResponseMode,
+    response_mode: ResponseMode,
 ) -> Serving {
-    put_response(&mut cx.connections[key].output, response, manner);
-    if manner.close { Serving::Closing { lingering: false } } else { Serving::Head { begun: false } }
+    put_response(&mut cx.connections[key].output, response, response_mode);
+    if response_mode.close { Serving::Closing { lingering: false } } else { Serving::Head { begun: false } }
 }
 
 fn respond_to_snapshot(responder: &SyncSender<HttpResponse>, response: HttpResponse) {
