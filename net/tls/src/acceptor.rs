@@ -35,11 +35,10 @@ impl Acceptor {
     /// Selects the configuration for a client, after reloading the files if they have changed.
     pub fn config(&self, hello: &ClientHello) -> Arc<ServerConfig> {
         let configs = self.files.current(|| Configs::load(&self.settings));
-        let mut offered = hello.alpn().into_iter().flatten();
+
         // As in Go, a client that offers `http/1.1` but not `h2` proceeds without ALPN. A client that offers only
         // unknown protocols gets the HTTP/2 configuration, which refuses it.
-        let without_alpn =
-            hello.alpn().is_some() && offered.all(|protocol| protocol != b"h2") && offers_http1(hello);
+        let without_alpn = offers(hello, b"http/1.1") && !offers(hello, b"h2");
         if without_alpn { configs.without_alpn.clone() } else { configs.http2.clone() }
     }
 
@@ -53,8 +52,8 @@ impl Acceptor {
     }
 }
 
-fn offers_http1(hello: &ClientHello) -> bool {
-    hello.alpn().into_iter().flatten().any(|protocol| protocol == b"http/1.1")
+fn offers(hello: &ClientHello, protocol: &[u8]) -> bool {
+    hello.alpn().into_iter().flatten().any(|offered| offered == protocol)
 }
 
 impl Configs {
@@ -65,6 +64,7 @@ impl Configs {
             (None, Some(pair)) => certificates::key_pair(pair, &provider)?,
             (None, None) => return Err("KeyFile and CertFile are not presented".into()),
         };
+
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&settings.versions.supported())
             .map_err(|error| crate::error_text(&error))?;
@@ -74,10 +74,12 @@ impl Configs {
         } else {
             builder.with_no_client_auth()
         };
+
         let mut without_alpn = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
         // Disable session resumption: a certificate may have been revoked since the client's last handshake.
         without_alpn.session_storage = Arc::new(NoServerSessionStorage {});
         without_alpn.send_tls13_tickets = 0;
+
         let mut http2 = without_alpn.clone();
         http2.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Configs { http2: Arc::new(http2), without_alpn: Arc::new(without_alpn) })

@@ -22,22 +22,21 @@ pub(crate) fn key_pair(pair: &KeyPairFiles, provider: &CryptoProvider) -> Result
             "KeyFile and CertFile must both be present[key: {key_file}, cert: {certificate_file}]"
         ));
     }
+
     let (leaf, chain) = load(&pair.certificate, parse_chain)?;
     let key = load(&pair.key, |file| keys::signing_key(file, provider))?;
     leaf.key.kind.check_supported().map_err(|cause| format!("{certificate_file}: tls: {cause}"))?;
+
     // Check here that the private key matches the certificate. rustls could do that, but its parser refuses
     // certificates that Go accepts.
     let cause = match key.public_key().and_then(|public| PublicKey::read(&mut Reader(&public)).ok()) {
-        Some(public) if public == leaf.key => None,
+        Some(public) if public == leaf.key => return Ok(CertifiedKey::new(chain, key)),
         Some(public) if discriminant(&public.kind) == discriminant(&leaf.key.kind) => {
-            Some("private key does not match public key")
+            "private key does not match public key"
         }
-        _ => Some("private key type does not match public key type"),
+        _ => "private key type does not match public key type",
     };
-    match cause {
-        Some(cause) => Err(format!("{key_file} and {certificate_file}: tls: {cause}")),
-        None => Ok(CertifiedKey::new(chain, key)),
-    }
+    Err(format!("{key_file} and {certificate_file}: tls: {cause}"))
 }
 
 /// Returns the parsed leaf and all blocks labelled `CERTIFICATE`.
@@ -50,6 +49,7 @@ pub(crate) fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDe
             chain.into_iter().map(|block| block.der.into()).collect(),
         ));
     }
+
     let labels: Vec<&str> = others.iter().map(|block| block.label.as_str()).collect();
     Err(match labels[..] {
         [] => NO_PEM.into(),
@@ -73,6 +73,7 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, Strin
         let system = rustls_native_certs::load_native_certs().certs;
         return Ok(system.iter().filter_map(|der| Certificate::parse(der).ok()).collect());
     };
+
     load(path, |file| {
         let mut roots = Vec::new();
         for (number, block) in (1..).zip(pem_blocks::parse(file)) {
@@ -82,6 +83,7 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, Strin
                 roots.push(root);
             }
         }
+
         // Refuse a file without certificates: a file that is being rewritten is empty for a moment, and must not
         // replace the roots in use.
         if roots.is_empty() { Err(NO_PEM.into()) } else { Ok(roots) }
@@ -99,6 +101,7 @@ pub(crate) fn revoked(path: &Path) -> Result<RevocationList, String> {
 fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
     let blocks: Vec<_> =
         pem_blocks::parse(file).into_iter().filter(|block| block.label == "X509 CRL").collect();
+
     // Refuse a file with a damaged list. The PEM parser would skip that list, and its revoked certificates would be
     // accepted. A skipped block shows as extra labels, beyond the two (BEGIN and END) of each parsed block.
     if String::from_utf8_lossy(file).matches(" X509 CRL-").count() != 2 * blocks.len() {
@@ -107,6 +110,7 @@ fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
     if blocks.is_empty() {
         return Err("the file is PEM, but has no block \"X509 CRL\"".into());
     }
+
     let mut merged = RevocationList::default();
     for (number, block) in (1..).zip(blocks) {
         let list = revocation::parse(&block.der).map_err(|cause| format!("{cause} (list {number})"))?;

@@ -60,11 +60,13 @@ fn load(settings: &Settings, protocols: &[Vec<u8>]) -> Result<Arc<ClientConfig>,
         .map_err(|error| crate::error_text(&error))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
+
     let pair = settings.client_certificate.as_ref().or(settings.certificate.as_ref());
     let key = match &settings.identity {
         Some(identity) => Some(identity.issue(&provider)?),
         None => pair.map(|pair| certificates::key_pair(pair, &provider)).transpose()?,
     };
+
     let mut config = match key {
         Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
         None => builder.with_no_client_auth(),

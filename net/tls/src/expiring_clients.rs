@@ -11,7 +11,7 @@ use std::{
 
 /// A user is remembered for this many seconds, which covers a daily job.
 const MEMORY_SECONDS: i64 = 25 * 3600;
-/// Each user is a series of metrics. The one whose certificate ends last is dropped.
+/// Limit on remembered users, since each is a series of metrics. The user whose certificate ends last is dropped.
 const USERS_MAX: usize = 100;
 
 #[derive(Clone, Debug, Default)]
@@ -24,8 +24,8 @@ struct Handshake {
 }
 
 impl ExpiringClients {
-    /// Notes a handshake. The files of a secret are renewed by hand, whereas another CA's short certificates are usually
-    /// renewed by a program.
+    /// Notes a handshake. Certificates from a secret are renewed by hand, so they count as soon as few days are left.
+    /// Another CA's short certificates are usually renewed by a program, so they count only once that is overdue.
     pub(crate) fn note(&self, user: &str, validity: Validity, is_of_secret: bool, unix_seconds: i64) {
         let mut users = self.lock();
         let left = validity.left(unix_seconds);
@@ -34,6 +34,7 @@ impl ExpiringClients {
         } else {
             users.remove(user);
         }
+
         if users.len() > USERS_MAX {
             let last = users.iter().max_by_key(|(_, it)| it.validity).map(|(user, _)| user.clone());
             users.remove(&last.unwrap_or_default());

@@ -44,7 +44,7 @@ pub struct ExpiryMonitor {
 #[derive(Debug)]
 struct WatchedFile {
     source: Source,
-    stamps: Vec<Stamp>,
+    stamps: Vec<Option<Stamp>>,
     content: Option<Content>,
     /// The warning that applied at the last check, kept so that it is not repeated.
     warned: Option<Warning>,
@@ -72,13 +72,16 @@ impl ExpiryMonitor {
                 settings.certificate.iter().chain(&settings.client_certificate).cloned().map(Source::Pair),
             );
             sources.extend(settings.ca_file.clone().map(Source::Authorities));
+            // The revocation list applies only where clients are verified.
             if settings.ca_file.is_some() || settings.client_cert_auth {
                 sources.extend(settings.crl_file.clone().map(Source::Revocations));
             }
         }
+
         let key = |source: &Source| (source.path().to_owned(), matches!(source, Source::Revocations(_)));
         sources.sort_by_key(key);
         sources.dedup_by_key(|source| key(source));
+
         let watch = |source| WatchedFile { source, stamps: Vec::new(), content: None, warned: None };
         ExpiryMonitor { files: sources.into_iter().map(watch).collect() }
     }
@@ -94,12 +97,17 @@ impl ExpiryMonitor {
                 if !matches!(content, None | Some(Content::List { next_update: Err(_) })) {
                     file.stamps = stamps;
                 }
-                file.content = content.or(file.content.take());
+                if content.is_some() {
+                    file.content = content;
+                }
             }
+
             let warning = file.content.as_ref().and_then(|content| content.warning(unix_seconds));
             if warning != file.warned {
                 file.warned.clone_from(&warning);
-                warnings.extend(Some(file.source.path()).zip(warning));
+                if let Some(warning) = warning {
+                    warnings.push((file.source.path(), warning));
+                }
             }
         }
         warnings
@@ -125,7 +133,7 @@ impl Source {
         }
     }
 
-    fn stamps(&self) -> Vec<Stamp> {
+    fn stamps(&self) -> Vec<Option<Stamp>> {
         match self {
             Source::Pair(pair) => stamps(&[pair.certificate.clone(), pair.key.clone()]),
             _ => stamps(&[self.path().to_owned()]),
@@ -145,6 +153,7 @@ impl Source {
                 });
             }
         };
+
         let first = all.into_iter().min_by_key(|certificate| certificate.not_after)?;
         Some(Content::Certificate { validity: Validity::of(&first), common_name: first.subject.common_name })
     }

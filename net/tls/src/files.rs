@@ -8,8 +8,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// Identifies a version of a file: inode, length, and mtime and ctime in nanoseconds. `None` if `stat` fails.
-pub(crate) type Stamp = Option<(u64, u64, i128, i128)>;
+/// Identifies a version of a file.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    inode: u64,
+    len: u64,
+    mtime_nanos: i128,
+    ctime_nanos: i128,
+}
 
 #[derive(Debug)]
 pub(crate) struct FileCache<T> {
@@ -20,7 +26,7 @@ pub(crate) struct FileCache<T> {
 
 #[derive(Debug)]
 struct State<T> {
-    stamps: Vec<Stamp>,
+    stamps: Vec<Option<Stamp>>,
     edition: Option<Edition>,
     value: Arc<T>,
 }
@@ -45,7 +51,9 @@ impl<T> FileCache<T> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let has_new_files = state.stamps != stamps;
         let edition = self.identity.as_deref().map(Identity::edition);
+
         if has_new_files || state.edition != edition {
+            // Record the stamps even if loading fails, so that not every handshake reads the same files and warns.
             state.stamps = stamps;
             state.edition = edition;
             match load() {
@@ -60,17 +68,22 @@ impl<T> FileCache<T> {
                 }
             }
         }
+
         state.value.clone()
     }
 }
 
-pub(crate) fn stamps(paths: &[PathBuf]) -> Vec<Stamp> {
+/// Returns a stamp for each path, or `None` where `stat` fails.
+pub(crate) fn stamps(paths: &[PathBuf]) -> Vec<Option<Stamp>> {
     let nanos = |seconds: i64, nanos: i64| i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
     let stamp = |path: &PathBuf| {
         let file = fs::metadata(path).ok()?;
-        let modified = nanos(file.mtime(), file.mtime_nsec());
-        let changed = nanos(file.ctime(), file.ctime_nsec());
-        Some((file.ino(), file.len(), modified, changed))
+        Some(Stamp {
+            inode: file.ino(),
+            len: file.len(),
+            mtime_nanos: nanos(file.mtime(), file.mtime_nsec()),
+            ctime_nanos: nanos(file.ctime(), file.ctime_nsec()),
+        })
     };
     paths.iter().map(stamp).collect()
 }

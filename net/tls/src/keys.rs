@@ -32,17 +32,17 @@ pub(crate) fn signing_key(file: &[u8], provider: &CryptoProvider) -> Result<Arc<
             ),
         });
     };
+
     let failed = |cause: &str| format!("tls: failed to parse private key: {cause}");
     check_private(block).map_err(|cause| failed(&cause))?;
+
     let der = || block.der.clone();
-    [
+    let formats = [
         PrivateKeyDer::Pkcs8(der().into()),
         PrivateKeyDer::Pkcs1(der().into()),
         PrivateKeyDer::Sec1(der().into()),
-    ]
-    .into_iter()
-    .find_map(|key| provider.key_provider.load_private_key(key).ok())
-    .ok_or_else(|| {
+    ];
+    formats.into_iter().find_map(|key| provider.key_provider.load_private_key(key).ok()).ok_or_else(|| {
         failed("expected RSA, ECDSA (P-256, P-384, P-521) or Ed25519 in PKCS #1, PKCS #8 or SEC 1")
     })
 }
@@ -87,7 +87,9 @@ fn rsa_bits(der: &[u8]) -> Option<usize> {
         let mut fields = Reader(der).sequence()?;
         fields.integer(INTEGER).map(|_| fields)
     };
+
     let mut fields = after_version(der)?;
+    // PKCS #8 names the algorithm here, and wraps a PKCS #1 key in an octet string.
     if fields.next_is(SEQUENCE) {
         fields.algorithm()?;
         fields = after_version(fields.read(OCTET_STRING)?.0)?;

@@ -23,6 +23,7 @@ impl Origin {
             Ok(certificate) => certificate,
             Err(error) => return Origin::Mismatch(Subject::default(), error),
         };
+
         let subject = Subject::new(&certificate);
         match hostname::verify(&certificate, &address.to_canonical().to_string()) {
             Ok(()) => Origin::Match,

@@ -21,12 +21,18 @@ pub(crate) fn parse(file: &[u8]) -> Vec<Block> {
     let text = String::from_utf8_lossy(file);
     let mut blocks = Vec::new();
     let mut open = None;
+
     for line in text.lines().map(|line| line.trim_end_matches([' ', '\t'])) {
         if let Some(begin) = line.strip_prefix("-----BEGIN ") {
             open = Some((begin, Vec::new()));
         } else if let Some(end) = line.strip_prefix("-----END ") {
-            let closed = open.take().filter(|(begin, _)| *begin == end);
-            blocks.extend(closed.and_then(|(_, lines)| decode(end.strip_suffix("-----")?, &lines)));
+            if let Some((begin, lines)) = open.take()
+                && begin == end
+                && let Some(label) = end.strip_suffix("-----")
+                && let Some(block) = decode(label, &lines)
+            {
+                blocks.push(block);
+            }
         } else if let Some((_, lines)) = &mut open {
             lines.push(line);
         }
@@ -39,6 +45,7 @@ fn decode(label: &str, lines: &[&str]) -> Option<Block> {
     if body.is_empty() && !headers.is_empty() {
         return None;
     }
+
     Some(Block {
         label: label.to_owned(),
         is_encrypted: label.starts_with("ENCRYPTED")

@@ -31,6 +31,7 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Set
     if years == 0 {
         return Err("selfSignedCertValidity is invalid,it should be greater than 0".into());
     }
+
     let directory = std::path::absolute(directory).map_err(failed("resolve", directory))?;
     let pair = KeyPairFiles { certificate: directory.join(CERTIFICATE), key: directory.join(KEY) };
     if !(is_whole(&pair.certificate)? && is_whole(&pair.key)?) {
@@ -55,6 +56,7 @@ fn is_whole(path: &Path) -> Result<bool, String> {
 fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64) -> Result<(), String> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
     created.map_err(failed("mkdir", directory))?;
+
     let now = OffsetDateTime::now_utc();
     let seconds = i64::try_from(years).ok().and_then(|years| years.checked_mul(365 * 86_400));
     let end = seconds.and_then(|seconds| now.checked_add(Duration::seconds(seconds)));
@@ -75,12 +77,14 @@ fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64)
         vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::CrlSign];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let certificate = params.self_signed(&key).map_err(refused)?;
+
     // After a crash between the two writes the key is missing, so the next start generates both files again.
     remove(&pair.key)?;
     sync(directory)?;
     write(&pair.certificate, "CERTIFICATE", certificate.der(), 0o644)?;
     sync(directory)?;
     log::info!(path:% = pair.certificate.display(); "created cert file");
+
     write(&pair.key, "EC PRIVATE KEY", &sec1(&key)?, 0o600)?;
     log::info!(path:% = pair.key.display(); "created key file");
     Ok(())
@@ -99,6 +103,7 @@ fn write(path: &Path, tag: &str, der: &[u8], mode: u32) -> Result<(), String> {
     // Write to a temporary file and rename it, so that a crash cannot leave a partial file for the next start.
     let temporary = path.with_extension("new");
     remove(&temporary)?;
+
     let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary);
     let mut file = opened.map_err(failed("open", &temporary))?;
     file.write_all(text.as_bytes()).map_err(failed("write", &temporary))?;

@@ -128,7 +128,7 @@ impl Settings {
 
     /// The identity, if its secrets decide who may connect.
     pub fn verifying_identity(&self) -> Option<&Arc<Identity>> {
-        self.identity.as_ref().filter(|_| !self.insecure_skip_verify)
+        if self.insecure_skip_verify { None } else { self.identity.as_ref() }
     }
 
     /// Returns the pass for a handshake that is about to begin, if a secret guards it.

@@ -51,6 +51,7 @@ impl Subject {
                     .to_socket_addrs()
                     .is_ok_and(|mut all| all.any(|one| one.ip().to_canonical() == address))
         };
+
         if dns::reverse::names_of(address).iter().any(|name| self.matches_name(name))
             || self.hosts.iter().any(has_address)
         {

@@ -4,14 +4,14 @@ use crate::x509::Certificate;
 
 pub(crate) const DAY_SECONDS: i64 = 86_400;
 
-/// In Unix seconds. The one that ends first is the least.
+/// A certificate's dates, in Unix seconds. `end` comes first, so that the derived order sorts by expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Validity {
     pub end: i64,
     pub start: i64,
 }
 
-/// Both are rounded down, and negative after the expiry.
+/// The rest of a certificate's lifetime. Both fields are rounded down, and negative after the expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeLeft {
     pub days: i64,

@@ -77,6 +77,7 @@ impl Sender {
             Sender::Client => ("client", "client certificate"),
             Sender::Server => ("server", "certificate from server"),
         };
+
         let certificate = Certificate::parse(der)
             .map_err(|cause| bad_certificate(format!("tls: failed to parse {what}: {cause}")))?;
         match certificate.key.kind {
@@ -95,6 +96,7 @@ impl Sender {
     ) -> Result<(Certificate, Vec<Certificate>), Error> {
         let leaf = self.parse(leaf)?;
         leaf.key.kind.check_supported().map_err(|cause| bad_certificate(unverified(&cause)))?;
+
         let mut seen = BTreeSet::<&[u8]>::new();
         let others = others.iter().filter(|der| seen.insert(der)).map(|der| self.parse(der));
         Ok((leaf, others.collect::<Result<_, _>>()?))
@@ -149,6 +151,7 @@ impl Trust {
         if settings.keeps_system_roots && settings.ca_file.is_some() {
             roots.extend(certificates::authorities(None)?);
         }
+
         Ok(Trust {
             identity: settings.identity.clone(),
             roots,
@@ -173,7 +176,9 @@ impl Trust {
                 (_, Purpose::Server { .. } | Purpose::AnyServer) => bad_certificate(unverified(&error)),
             }
         })?;
-        let allowed = self.common_names.is_empty() && self.hosts.is_empty()
+
+        let allows_any_name = self.common_names.is_empty() && self.hosts.is_empty();
+        let allowed = allows_any_name
             || self.common_names.contains(&leaf.subject.common_name)
             || self.hosts.iter().any(|host| hostname::verify(leaf, host).is_ok());
         if allowed { Ok(()) } else { Err(bad_certificate("client certificate authentication failed".into())) }
@@ -230,12 +235,14 @@ impl ClientVerifier {
         let Some(expiring) = &self.expiring else { return };
         let validity = Validity::of(leaf);
         let is_of_secret = self.trust.identity.is_some();
-        // A tool with the secret is `root` too, and must not pass for a renewal of that user's files.
+        // A tool that holds the secret connects as `root` too. That must not look like a renewal of root's certificate.
         if is_of_secret && secret::is_of_tool(validity) {
             return;
         }
+
         let end = UnixTime::since_unix_epoch(Duration::from_secs(validity.end.max(0).unsigned_abs()));
-        if is_accepted || end < now && self.check(leaf, others, end).is_ok() {
+        let has_only_expired = || end < now && self.check(leaf, others, end).is_ok();
+        if is_accepted || has_only_expired() {
             expiring.note(&leaf.subject.common_name, validity, is_of_secret, Timestamp::from(now).0);
         }
     }
@@ -304,9 +311,8 @@ pub(crate) struct ServerVerifier {
 
 impl ServerVerifier {
     pub(crate) fn load(settings: &Settings) -> Result<ServerVerifier, String> {
-        Ok(ServerVerifier {
-            trust: (!settings.insecure_skip_verify).then(|| Trust::load(settings)).transpose()?,
-        })
+        let trust = if settings.insecure_skip_verify { None } else { Some(Trust::load(settings)?) };
+        Ok(ServerVerifier { trust })
     }
 }
 

@@ -85,13 +85,15 @@ pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
     pub(super) fn derive(secret: &Secret, port: Port) -> Result<Authority, String> {
-        // One number in 2^32 is no key of P-256. Only this type of the library takes a key without its public half.
+        // About one derived number in 2^32 is not a valid P-256 key, hence the attempts. The ECDH type is used because
+        // only it accepts a private key without its public half.
         let candidate = |attempt: u8| {
             PrivateKey::from_private_key(&ECDH_P256, &secret.derive(&format!("{} ca {attempt}", port.name())))
                 .ok()
         };
         let der: Option<Pkcs8V1Der> = (0..u8::MAX).find_map(candidate).and_then(|key| key.as_der().ok());
         let key = KeyPair::try_from(der.ok_or("cannot derive a key")?.as_ref()).map_err(refused)?;
+
         let mut params = CertificateParams::default();
         params.distinguished_name = name(Some(&(port.authority_prefix() + &secret.fingerprint())));
         params.not_before = date_time_ymd(2000, 1, 1);
@@ -111,19 +113,18 @@ impl Authority {
     /// # Errors
     /// A host is not ASCII, or the dates are out of range.
     pub fn issue(&self, request: Request<'_>) -> Result<Issued, String> {
-        let (user, mut hosts, usages) = match request.usage {
-            Usage::Client { user } => (user.as_deref(), Vec::new(), vec![ClientAuth]),
-            Usage::Member { hosts } => {
-                let all = hosts.iter().map(|host| host.trim_end_matches('.')).chain([
-                    "localhost",
-                    "127.0.0.1",
-                    "::1",
-                ]);
-                (None, all.map(str::to_owned).collect(), vec![ServerAuth, ClientAuth])
+        let mut hosts = Vec::new();
+        let (user, usages) = match request.usage {
+            Usage::Client { user } => (user.as_deref(), vec![ClientAuth]),
+            Usage::Member { hosts: own } => {
+                hosts.extend(own.iter().map(|host| host.trim_end_matches('.').to_owned()));
+                hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+                (None, vec![ServerAuth, ClientAuth])
             }
         };
         hosts.sort();
         hosts.dedup();
+
         let now = OffsetDateTime::from_unix_timestamp(request.unix_seconds).map_err(refused)?;
         let mut params = CertificateParams::new(hosts).map_err(refused)?;
         params.distinguished_name = name(user);
@@ -133,6 +134,7 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
         params.use_authority_key_identifier_extension = true;
+
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(refused)?;
         let certificate = params.signed_by(&key, &self.0).map_err(refused)?.der().to_vec();
         Ok(Issued { certificate, key: key.serialize_der(), last_day: params.not_after.date() })

@@ -15,7 +15,10 @@ pub struct Clients(Arc<Mutex<BTreeMap<Key, usize>>>);
 
 /// Counts one connection until it is dropped.
 #[derive(Debug)]
-pub(super) struct Counted(Clients, Key);
+pub(super) struct Counted {
+    clients: Clients,
+    key: Key,
+}
 
 impl Clients {
     pub fn connections(&self) -> usize {
@@ -29,7 +32,7 @@ impl Clients {
 
     pub(super) fn count(&self, key: Key) -> Counted {
         *self.lock().entry(key.clone()).or_default() += 1;
-        Counted(self.clone(), key)
+        Counted { clients: self.clone(), key }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, usize>> {
@@ -39,11 +42,13 @@ impl Clients {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        let Counted(clients, key) = self;
+        let Counted { clients, key } = self;
         let mut counts = clients.lock();
         match counts.get_mut(key) {
             Some(count @ 2..) => *count -= 1,
-            _ => _ = counts.remove(key),
+            _ => {
+                counts.remove(key);
+            }
         }
     }
 }

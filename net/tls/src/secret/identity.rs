@@ -32,18 +32,21 @@ const TOOL_DAYS: u16 = 36_500;
 
 /// The Unix time at which a certificate was issued, if it was issued for this many days.
 fn issued_at(validity: Validity, days: u16) -> Option<i64> {
-    Some(validity.start + BACKDATING.whole_seconds())
-        .filter(|at| at + i64::from(days) * DAY_SECONDS == validity.end)
+    let at = validity.start + BACKDATING.whole_seconds();
+    (at + i64::from(days) * DAY_SECONDS == validity.end).then_some(at)
 }
 
 pub(crate) fn is_of_tool(validity: Validity) -> bool {
     issued_at(validity, TOOL_DAYS).is_some()
 }
 
-/// The Unix times between which a member's clock stands, if it has just shown a certificate that it has issued itself.
+/// Returns the bounds of a member's clock in Unix seconds, from a certificate that it has issued itself and has just
+/// presented.
 pub fn member_clock(chain: &Summary) -> Option<RangeInclusive<i64>> {
     fingerprint_in(&chain.issuer.common_name)?;
     let at = issued_at(Validity { start: *chain.validity.start(), end: *chain.validity.end() }, MEMBER_DAYS)?;
+
+    // After its next midnight, the member would have presented a newer certificate.
     let midnight = at - at.rem_euclid(DAY_SECONDS);
     Some(at..=midnight + DAY_SECONDS)
 }
@@ -56,7 +59,7 @@ pub struct Identity {
     admits_anonymous: AtomicBool,
 }
 
-/// Changes whenever the certificate or the CAs must.
+/// The inputs of an identity's certificate and CAs. When they change, the TLS configuration is built again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Edition {
     generation: u64,
@@ -79,7 +82,7 @@ impl Identity {
         self.admits_anonymous.load(Relaxed)
     }
 
-    /// Reads the file.
+    /// Reads the secret file again, and returns the current edition.
     pub(crate) fn edition(&self) -> Edition {
         self.keyring.refresh();
         Edition {

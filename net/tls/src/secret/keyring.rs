@@ -13,7 +13,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, RwLock},
 };
 
-/// A longer file is a wrong one. This is room for about 50 secrets.
+/// Size limit of the secret file: room for about 50 secrets. A longer file is taken to be the wrong file.
 const FILE_BYTES_MAX: usize = 4096;
 
 pub struct Keyring {
@@ -90,6 +90,7 @@ impl Keyring {
     pub fn open(path: &Path) -> Result<Arc<Keyring>, String> {
         text::refuse_as_argument(&path.to_string_lossy())?;
         let entries = read(path)?.into_iter().map(Entry::derive).collect::<Result<_, _>>()?;
+
         Ok(Arc::new(Keyring {
             path: path.to_owned(),
             is_followed: path.is_file(),
@@ -112,9 +113,12 @@ impl Keyring {
     pub fn refresh(&self) -> bool {
         let mut last_error = self.error.lock().unwrap_or_else(PoisonError::into_inner);
         let error = if self.is_followed { self.follow().err() } else { None };
-        if let Some(error) = error.as_ref().filter(|_| error != *last_error) {
+        if error != *last_error
+            && let Some(error) = &error
+        {
             log::warn!(error; "failed to load the secret file again; keeping the previous secrets");
         }
+
         *last_error = error;
         last_error.is_none()
     }
@@ -125,12 +129,15 @@ impl Keyring {
         if old.trusted().map(|entry| &entry.secret).eq(&found) {
             return Ok(());
         }
+
+        // A secret that stays keeps its entry, and with it the count of its connected clients.
         let entry = |secret: Secret| match old.entries.iter().find(|entry| entry.secret == secret) {
             Some(known) => Ok(known.clone()),
             None => Entry::derive(secret),
         };
         let entries = found.into_iter().map(entry).collect::<Result<_, _>>()?;
         let new = Secrets { generation: old.generation + 1, entries };
+
         log::info!(fingerprints:serde = new.fingerprints(); "loaded changed secrets");
         *self.secrets.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
         Ok(())
@@ -138,11 +145,13 @@ impl Keyring {
 }
 
 fn read(path: &Path) -> Result<Vec<Secret>, String> {
+    // Read one byte more than the limit, to notice a longer file.
     let mut bytes = Vec::new();
+    let length =
+        File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
+
     let mut remedy = REMEDY;
-    let parsed = match File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
-    {
+    let parsed = match length {
         Ok(..=FILE_BYTES_MAX) => text::parse_file(&bytes),
         Ok(_) => Err(format!("it has more than {FILE_BYTES_MAX} bytes")),
         Err(error) => {
@@ -152,6 +161,7 @@ fn read(path: &Path) -> Result<Vec<Secret>, String> {
             Err(notation::os_error(&error))
         }
     };
+
     parsed.map_err(|cause| format!("secret file {}: {cause}; {remedy}", path.display()))
 }
 

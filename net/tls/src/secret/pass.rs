@@ -1,4 +1,4 @@
-//! Tells whether the grounds on which a connection was admitted still hold. Nothing here reads a file.
+//! Tells whether an open connection is still trusted after the secrets have changed. Nothing here reads a file.
 
 use super::{
     authority::{Port, fingerprint_in},
@@ -26,6 +26,7 @@ pub enum Standing {
     Ended,
 }
 
+/// Records the secret under which a connection was admitted.
 #[derive(Debug)]
 pub struct Pass {
     identity: Arc<Identity>,
@@ -47,8 +48,8 @@ impl Pass {
     pub fn certify(&mut self, leaf: &[u8]) {
         let Ok(leaf) = Certificate::parse(leaf) else { return };
         let fingerprint = fingerprint_in(&leaf.issuer.common_name).map_or("", |(_, fingerprint)| fingerprint);
-        if let (Port::Client, Some(entry)) =
-            (self.identity.port, self.identity.keyring.secrets().find(fingerprint))
+        if self.identity.port == Port::Client
+            && let Some(entry) = self.identity.keyring.secrets().find(fingerprint)
         {
             self._counted = Some(entry.clients.count(Some((Validity::of(&leaf), leaf.subject.common_name))));
         }
@@ -69,7 +70,9 @@ impl Pass {
     pub fn standing(&mut self, now: Instant) -> Standing {
         let secrets = self.identity.keyring.secrets();
         let is_withdrawn = self.fingerprint.as_ref().is_some_and(|it| secrets.find(it).is_none());
+        // The grace period begins when the removal is first seen, and is forgotten if the secret returns.
         self.withdrawn_at = is_withdrawn.then(|| self.withdrawn_at.unwrap_or(now));
+
         match self.withdrawn_at {
             Some(at) if now < at + GRACE => Standing::Withdrawn,
             Some(_) => Standing::Ended,

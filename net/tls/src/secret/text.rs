@@ -53,12 +53,14 @@ pub(super) fn parse_file(file: &[u8]) -> Result<Vec<Secret>, String> {
             }
         }
     }
+
     if secrets.is_empty() { Err("it is empty".into()) } else { Ok(secrets) }
 }
 
 impl Secret {
     fn parse(line: &str) -> Result<Secret, String> {
         const MISTYPED: &str = "is mistyped, as its checksum shows";
+
         let Some(digits) = line.strip_prefix(PREFIX) else {
             return Err(format!(
                 "does not begin with {PREFIX:?}, so it is no secret (a password, a comment or base64 will not do)"
@@ -74,11 +76,14 @@ impl Secret {
                 line.len()
             ));
         }
+
         let mut secret = Secret([0; SECRET_BYTES]);
         for (at, byte) in secret.0.iter_mut().enumerate() {
             let pair = digits.get(2 * at..2 * at + 2).ok_or(MISTYPED)?;
             *byte = u8::from_str_radix(pair, 16).map_err(|_| MISTYPED)?;
         }
+
+        // Encoding the secret again checks the separator and the checksum.
         if secret.text() == line { Ok(secret) } else { Err(MISTYPED.into()) }
     }
 

@@ -37,14 +37,17 @@ impl Certificate {
         let mut input = Reader(der);
         let mut outer = input.sequence().ok_or("x509: malformed certificate")?;
         let (signed, mut fields) = outer.encoded_sequence().ok_or("x509: malformed tbs certificate")?;
+
         let version = read_version(&mut fields)?;
         let serial = fields.integer(INTEGER).ok_or("x509: malformed serial number")?;
         if serial.is_negative() {
             return Err("x509: negative serial number".into());
         }
+
         let algorithm = Algorithm::read_both(&mut fields, &mut outer)?;
         let issuer = DistinguishedName::read(&mut fields)?;
         let mut validity = fields.sequence().ok_or("x509: malformed validity")?;
+        // The initializers consume the input, so their order must be that of the encoding.
         let certificate = Certificate {
             signed: signed.to_vec(),
             version,
@@ -58,18 +61,28 @@ impl Certificate {
             extensions: read_extensions(fields, version)?,
             signature: outer.aligned_bits().ok_or("x509: malformed signature")?.to_vec(),
         };
+
         if input.is_empty() { Ok(certificate) } else { Err("x509: trailing data".into()) }
     }
 }
 
 fn read_version(fields: &mut Reader) -> Result<i64, &'static str> {
+    const MALFORMED: &str = "x509: malformed version";
+
     if !fields.next_is(constructed(0)) {
         return Ok(1);
     }
-    match fields.read(constructed(0)).and_then(|mut field| field.i64(INTEGER).filter(|_| field.is_empty())) {
-        Some(encoded @ 0..=2) => Ok(encoded + 1),
-        Some(3..) => Err("x509: invalid version"),
-        _ => Err("x509: malformed version"),
+
+    let mut field = fields.read(constructed(0)).ok_or(MALFORMED)?;
+    let encoded = field.i64(INTEGER).ok_or(MALFORMED)?;
+    if !field.is_empty() {
+        return Err(MALFORMED);
+    }
+
+    match encoded {
+        0..=2 => Ok(encoded + 1),
+        3.. => Err("x509: invalid version"),
+        _ => Err(MALFORMED),
     }
 }
 
@@ -79,6 +92,7 @@ fn read_extensions(mut fields: Reader, version: i64) -> Result<Extensions, Strin
         fields.optional(primitive(1)).ok_or("x509: malformed issuerUniqueID")?;
         fields.optional(primitive(2)).ok_or("x509: malformed subjectUniqueID")?;
     }
+
     if version < 3 || !fields.next_is(constructed(3)) {
         return Ok(Extensions::default());
     }

@@ -111,6 +111,7 @@ pub(crate) fn verify(
             SERVER_AUTH
         }
     };
+
     let mut search =
         Search { intermediates, roots, usage, now, candidates: 0, comparisons: 0, rejection: None };
     let found = if roots.contains(leaf) { search.check_complete(&[leaf]) } else { search.extend(&[leaf]) };
@@ -137,12 +138,14 @@ impl<'a> Search<'a> {
     fn extend(&mut self, path: &[&'a Certificate]) -> Result<(), ChainError> {
         let child = path[path.len() - 1];
         let mut error = ChainError::UnknownAuthority;
+
         for (pool, is_root) in [(self.roots, true), (self.intermediates, false)] {
             for issuer in possible_issuers(pool, child) {
                 self.candidates += 1;
                 if self.candidates > CANDIDATES_MAX {
                     return Err(ChainError::TooManyCandidates);
                 }
+
                 if issuer.key.kind == KeyKind::Unknown || path.iter().any(|used| is_same_entity(used, issuer))
                 {
                     continue;
@@ -153,6 +156,7 @@ impl<'a> Search<'a> {
                     }
                     continue;
                 }
+
                 let longer = [path, &[issuer]].concat();
                 match self.check_issuer(issuer, is_root, path.len() - 1) {
                     Err(invalid) => error = invalid,
@@ -194,12 +198,14 @@ impl<'a> Search<'a> {
                 return Err(ChainError::InvalidPolicies);
             }
         }
+
         for certificate in chain {
             let usages = &certificate.extensions.extended_usages;
             if !usages.is_empty() && !usages.iter().any(|usage| usage == self.usage || usage == ANY_USAGE) {
                 return Err(ChainError::IncompatibleUsage);
             }
         }
+
         for (index, certificate) in chain.iter().enumerate() {
             let names = &certificate.extensions.names;
             for constraints in chain[index + 1..].iter().filter_map(|ca| ca.extensions.constraints.as_ref()) {
@@ -230,7 +236,9 @@ fn check_alone(certificate: &Certificate, now: Timestamp) -> Result<(), ChainErr
 }
 
 fn check_signature(child: &Certificate, issuer: &Certificate) -> Result<(), String> {
-    if issuer.version == 3 && !issuer.extensions.is_ca || issuer.extensions.forbids_signing {
+    // A certificate below version 3 has no extensions, so it cannot be marked as a CA.
+    let is_no_ca = issuer.version == 3 && !issuer.extensions.is_ca;
+    if is_no_ca || issuer.extensions.forbids_signing {
         return Err("x509: invalid signature: parent certificate cannot sign this kind of certificate".into());
     }
     issuer.key.verify(child.algorithm, &child.signed, &child.signature)

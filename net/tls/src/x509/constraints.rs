@@ -46,6 +46,7 @@ impl NameConstraints {
             bases.into_iter().map(|(tag, bytes)| Subtree::parse(tag, bytes)).collect()
         };
         let constraints = NameConstraints { permitted: subtrees(0)?, excluded: subtrees(1)? };
+
         if !value.is_empty() || !fields.is_empty() {
             return Err(INVALID.into());
         }
@@ -69,15 +70,18 @@ impl NameConstraints {
         for address in &names.addresses {
             self.check_name(Name::Address(*address), "IP address", &address.to_canonical())?;
         }
+
         for host in &names.hosts {
             if !is_domain(host) {
                 return Err(format!("x509: cannot parse dnsName {}", quote(host)));
             }
             self.check_name(Name::Dns(host), "DNS name", host)?;
         }
+
         for uri in &names.uris {
             self.check_name(Name::UriDomain(uri_domain(uri)?), "URI", &uri.text)?;
         }
+
         for email in &names.emails {
             let mailbox =
                 Mailbox::parse(email).ok_or_else(|| format!("cannot parse rfc822Name {}", quote(email)))?;
@@ -88,11 +92,14 @@ impl NameConstraints {
 
     fn check_name(&self, name: Name, kind: &str, text: &dyn fmt::Display) -> Result<(), String> {
         let refuse = |cause: &str| Err(format!("{kind} {} is {cause}", quote(text.to_string())));
+
+        // If no permitted subtree is of the name's kind, all names of that kind are permitted.
         let mut permits =
             self.permitted.iter().filter_map(|subtree| subtree.matches(name, is_within)).peekable();
         if permits.peek().is_some() && !permits.any(|permitted| permitted) {
             return refuse("not permitted by any constraint");
         }
+
         match self.excluded.iter().find(|subtree| subtree.matches(name, overlaps) == Some(true)) {
             Some(subtree) => refuse(&format!("excluded by constraint {}", quote(subtree.to_string()))),
             None => Ok(()),
@@ -106,6 +113,7 @@ impl Subtree {
         let domain =
             text.clone().filter(|text| text != "." && is_domain(text.strip_prefix('.').unwrap_or(text)));
         let invalid = |kind| format!("x509: failed to parse {kind} constraint {}", quote(bytes));
+
         let (kind, subtree) = match tag {
             IP => return Subtree::parse_network(bytes),
             DNS => ("dnsName", domain.map(Subtree::Dns)),
@@ -127,6 +135,8 @@ impl Subtree {
         let Some((address, bits)) = name::address(address).zip(name::address(mask).map(left_aligned)) else {
             return Err(format!("x509: IP constraint contained value of length {}", bytes.len()));
         };
+
+        // A valid mask has all its ones in front.
         if bits.leading_ones() != bits.count_ones() {
             return Err(format!("x509: IP constraint contained invalid mask {}", hex(mask)));
         }
@@ -177,8 +187,9 @@ fn left_aligned(address: IpAddr) -> u128 {
 fn is_within(host: &str, domain: &str) -> bool {
     let split = host.len().checked_sub(domain.len()).and_then(|at| host.split_at_checked(at));
     split.is_some_and(|(front, back)| {
-        back.eq_ignore_ascii_case(domain)
-            && (domain.is_empty() || domain.starts_with('.') || front.is_empty() || front.ends_with('.'))
+        let is_at_label_boundary =
+            domain.is_empty() || domain.starts_with('.') || front.is_empty() || front.ends_with('.');
+        back.eq_ignore_ascii_case(domain) && is_at_label_boundary
     })
 }
 
@@ -216,6 +227,7 @@ impl Mailbox {
     fn parse(text: &str) -> Option<Mailbox> {
         let quoted = text.starts_with('"');
         let mut rest = text[usize::from(quoted)..].chars();
+
         let mut local = String::new();
         let domain = loop {
             match rest.next()? {
@@ -229,6 +241,7 @@ impl Mailbox {
                 _ => return None,
             }
         };
+
         let malformed =
             if quoted { local.contains(['\0', '\r', '\n']) } else { local.split('.').any(str::is_empty) };
         (!malformed && is_domain(domain)).then(|| Mailbox { local, domain: domain.to_ascii_lowercase() })

@@ -40,15 +40,22 @@ impl<'a> Reader<'a> {
         let (&[tag, first], rest) = self.0.split_first_chunk()?;
         let (length, rest) = match first {
             0..=0x7f => (usize::from(first), rest),
+            // In the long form, the low bits give the number of bytes in the length.
             0x81..=0x84 => {
                 let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
                 let length = digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit));
-                (digits[0] != 0 && length > 0x7f).then_some((length, rest))?
+                let is_shortest = digits[0] != 0 && length > 0x7f;
+                if !is_shortest {
+                    return None;
+                }
+                (length, rest)
             }
             _ => return None,
         };
+
         let (content, rest) = rest.split_at_checked(length)?;
         self.0 = rest;
+        // If the five low bits are all set, the tag continues in further bytes.
         (tag & 0x1f != 0x1f).then_some((tag, content))
     }
 
@@ -74,7 +81,11 @@ impl<'a> Reader<'a> {
 
     /// Reads all remaining values by calling `item` repeatedly. Each call of `item` must consume a value.
     pub(crate) fn list<T>(mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        std::iter::from_fn(|| (!self.is_empty()).then(|| item(&mut self))).collect()
+        let mut items = Vec::new();
+        while !self.is_empty() {
+            items.push(item(&mut self)?);
+        }
+        Some(items)
     }
 
     /// Reads a boolean that is false if absent.
@@ -91,6 +102,7 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn integer(&mut self, tag: u8) -> Option<Integer<'a>> {
         match self.read(tag)?.0 {
+            // A first byte that only repeats the sign is not the shortest form.
             [] | [0, 0..=0x7f, ..] | [0xff, 0x80..=0xff, ..] => None,
             bytes => Some(Integer(bytes)),
         }
@@ -105,6 +117,7 @@ impl<'a> Reader<'a> {
     /// Reads a bit string: its bytes, and the number of unused bits in the last one.
     pub(crate) fn bits(&mut self) -> Option<(&'a [u8], u8)> {
         let (&unused, bytes) = self.read(BIT_STRING)?.0.split_first()?;
+        // DER requires the unused bits to be zero.
         let zeros = bytes.last().map_or(0, |last| last.trailing_zeros().min(7));
         (u32::from(unused) <= zeros).then_some((bytes, unused))
     }
@@ -117,6 +130,7 @@ impl<'a> Reader<'a> {
     /// Reads an object identifier without decoding it, so its arcs (the numbers between the dots) may have any size.
     pub(crate) fn encoded_oid(&mut self) -> Option<&'a [u8]> {
         let bytes = self.read(OID)?.0;
+        // The last arc must be complete, and no arc may begin with a zero digit.
         (*bytes.last()? < 0x80 && arcs(bytes).all(|arc| arc[0] != 0x80)).then_some(bytes)
     }
 
@@ -125,6 +139,8 @@ impl<'a> Reader<'a> {
     pub(crate) fn oid(&mut self) -> Option<Vec<i32>> {
         let append = |value: i32, byte: &u8| Some(value.checked_mul(128)? | i32::from(byte & 0x7f));
         let mut values = arcs(self.encoded_oid()?).map(|arc| arc.iter().try_fold(0, append));
+
+        // The first two arcs are encoded as one: 40 times the first, which is at most 2, plus the second.
         let combined = values.next()??;
         let first = (combined / 40).min(2);
         [Some(first), Some(combined - 40 * first)].into_iter().chain(values).collect()

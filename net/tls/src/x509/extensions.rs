@@ -70,6 +70,7 @@ impl Extensions {
                 let id = id.iter().map(i32::to_string).collect::<Vec<_>>().join(".");
                 return Err(format!("x509: certificate contains duplicate extension with OID \"{id}\""));
             }
+
             let understood = extensions.add(&extension)?;
             extensions.has_unhandled_critical |= extension.critical && !understood;
         }
@@ -101,6 +102,8 @@ impl Extensions {
             AUTHORITY_INFO_ACCESS => ("authority info access", check_info_access(value)),
             _ => return Ok(false),
         };
+
+        // RFC 5280 requires these three extensions to be non-critical.
         if extension.critical && matches!(id, SUBJECT_KEY_ID | AUTHORITY_KEY_ID | AUTHORITY_INFO_ACCESS) {
             return Err(format!("x509: {name} incorrectly marked critical"));
         }
@@ -109,10 +112,13 @@ impl Extensions {
 
     fn read_key_usage(&mut self, mut value: Reader) -> Option<()> {
         let (bytes, _) = value.bits()?;
-        let [first, second] = [0, 1].map(|index| bytes.get(index).copied().unwrap_or(0));
+        let first = bytes.first().copied().unwrap_or(0);
+        let second = bytes.get(1).copied().unwrap_or(0);
+
         // Only nine usage bits are defined: the first byte and the top bit of the second. If none of them is set,
         // signing is allowed.
-        self.forbids_signing = (first != 0 || second >= 0x80) && first & CERT_SIGN == 0;
+        let lists_usages = first != 0 || second >= 0x80;
+        self.forbids_signing = lists_usages && first & CERT_SIGN == 0;
         Some(())
     }
 

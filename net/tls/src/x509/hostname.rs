@@ -14,6 +14,7 @@ pub(crate) fn verify(certificate: &Certificate, host: &str) -> Result<(), String
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let address = bare.parse::<IpAddr>().ok();
     let addresses = || names.addresses.iter().map(IpAddr::to_canonical);
+
     let valid = match address {
         Some(address) => addresses().any(|listed| listed == address.to_canonical()),
         None => names.hosts.iter().any(|pattern| matches(pattern, host)),
@@ -21,6 +22,8 @@ pub(crate) fn verify(certificate: &Certificate, host: &str) -> Result<(), String
     if valid {
         return Ok(());
     }
+
+    // The common name never makes a certificate valid. It only selects a more helpful error.
     if names.der.is_empty() && matches(&certificate.subject.common_name, host) {
         return Err("x509: certificate relies on legacy Common Name field, use SANs instead".into());
     }
@@ -50,14 +53,15 @@ fn matches(pattern: &str, host: &str) -> bool {
     if pattern.eq_ignore_ascii_case(host) {
         return !matches!(host, "" | ".");
     }
+
     let host = host.strip_suffix('.').unwrap_or(host);
-    host.split('.').all(is_label)
-        && match pattern.strip_prefix("*.") {
-            Some(domain) => {
-                host.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain))
-            }
-            None => pattern.eq_ignore_ascii_case(host),
-        }
+    if !host.split('.').all(is_label) {
+        return false;
+    }
+    match pattern.strip_prefix("*.") {
+        Some(domain) => host.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain)),
+        None => pattern.eq_ignore_ascii_case(host),
+    }
 }
 
 fn is_label(text: &str) -> bool {

@@ -38,6 +38,7 @@ impl DistinguishedName {
                 Some((attribute.oid()?, attribute.any()?))
             })
         });
+
         let mut name = DistinguishedName { der: der.to_vec(), ..DistinguishedName::default() };
         for (id, (tag, bytes)) in attributes.ok_or("x509: invalid RDNSequence")?.into_iter().flatten() {
             let text = decode(tag, bytes)
@@ -53,7 +54,7 @@ impl DistinguishedName {
 }
 
 fn decode(tag: u8, bytes: &[u8]) -> Result<String, String> {
-    let only = |allowed: fn(&u8) -> bool| ascii(bytes).filter(|_| bytes.iter().all(allowed));
+    let only = |allowed: fn(&u8) -> bool| if bytes.iter().all(allowed) { ascii(bytes) } else { None };
     let (kind, text) = match tag {
         // Go reads T.61 as Latin-1, which is what issuers put there.
         T61_STRING => return Ok(bytes.iter().copied().map(char::from).collect()),
@@ -97,6 +98,7 @@ impl AlternativeNames {
     pub(super) fn parse(mut value: Reader) -> Result<AlternativeNames, String> {
         let mut names = AlternativeNames { der: value.0.to_vec(), ..AlternativeNames::default() };
         let list = value.sequence().ok_or("x509: invalid subject alternative names")?;
+
         for (tag, bytes) in list.list(Reader::any).ok_or("x509: invalid subject alternative name")? {
             let text = |kind| ascii(bytes).ok_or_else(|| format!("x509: SAN {kind} is malformed"));
             let wrong_length = || format!("x509: cannot parse IP address of length {}", bytes.len());

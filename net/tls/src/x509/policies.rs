@@ -28,6 +28,7 @@ pub(super) struct Policies {
 impl Policies {
     pub(super) fn read_asserted(&mut self, mut value: Reader) -> Option<()> {
         let ids = value.sequence()?.list(|list| list.sequence()?.encoded_oid())?;
+        // A policy that is listed twice makes the extension invalid.
         ids.into_iter().all(|id| self.asserted.insert(id.to_vec())).then_some(())
     }
 
@@ -91,16 +92,22 @@ pub(super) fn are_valid<'a>(
     leaf: &'a Policies,
 ) -> bool {
     let mut expected = BTreeSet::from([ANY_POLICY]);
-    let [mut until_explicit, mut until_no_mapping, mut until_no_any] = [usize::MAX; 3];
+    // The RFC calls these counters `explicit_policy`, `policy_mapping` and `inhibit_anyPolicy`.
+    let mut until_explicit = usize::MAX;
+    let mut until_no_mapping = usize::MAX;
+    let mut until_no_any = usize::MAX;
     let mut all_assert = true;
+
     for (policies, self_issued) in intermediates {
         all_assert &= !policies.asserted.is_empty();
         let maps_any = policies.mappings.iter().any(|(from, to)| from == ANY_POLICY || to == ANY_POLICY);
         if maps_any && all_assert && until_no_mapping > 0 {
             return false;
         }
-        expected =
-            policies.map(policies.narrow(expected, until_no_any > 0 || self_issued), until_no_mapping > 0);
+
+        let valid = policies.narrow(expected, until_no_any > 0 || self_issued);
+        expected = policies.map(valid, until_no_mapping > 0);
+
         let count_down = |left: usize, limit: Option<usize>| {
             left.saturating_sub(usize::from(!self_issued)).min(limit.unwrap_or(usize::MAX))
         };
@@ -108,6 +115,8 @@ pub(super) fn are_valid<'a>(
         until_no_mapping = count_down(until_no_mapping, policies.inhibit_mapping);
         until_no_any = count_down(until_no_any, policies.inhibit_any);
     }
+
+    // The leaf counts down once more, so a counter of 1 has run out too.
     let required = until_explicit <= 1 || leaf.require_explicit == Some(0);
     !required || !leaf.narrow(expected, until_no_any > 0).is_empty()
 }

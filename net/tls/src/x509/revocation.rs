@@ -32,19 +32,22 @@ pub(crate) fn parse(der: &[u8]) -> Result<RevocationList, String> {
         Some(other) => return Err(format!("x509: unsupported crl version: {other}")),
         None => return Err("x509: unsupported crl version".into()),
     }
+
+    // The signature, the issuer and the date of issue only have to be well formed.
     Algorithm::read_both(&mut fields, &mut outer)?;
     outer.bits().ok_or("x509: malformed signature")?;
     DistinguishedName::read(&mut fields)?;
     Timestamp::read(&mut fields)?;
-    let next_update = Timestamp::is_next(&fields).then(|| Timestamp::read(&mut fields)).transpose()?;
+    let next_update = if Timestamp::is_next(&fields) { Some(Timestamp::read(&mut fields)?) } else { None };
+
     let mut serials = Serials::new();
-    for mut entry in
-        fields.optional(SEQUENCE).and_then(|list| list.list(Reader::sequence)).ok_or(MALFORMED)?
-    {
+    let entries = fields.optional(SEQUENCE).and_then(|list| list.list(Reader::sequence));
+    for mut entry in entries.ok_or(MALFORMED)? {
         serials.insert(entry.integer(INTEGER).ok_or("x509: malformed serial number")?.magnitude());
         Timestamp::read(&mut entry)?;
         skip_extensions(entry)?;
     }
+
     skip_extensions(fields.optional(constructed(0)).ok_or(MALFORMED)?)?;
     Ok(RevocationList { serials, next_update })
 }

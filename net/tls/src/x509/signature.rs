@@ -39,6 +39,7 @@ impl Algorithm {
         if inner != outer.algorithm().ok_or("x509: malformed algorithm identifier")? {
             return Err("x509: inner and outer signature algorithm identifiers don't match");
         }
+
         let (id, parameters) = inner;
         Ok(match &id[..] {
             [1, 2, 840, 113_549, 1, 1, 4] => Algorithm::Insecure("MD5-RSA"),
@@ -65,6 +66,7 @@ fn pss_hash(parameters: &[u8]) -> Option<Hash> {
     let hash_id = |mut input: Reader| {
         input.algorithm().and_then(|(id, parameters)| matches!(parameters, [] | NULL).then_some(id))
     };
+
     let mut fields = Reader(parameters).sequence()?;
     let hash = hash_id(fields.read(constructed(0))?)?;
     let (mask, mask_hash) = fields.read(constructed(1))?.algorithm()?;
@@ -73,6 +75,8 @@ fn pss_hash(parameters: &[u8]) -> Option<Hash> {
     if mask != MGF1 || hash_id(Reader(mask_hash))? != hash || trailer != 1 {
         return None;
     }
+
+    // This prefix is NIST's arc for hash algorithms.
     match (hash.strip_prefix(&[2, 16, 840, 1, 101, 3, 4, 2])?, salt_bytes) {
         ([1], 32) => Some(Hash::Sha256),
         ([2], 48) => Some(Hash::Sha384),
@@ -104,6 +108,7 @@ impl KeyKind {
         let mut fields = Reader(der).sequence().ok_or("x509: invalid RSA public key")?;
         let modulus = fields.integer(INTEGER).ok_or("x509: invalid RSA modulus")?;
         let exponent = fields.i64(INTEGER).ok_or("x509: invalid RSA public exponent")?;
+
         if modulus.is_negative() || modulus.bit_length() == 0 {
             return Err("x509: RSA modulus is not a positive number");
         }
@@ -122,7 +127,9 @@ impl KeyKind {
                 [1, 3, 132, 0, 35] => Curve::P521,
                 _ => return Err("x509: unsupported elliptic curve"),
             });
+
         let routine = kind.routine(Algorithm::Ecdsa(Hash::Sha256));
+        // In SEC 1, an uncompressed point begins with the byte 4.
         if point.first() != Some(&4)
             || routine.is_some_and(|routine| ParsedPublicKey::new(routine, point).is_err())
         {
@@ -174,6 +181,8 @@ impl KeyKind {
             (KeyKind::Ed25519, Algorithm::Ed25519) => return Some(&lc::ED25519),
             _ => return None,
         };
+
+        // Each array is in the order of the variants of `Hash`.
         Some(by_hash[hash as usize])
     }
 }
@@ -191,6 +200,7 @@ impl PublicKey {
         let mut fields = input.sequence().ok_or("x509: malformed spki")?;
         let (id, parameters) = fields.algorithm().ok_or("x509: malformed public key algorithm identifier")?;
         let bytes = fields.aligned_bits().ok_or("x509: malformed subjectPublicKey")?;
+
         let kind = match &id[..] {
             RSA_KEY if parameters != NULL => return Err("x509: RSA key missing NULL parameters"),
             RSA_KEY => KeyKind::parse_rsa(bytes)?,
@@ -222,6 +232,7 @@ impl PublicKey {
             }
             Algorithm::Unknown => return Err("x509: cannot verify signature: algorithm unimplemented".into()),
         };
+
         self.kind.check_supported()?;
         let routine =
             self.kind.routine(algorithm).ok_or("x509: signature algorithm does not fit the public key")?;

@@ -23,8 +23,8 @@ pub struct Issuer {
 impl Issuer {
     /// True if the two are certainly not one CA. A CA that was made anew usually keeps its name.
     pub fn differs_from(&self, other: &Issuer) -> bool {
-        self.common_name != other.common_name
-            || !self.key_id.is_empty() && !other.key_id.is_empty() && self.key_id != other.key_id
+        let both_name_keys = !self.key_id.is_empty() && !other.key_id.is_empty();
+        self.common_name != other.common_name || (both_name_keys && self.key_id != other.key_id)
     }
 }
 
@@ -34,9 +34,11 @@ impl Summary {
         let chain: Vec<Certificate> = chain.iter().flat_map(|der| Certificate::parse(der.as_ref())).collect();
         let leaf = chain.first()?;
         let last = chain.last()?;
+        let start = chain.iter().map(|certificate| certificate.not_before.0).max()?;
+        let end = chain.iter().map(|certificate| certificate.not_after.0).min()?;
+
         Some(Summary {
-            validity: chain.iter().map(|it| it.not_before.0).max()?
-                ..=chain.iter().map(|it| it.not_after.0).min()?,
+            validity: start..=end,
             issuer: Issuer {
                 common_name: last.issuer.common_name.clone(),
                 key_id: last.extensions.authority_key_id.clone(),

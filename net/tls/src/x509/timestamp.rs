@@ -34,15 +34,18 @@ fn parse(tag: u8, text: &[u8]) -> Option<Timestamp> {
     let (digits, zone) = text.split_at(text.iter().position(|byte| !byte.is_ascii_digit())?);
     let mut fields = digit_pairs(digits)?;
     if tag == UTC_TIME {
+        // A year of two digits lies between 1950 and 2049 (RFC 5280).
         fields.insert(0, if *fields.first()? < 50 { 20 } else { 19 });
         if fields.len() == 6 {
             fields.push(0);
         }
     }
+
     let [century, year, month, day, hour, minute, second] = fields[..] else { return None };
     let year = i32::from(century) * 100 + i32::from(year);
     let date = Date::from_calendar_date(year, Month::try_from(month).ok()?, day).ok()?;
     let local = date.with_hms(hour, minute, second).ok()?.assume_utc().unix_timestamp();
+
     let offset = match (zone[0], &digit_pairs(&zone[1..])?[..]) {
         (b'Z', []) => 0,
         (sign @ (b'+' | b'-'), &[hours @ 0..=24, minutes @ 0..60]) if hours + minutes > 0 => {
