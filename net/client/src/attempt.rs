@@ -25,6 +25,7 @@ impl Attempt {
         if ended && self.call.deadline_reached() {
             return Error::DeadlineExceeded;
         }
+
         if status.source().is_some() {
             self.balancer.report_broken(&self.picked, status);
             return Error::connection_lost();

@@ -80,10 +80,13 @@ impl Balancer {
     /// Waits until an endpoint is connected, and returns the next one in round-robin order. Needs a tokio runtime.
     pub(crate) async fn pick(&self) -> Picked {
         self.start();
+
         loop {
+            // Register before looking at the table: `notify_waiters` wakes only the callers that already wait.
             let changed = self.shared.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
+
             if let Some(picked) = self.shared.table().pick() {
                 return picked;
             }
@@ -98,6 +101,7 @@ impl Balancer {
         if let Some(text) = tls_text(error) {
             self.shared.table().last_error = Some(format!("error reading server preface: {text}"));
         }
+
         if self.shared.table().invalidate(picked.slot, picked.generation) {
             self.shared.broken[picked.slot].notify_one();
         }
@@ -113,6 +117,7 @@ impl Balancer {
         if tasks.is_some() {
             return;
         }
+
         let mut set = JoinSet::new();
         for (slot, text) in self.config.endpoints.iter().enumerate() {
             set.spawn(keep_connected(
@@ -138,6 +143,7 @@ impl Table {
         let slot =
             (0..count).map(|step| (self.next + step) % count).find(|i| self.slots[*i].channel.is_some())?;
         self.next = (slot + 1) % count;
+
         let Slot { channel, generation } = &self.slots[slot];
         channel.clone().map(|channel| Picked { channel, slot, generation: *generation })
     }
@@ -163,6 +169,7 @@ async fn keep_connected(shared: Arc<Shared>, slot: usize, endpoint: Endpoint, co
             Ok(channel) => {
                 shared.table().publish(slot, channel);
                 shared.changed.notify_waiters();
+
                 shared.broken[slot].notified().await;
                 pause = BACKOFF_FIRST;
             }
@@ -170,6 +177,7 @@ async fn keep_connected(shared: Arc<Shared>, slot: usize, endpoint: Endpoint, co
                 log::debug!(target: config.logger, endpoint = config.endpoints[slot].as_str(), error = text.as_str();
                     "connection attempt failed");
                 shared.table().last_error = Some(text);
+
                 tokio::time::sleep(pause).await;
                 pause = pause.mul_f64(BACKOFF_FACTOR).min(BACKOFF_MAX);
             }

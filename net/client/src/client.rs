@@ -74,17 +74,20 @@ impl Client {
     /// The configuration is invalid, or the login is refused or exceeds the dial timeout.
     pub async fn connect(mut config: Config) -> Result<Client, Error> {
         config.validate()?;
+
         config.tls = match (Endpoint::parse(&config.endpoints[0]).security, config.tls) {
             (Security::Disabled, _) => None,
             (Security::Required, None) => Some(Tls::new(Settings::default()).map_err(Error::Tls)?),
             (Security::Required | Security::IfConfigured, tls) => tls,
         };
+
         let balancer = Arc::new(Balancer::new(&config));
         let call = if config.dial_timeout.is_zero() {
             CallOptions::default()
         } else {
             CallOptions::with_timeout(config.dial_timeout)
         };
+
         let inner = Arc::new(Inner { config, balancer, token: Mutex::new(None) });
         let client = Client { inner, token: None };
         client.log_in(call).await?;
@@ -145,6 +148,7 @@ impl Client {
         if self.inner.config.disable_retries {
             return self.attempt(path, call, request);
         }
+
         Box::pin(async move {
             let mut attempt = 0;
             loop {
@@ -152,6 +156,7 @@ impl Client {
                     Ok(response) => return Ok(response),
                     Err(error) => error,
                 };
+
                 self.log_failure(path, attempt, &error);
                 attempt += 1;
                 if attempt == MAX_ATTEMPTS || !self.should_retry(retryable, call, &error).await? {
@@ -178,11 +183,13 @@ impl Client {
         Resp: Message + Default + 'static,
     {
         self.log_in(call).await?;
+
         let open = |mut grpc: Grpc<Channel>, first: Unsent<Req>| async move {
             let (queue, requests) = mpsc::channel(STREAM_QUEUE);
             let request = self.request(call, first.chain(ReceiverStream::new(requests)));
             Ok((queue, grpc.streaming(request, path(method.path), ProstCodec::<Req, Resp>::default()).await?))
         };
+
         let (current, (queue, response)) = self.send(call, first, open).await?;
         Ok((Sender::new(queue), Receiver::new(current, response.into_inner())))
     }
@@ -218,6 +225,7 @@ impl Client {
     fn attempt(&self, at: &'static str, call: CallOptions, request: Raw) -> Boxed<'_, Raw> {
         Box::pin(async move {
             self.check_size(&request)?;
+
             let unary = |mut grpc: Grpc<Channel>, request| async move {
                 grpc.client_streaming(
                     self.request(call, request),
@@ -226,7 +234,8 @@ impl Client {
                 )
                 .await
             };
-            Ok(self.send(call, request, unary).await?.1.into_inner())
+            let (_, response) = self.send(call, request, unary).await?;
+            Ok(response.into_inner())
         })
     }
 
@@ -248,7 +257,12 @@ impl Client {
                 Ok(started) => return Ok((current, started)),
                 Err(status) => current.error(&status),
             };
-            message = unsent.withdraw().filter(|_| error == Error::connection_lost()).ok_or(error)?;
+
+            // Withdraw the message after any error, so that the connection cannot send it later.
+            message = match unsent.withdraw() {
+                Some(message) if error == Error::connection_lost() => message,
+                _ => return Err(error),
+            };
             self.pause_before(attempt, call).await?;
         }
         Err(Error::connection_lost())
@@ -261,6 +275,7 @@ impl Client {
             let mut grpc = Grpc::new(picked.channel.clone())
                 .max_decoding_message_size(self.inner.config.recv_limit())
                 .max_encoding_message_size(usize::MAX);
+
             match call.bound(grpc.ready()).await? {
                 Ok(()) => {
                     let balancer = Arc::clone(&self.inner.balancer);
@@ -276,6 +291,7 @@ impl Client {
         if let Some(deadline) = call.deadline {
             request.set_timeout(deadline.saturating_duration_since(Instant::now()));
         }
+
         let metadata = request.metadata_mut();
         metadata.insert("client-api-version", AsciiMetadataValue::from_static(crate::API_VERSION));
         if call.ignores_certificate {
@@ -346,12 +362,14 @@ impl Client {
                         if !error.is(EtcdError::AuthNotEnabled) {
                             return Err(error);
                         }
+                        // A cluster without authentication needs no token.
                         String::new()
                     }
                 }
             }
         };
-        let value = AsciiMetadataValue::try_from(token.as_str()).ok().filter(|_| !token.is_empty());
+
+        let value = if token.is_empty() { None } else { AsciiMetadataValue::try_from(token.as_str()).ok() };
         *lock(&self.inner.token) = value;
         Ok(())
     }
@@ -366,6 +384,7 @@ impl Client {
                  \"{dial}\""
             );
         }
+
         log::warn!(target: self.inner.config.logger, target = self.target_name().as_str(), method = method,
             attempt = attempt, error = text.as_str(); "retrying of unary invoker failed");
     }

@@ -71,6 +71,13 @@ impl Tls {
     }
 }
 
+/// The timing of a connection's HTTP/2 pings.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Pings {
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
+}
+
 impl Default for Config {
     fn default() -> Config {
         Config {
@@ -109,11 +116,15 @@ impl Config {
         if self.max_recv_bytes == 0 { DEFAULT_MAX_RECV_BYTES } else { self.max_recv_bytes }
     }
 
-    /// Ping interval and timeout, or `None` when pings are off.
-    pub(crate) fn keepalive(&self) -> Option<(Duration, Duration)> {
+    /// Returns `None` if pings are off.
+    pub(crate) fn keepalive(&self) -> Option<Pings> {
+        if self.keepalive_time.is_zero() {
+            return None;
+        }
+
         let timeout =
             if self.keepalive_timeout.is_zero() { DEFAULT_KEEPALIVE_TIMEOUT } else { self.keepalive_timeout };
-        (!self.keepalive_time.is_zero()).then(|| (self.keepalive_time.max(MIN_KEEPALIVE_TIME), timeout))
+        Some(Pings { interval: self.keepalive_time.max(MIN_KEEPALIVE_TIME), timeout })
     }
 }
 
@@ -141,9 +152,12 @@ mod tests {
 
     #[test]
     fn pings_are_never_faster_than_grpc_allows() {
-        assert_eq!(Config::default().keepalive(), Some((MIN_KEEPALIVE_TIME, Duration::from_secs(6))));
+        assert_eq!(
+            Config::default().keepalive(),
+            Some(Pings { interval: MIN_KEEPALIVE_TIME, timeout: Duration::from_secs(6) })
+        );
         let unset = Config { keepalive_timeout: Duration::ZERO, ..Config::default() };
-        assert_eq!(unset.keepalive().unwrap().1, Duration::from_secs(20));
+        assert_eq!(unset.keepalive().unwrap().timeout, Duration::from_secs(20));
         let off = Config { keepalive_time: Duration::ZERO, ..Config::default() };
         assert_eq!(off.keepalive(), None);
     }

@@ -40,6 +40,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 /// refuse the client's certificate. The error messages are grpc-go's.
 pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Channel, String> {
     let builder = builder(endpoint, config)?;
+
     let address = endpoint.address.clone();
     let tls = config.tls.clone();
     let host = endpoint.host().to_owned();
@@ -55,6 +56,7 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
             Ok::<_, io::Error>(TokioIo::new(PrefaceReporter { stream: stream.await?, first_read }))
         }
     });
+
     let attempt = async {
         let channel = builder.connect_with_connector(connector).await;
         let channel = channel.map_err(|error| dial_text(&endpoint.address, &error))?;
@@ -74,10 +76,11 @@ fn builder(endpoint: &Endpoint, config: &Config) -> Result<tonic::transport::End
         .map_err(|error| format!("invalid target address {name}, {error}"))?
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
-    if let Some((time, timeout)) = config.keepalive() {
+
+    if let Some(pings) = config.keepalive() {
         builder = builder
-            .http2_keep_alive_interval(time)
-            .keep_alive_timeout(timeout)
+            .http2_keep_alive_interval(pings.interval)
+            .keep_alive_timeout(pings.timeout)
             .keep_alive_while_idle(config.keepalive_idle);
     }
     Ok(builder)
@@ -108,6 +111,7 @@ impl AsyncRead for PrefaceReporter {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
+
         if let Some(first_read) = self.first_read.take() {
             let _receiver_dropped = first_read.send(match &read {
                 Ok(()) => check_preface(&buffer.filled()[before..]),
@@ -124,6 +128,7 @@ fn check_preface(first_bytes: &[u8]) -> Result<(), String> {
     const SETTINGS: u8 = 4;
     match first_bytes {
         [] => Err("EOF".to_owned()),
+        // A frame begins with a length of three bytes, and then its type.
         [0] | [0, _] | [0, _, _] | [0, _, _, SETTINGS, ..] => Ok(()),
         _ => Err("first frame received is not a setting frame".to_owned()),
     }
@@ -175,9 +180,11 @@ pub(crate) async fn open(
         Address::Unix(path) => Box::new(UnixStream::connect(path).await?),
     };
     let Some(tls) = tls else { return Ok(stream) };
+
     let name = tls.connector.name_of(&host).map_err(io::Error::other)?;
     let mut config = tls.connector.config();
     if protocol == Protocol::Http1 {
+        // The connector offers `h2`, which the server must not select for this connection.
         Arc::make_mut(&mut config).alpn_protocols.clear();
     }
     let connector = TlsConnector::from(config);
@@ -190,6 +197,7 @@ fn dial_text(address: &Address, error: &tonic::transport::Error) -> String {
     if let Some(text) = tls_text(error) {
         return format!("transport: authentication handshake failed: {text}");
     }
+
     let cause = causes(error).pop().expect("the error itself");
     let text = cause.downcast_ref().map_or_else(|| cause.to_string(), notation::os_error);
     let network = match address {

@@ -35,8 +35,10 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if is_unspecified_host(host) {
         return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
     }
+
     let found: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
     let mut ordered = found.clone();
+    // The key is an address's position within its own family, so the stable sort alternates the families.
     ordered.sort_by_key(|this| {
         found
             .iter()
@@ -55,10 +57,12 @@ where
     let mut untried = addresses.into_iter();
     let mut attempts = JoinSet::new();
     let mut failure = None;
+
     loop {
         if let Some(address) = untried.next() {
             attempts.spawn(connect(address));
         }
+
         match tokio::time::timeout(ATTEMPT_DELAY, attempts.join_next()).await {
             Ok(Some(attempt)) => match attempt? {
                 Ok(connection) => return Ok(connection),

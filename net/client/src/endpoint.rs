@@ -50,15 +50,15 @@ impl Endpoint {
                 security,
             };
         }
-        let parts = UrlParts::parse(text).ok().filter(|_| text.contains("://"));
-        let (host, name, security) = match &parts {
-            Some(UrlParts { scheme, host, .. }) => match scheme.as_str() {
-                "http" => (host.as_str(), host.as_str(), Security::Disabled),
-                "https" => (host.as_str(), host.as_str(), Security::Required),
-                _ => (text, host.as_str(), Security::IfConfigured),
-            },
-            None => (text, text, Security::IfConfigured),
+
+        let parts = if text.contains("://") { UrlParts::parse(text).ok() } else { None };
+        let name = parts.as_ref().map_or(text, |parts| parts.host.as_str());
+        let (host, security) = match parts.as_ref().map(|parts| parts.scheme.as_str()) {
+            Some("http") => (name, Security::Disabled),
+            Some("https") => (name, Security::Required),
+            _ => (text, Security::IfConfigured),
         };
+
         let server_name = match split_host_port(name) {
             Some(("", port)) => format!("localhost:{port}"),
             // Drop an IPv6 zone, which has no meaning for the server.

@@ -48,12 +48,15 @@ const NO_PASSWORD_USER: &str = "auth: authentication failed, password was given 
 
 /// The messages that are printed without gRPC's prefix.
 static KNOWN: LazyLock<HashSet<&'static str>> = LazyLock::new(|| {
+    const MESSAGE: usize = 3;
+    const GO_CLIENT_KNOWN: usize = 5;
+
     CONTRACT
         .lines()
         .skip(1)
         .filter_map(|line| {
             let columns: Vec<&str> = line.split('\t').collect();
-            (columns.len() > 5 && columns[5] == "yes").then(|| columns[3])
+            (columns.get(GO_CLIENT_KNOWN) == Some(&"yes")).then(|| columns[MESSAGE])
         })
         .collect()
 });
@@ -82,6 +85,7 @@ impl Error {
         if KNOWN.contains(message) {
             return Error::Etcd { code, message: message.to_owned() };
         }
+
         if let Some((found, limit)) = decode_limit(message) {
             return Error::Status {
                 code: Code::ResourceExhausted,
@@ -152,6 +156,7 @@ impl Error {
         else {
             return false;
         };
+
         let message = message.rsplit_once(" desc = ").map_or(message.as_str(), |(_, inner)| inner);
         message == error.message()
             || message

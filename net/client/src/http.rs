@@ -39,9 +39,12 @@ pub async fn request(
 ) -> Result<Page, Error> {
     let endpoint = Endpoint::parse(endpoint);
     let mut head = format!("{method} {path} HTTP/1.0\r\nContent-Length: 0\r\n");
-    head.extend(
-        client.token().and_then(|token| Some(format!("Authorization: {}\r\n", token.to_str().ok()?))),
-    );
+    if let Some(token) = client.token()
+        && let Ok(token) = token.to_str()
+    {
+        head += &format!("Authorization: {token}\r\n");
+    }
+
     let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), &head)).await?;
     fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
 }
@@ -57,7 +60,7 @@ fn unexpected(status_line: &str) -> io::Error {
 }
 
 fn tls_for(client: &Client, endpoint: &Endpoint) -> Option<Tls> {
-    client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled)
+    if endpoint.security == Security::Disabled { None } else { client.config().tls.clone() }
 }
 
 /// Fetches a page without a token, through `HTTP_PROXY` if that applies. Any status but 200 is an error.
@@ -66,12 +69,16 @@ pub(crate) async fn get_anonymously(client: &Client, endpoint: Endpoint, path: &
         (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
         _ => None,
     };
+
     let host = &endpoint.server_name;
-    let (address, origin, authorization) = match proxy {
-        Some(proxy) => (Address::Tcp(proxy.address), format!("http://{host}"), proxy.authorization),
-        None => (endpoint.address.clone(), String::new(), String::new()),
+    let (address, head) = match proxy {
+        // A request to a proxy names the whole URL.
+        Some(HttpProxy { address, authorization }) => {
+            (Address::Tcp(address), format!("GET http://{host}{path} HTTP/1.0\r\n{authorization}"))
+        }
+        None => (endpoint.address.clone(), format!("GET {path} HTTP/1.0\r\n")),
     };
-    let head = format!("GET {origin}{path} HTTP/1.0\r\n{authorization}");
+
     let page = exchange(client, &endpoint, address, &head).await?;
     if page.status == 200 { Ok(page.body) } else { Err(unexpected(&page.status_line)) }
 }
@@ -80,10 +87,12 @@ pub(crate) async fn get_anonymously(client: &Client, endpoint: Endpoint, path: &
 async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: &str) -> io::Result<Page> {
     let opened = open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
     let mut stream = opened.map_err(tls::with_go_error_text)?;
+
     // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
     let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
     stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
     stream.flush().await?;
+
     let mut response = String::new();
     stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;
     let status_line = response.lines().next().unwrap_or_default().to_owned();
@@ -98,5 +107,6 @@ async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: 
 
 fn date(head: &str) -> Option<SystemTime> {
     let mut headers = head.lines().filter_map(|line| line.split_once(':'));
-    httpdate::parse_http_date(headers.find(|(name, _)| name.eq_ignore_ascii_case("date"))?.1).ok()
+    let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case("date"))?;
+    httpdate::parse_http_date(value).ok()
 }

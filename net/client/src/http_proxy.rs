@@ -31,8 +31,10 @@ impl HttpProxy {
             let values = [name, &name.to_lowercase()].map(std::env::var);
             values.into_iter().flatten().find(|value| !value.is_empty())
         };
-        HttpProxy::parse(&read(variable)?)
-            .filter(|_| !bypasses_proxy(target, &read("NO_PROXY").unwrap_or_default()))
+
+        let proxy = HttpProxy::parse(&read(variable)?)?;
+        let no_proxy = read("NO_PROXY").unwrap_or_default();
+        if bypasses_proxy(target, &no_proxy) { None } else { Some(proxy) }
     }
 
     fn parse(text: &str) -> Option<HttpProxy> {
@@ -41,6 +43,7 @@ impl HttpProxy {
         if split_host_port(&address).is_none() {
             address += if scheme == "https" { ":443" } else { ":80" };
         }
+
         let authorization = rest.rsplit_once('@').map_or_else(String::new, |(user, _)| {
             let user = if user.contains(':') { user.to_owned() } else { format!("{user}:") };
             let user: Vec<u8> = percent_encoding::percent_decode_str(&user).collect();
@@ -60,6 +63,7 @@ impl HttpProxy {
         let mut stream = dial::tcp(&self.address).await?;
         let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
         stream.write_all(request.as_bytes()).await?;
+
         // Read byte by byte, so as not to consume the server's data that may follow the head.
         let mut head = String::new();
         while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
@@ -68,6 +72,7 @@ impl HttpProxy {
             }
             head.push(stream.read_u8().await?.into());
         }
+
         let line = head.lines().next().unwrap_or_default();
         match line.split(' ').nth(1) {
             Some("200") => Ok(stream),
@@ -80,19 +85,23 @@ fn bypasses_proxy(target: &str, no_proxy: &str) -> bool {
     let target = target.to_lowercase();
     let Some((host, port)) = split_host_port(&target) else { return true };
     let ip = host.split('%').next().and_then(|host| host.parse::<IpAddr>().ok());
+
     let matches = |rule: &str| {
         if let Some((network, bits)) = rule.split_once('/') {
             return ip.and_then(|ip| is_in_network(ip, network.parse().ok()?, bits.parse().ok()?))
                 == Some(true);
         }
+
         let (name, only_port) = split_host_port(rule).unwrap_or((rule, ""));
         let same_host = match (ip, name.strip_prefix("*.").or_else(|| name.strip_prefix('.'))) {
             (Some(ip), _) => name.parse() == Ok(ip),
             (None, Some(domain)) => host.ends_with(&format!(".{domain}")),
             (None, None) => !name.is_empty() && format!(".{host}").ends_with(&format!(".{name}")),
         };
-        rule == "*" || same_host && (only_port.is_empty() || only_port == port)
+        let same_port = only_port.is_empty() || only_port == port;
+        rule == "*" || (same_host && same_port)
     };
+
     let is_local =
         host == "localhost" || dial::is_unspecified_host(host) || ip.is_some_and(|ip| ip.is_loopback());
     is_local || no_proxy.to_lowercase().split(',').map(str::trim).any(matches)

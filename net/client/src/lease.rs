@@ -37,6 +37,7 @@ pub async fn keep_alive_once(
         if error.is_halt() {
             return Err(error);
         }
+
         // Without a pause, this loop would spin while the server is unavailable.
         tokio::time::sleep(RETRY_WAIT).await;
     }
@@ -84,9 +85,12 @@ impl KeepAlive {
                 tokio::time::sleep(RETRY_WAIT).await;
                 continue;
             };
+
+            // The server reports a lease that no longer exists with a TTL of 0, not with an error.
             if response.ttl <= 0 {
                 return None;
             }
+
             let ttl = Duration::from_secs(response.ttl.unsigned_abs());
             let now = Instant::now();
             self.due = now + ttl / 3;
@@ -98,11 +102,13 @@ impl KeepAlive {
     /// Waits until a renewal is due, sends it and returns the response; `None` if the stream is lost.
     async fn step(&mut self) -> Option<pb::LeaseKeepAliveResponse> {
         tokio::time::sleep_until(self.due).await;
+
         let request = pb::LeaseKeepAliveRequest { id: self.id };
         let (_, receiver) = match &mut self.stream {
             Some(stream) if self.in_flight => stream,
             Some(stream) => {
-                stream.0.send(request).await;
+                let (sender, _) = &*stream;
+                sender.send(request).await;
                 stream
             }
             None => {
@@ -111,6 +117,7 @@ impl KeepAlive {
                 self.stream.insert(opened.ok()?)
             }
         };
+
         self.in_flight = true;
         let response = receiver.next().await;
         self.in_flight = false;

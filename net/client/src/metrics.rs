@@ -92,17 +92,23 @@ impl Metrics {
 
     /// Reads the sum of the histograms whose buckets `is_wanted` selects.
     pub fn histogram(&self, name: &str, is_wanted: impl Fn(&Sample) -> bool) -> Histogram {
-        let buckets = self.samples(&format!("{name}_bucket")).filter(|sample| is_wanted(sample));
-        let mut buckets: Vec<(f64, f64)> =
-            buckets.filter_map(|sample| Some((sample.label("le").parse().ok()?, sample.value))).collect();
-        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let sum = |equal: &[(f64, f64)]| (equal[0].0, equal.iter().map(|(_, count)| count).sum());
-        Histogram(buckets.chunk_by(|a, b| a.0 == b.0).map(sum).collect())
+        let samples = self.samples(&format!("{name}_bucket")).filter(|sample| is_wanted(sample));
+        let bucket =
+            |sample: &Sample| Some(Bucket { bound: sample.label("le").parse().ok()?, count: sample.value });
+        let mut buckets: Vec<Bucket> = samples.filter_map(bucket).collect();
+        buckets.sort_by(|a, b| a.bound.total_cmp(&b.bound));
+
+        let sum = |equal: &[Bucket]| Bucket {
+            bound: equal[0].bound,
+            count: equal.iter().map(|bucket| bucket.count).sum(),
+        };
+        Histogram(buckets.chunk_by(|a, b| a.bound == b.bound).map(sum).collect())
     }
 }
 
 fn parse_line(line: &str) -> Option<(&str, Sample)> {
     let (name, mut rest) = line.split_at(line.find(['{', ' '])?);
+
     let mut labels = Vec::new();
     while let Some((key, quoted)) = rest.strip_prefix(['{', ',']).and_then(|rest| rest.split_once("=\"")) {
         let mut value = String::new();
@@ -114,48 +120,60 @@ fn parse_line(line: &str) -> Option<(&str, Sample)> {
                 c => value.push(c),
             }
         }
+
         labels.push((key.to_owned(), value));
         rest = chars.as_str();
     }
+
     let value: f64 = rest.trim_start_matches('}').split_whitespace().next()?.parse().ok()?;
     value.is_finite().then_some((name, Sample { labels, value }))
 }
 
-/// Each bucket's upper bound in seconds, and the number of samples up to it. The bounds ascend.
+/// Cumulative buckets, in the ascending order of their bounds.
 #[derive(Clone, Debug, Default)]
-pub struct Histogram(Vec<(f64, f64)>);
+pub struct Histogram(Vec<Bucket>);
+
+#[derive(Clone, Debug)]
+struct Bucket {
+    /// The upper bound, in seconds.
+    bound: f64,
+    /// The number of samples up to the bound.
+    count: f64,
+}
 
 impl Histogram {
     #[must_use]
     pub fn count(&self) -> f64 {
-        self.0.last().map_or(0.0, |(_, count)| *count)
+        self.0.last().map_or(0.0, |bucket| bucket.count)
     }
 
     /// Counts the samples that are certainly longer than `seconds`.
     #[must_use]
     pub fn count_above(&self, seconds: f64) -> f64 {
-        self.0.iter().find(|(bound, _)| *bound >= seconds).map_or(0.0, |(_, count)| self.count() - count)
+        let bucket = self.0.iter().find(|bucket| bucket.bound >= seconds);
+        bucket.map_or(0.0, |bucket| self.count() - bucket.count)
     }
 
     /// Returns the highest bound that more than half of the samples exceed, or 0.
     #[must_use]
     pub fn median_floor(&self) -> f64 {
-        self.0.iter().rfind(|(_, count)| count * 2.0 < self.count()).map_or(0.0, |(bound, _)| *bound)
+        self.0.iter().rfind(|bucket| bucket.count * 2.0 < self.count()).map_or(0.0, |bucket| bucket.bound)
     }
 
     /// Returns the lowest bound that at least `share` of the samples do not exceed, or else the highest finite bound.
     #[must_use]
     pub fn quantile_ceiling(&self, share: f64) -> Option<f64> {
-        let mut finite = self.0.iter().filter(|(bound, _)| bound.is_finite() && self.count() > 0.0);
-        let found = finite.clone().find(|(_, count)| *count >= share * self.count());
-        Some(found.or(finite.next_back())?.0)
+        let mut finite = self.0.iter().filter(|bucket| bucket.bound.is_finite() && self.count() > 0.0);
+        let found = finite.clone().find(|bucket| bucket.count >= share * self.count());
+        Some(found.or(finite.next_back())?.bound)
     }
 
     /// Returns the samples that `earlier` lacks.
     #[must_use]
     pub fn since(&self, earlier: &Histogram) -> Histogram {
+        let pairs = self.0.iter().zip(&earlier.0);
         Histogram(
-            self.0.iter().zip(&earlier.0).map(|((bound, now), (_, then))| (*bound, now - then)).collect(),
+            pairs.map(|(now, then)| Bucket { bound: now.bound, count: now.count - then.count }).collect(),
         )
     }
 }

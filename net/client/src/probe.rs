@@ -23,6 +23,7 @@ pub async fn lacks_tls(client: &Client, endpoint: &str) -> bool {
     let Ok(tls) = Tls::new(tls::Settings { insecure_skip_verify: true, ..Default::default() }) else {
         return false;
     };
+
     let endpoint = Endpoint::parse(endpoint);
     match open(endpoint.address.clone(), endpoint.host().to_owned(), Some(tls), Protocol::Http2).await {
         Ok(_) => true,

@@ -47,6 +47,7 @@ impl Ticket {
     pub async fn enqueue(client: &Client, name: &[u8], lease: i64, value: &[u8]) -> Result<Ticket, Error> {
         let prefix = [name, b"/"].concat();
         let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
+
         let put = pb::PutRequest {
             key: key.clone().into(),
             value: value.to_vec().into(),
@@ -60,6 +61,7 @@ impl Ticket {
             failure: vec![operation(Request::RequestRange(get))],
         };
         let response = client.call(&method::TXN, CallOptions::default(), request).await?;
+
         let revision = match response.responses.first().and_then(|part| part.response.as_ref()) {
             // The lease already has a key in this queue, and keeps that position.
             Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.create_revision),
@@ -86,6 +88,7 @@ impl Ticket {
     async fn wait_for_older_keys(&self) -> Result<bool, Error> {
         let mut waited = false;
         loop {
+            // Watch only the next older key, so that a deletion wakes one waiter and not all of them.
             let request = pb::RangeRequest {
                 max_create_revision: self.revision - 1,
                 ..first_by_creation(&self.prefix, SortOrder::Descend)
@@ -95,6 +98,7 @@ impl Ticket {
             if request.max_create_revision == 0 {
                 return Ok(waited);
             }
+
             let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
             let Some(older) = response.kvs.into_iter().next() else { return Ok(waited) };
             waited = true;
@@ -110,6 +114,7 @@ impl Ticket {
             ..pb::WatchCreateRequest::default()
         };
         watcher.create(request).await?;
+
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {
                 return Err(error);
@@ -163,6 +168,7 @@ impl Observer {
             if let Some(ready) = self.ready.pop_front() {
                 return Ok(ready);
             }
+
             match &mut self.head {
                 None => self.find_head().await?,
                 Some(watcher) => {
@@ -170,6 +176,7 @@ impl Observer {
                     if let Some(error) = notification.error() {
                         return Err(error);
                     }
+
                     for event in notification.events {
                         if event.r#type == EventType::Delete as i32 {
                             self.head = None;
@@ -191,6 +198,7 @@ impl Observer {
             Some(kv) => (header, kv),
             None => self.first_put(header).await?,
         };
+
         let mut watcher = Watcher::without_leader(&self.client);
         let request = pb::WatchCreateRequest {
             key: kv.key.clone(),
@@ -198,6 +206,7 @@ impl Observer {
             ..pb::WatchCreateRequest::default()
         };
         watcher.create(request).await?;
+
         self.head = Some(watcher);
         self.ready.push_back(range_response(header, kv));
         Ok(())
@@ -213,10 +222,12 @@ impl Observer {
             ..pb::WatchCreateRequest::default()
         };
         watcher.create(request).await?;
+
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {
                 return Err(error);
             }
+
             let put = notification.events.into_iter().find(|event| event.r#type == EventType::Put as i32);
             if let Some(kv) = put.and_then(|event| event.kv) {
                 // Use this event's revision, so that the next watch sees any later events of this notification.

@@ -39,6 +39,7 @@ where
     ) -> Result<Self, Error> {
         client.log_in(call).await?;
         let receiver = client.open(method, call, request.clone()).await?;
+
         Ok(ServerStream {
             client: client.clone(),
             method: *method,

@@ -85,6 +85,7 @@ impl Notification {
         if !self.canceled {
             return None;
         }
+
         if self.cancel_reason.is_empty() {
             return Some(Error::of(EtcdError::FutureRevision));
         }
@@ -147,6 +148,8 @@ impl Watcher {
         let number = self.watches.len();
         self.watches.push(Watch { request, created_once: false });
         self.waiting.push_back(number);
+
+        // If other watches wait, this one is created when the server has confirmed them.
         if self.waiting.len() == 1 {
             self.create_next().await?;
         }
@@ -171,6 +174,7 @@ impl Watcher {
             if self.waiting.is_empty() && self.active.is_empty() {
                 return None;
             }
+
             if self.stream.is_none() {
                 self.reopen().await;
                 continue;
@@ -190,15 +194,18 @@ impl Watcher {
     pub fn read_ahead(mut self) -> mpsc::UnboundedReceiver<Notification> {
         let (sender, receiver) = mpsc::unbounded_channel();
         tokio::spawn(async move {
-            while let Some((_, notification)) = self.next().await
-                && sender.send(notification).is_ok()
-            {}
+            while let Some((_, notification)) = self.next().await {
+                if sender.send(notification).is_err() {
+                    break;
+                }
+            }
         });
         receiver
     }
 
     async fn handle_response(&mut self, response: pb::WatchResponse) {
         self.backoff = BACKOFF_FIRST;
+
         if response.created {
             self.created(response);
             if let Err(error) = self.create_next().await {
@@ -206,12 +213,14 @@ impl Watcher {
             }
             return;
         }
+
         let id = response.watch_id;
         if response.canceled && response.compact_revision == 0 {
             // A cancellation that is not caused by compaction ends the watch without a notification.
             self.active.remove(&id);
             return;
         }
+
         let numbers: Vec<WatchNumber> = if id == BROADCAST {
             self.active.values().copied().collect()
         } else {
@@ -232,11 +241,14 @@ impl Watcher {
             self.ready.push_back((number, Notification::closed(error)));
             return;
         }
+
         self.active.insert(response.watch_id, number);
         let watch = &mut self.watches[number];
+        // A resumed watch keeps its start revision, and is not announced a second time.
         if std::mem::replace(&mut watch.created_once, true) {
             return;
         }
+
         let header = response.header.unwrap_or_default();
         if watch.request.start_revision == 0 {
             // If the stream is lost before the first event, the watch resumes after the revision at which it began.
@@ -256,6 +268,7 @@ impl Watcher {
             None => self.watches[number].request.start_revision.max(header.revision + 1),
         };
         self.watches[number].request.start_revision = next;
+
         let notification = Notification {
             header,
             created: false,
@@ -281,6 +294,7 @@ impl Watcher {
             sender.send(request).await;
             return Ok(());
         }
+
         loop {
             match self.client.duplex(&method::WATCH, self.call, request.clone()).await {
                 Ok(stream) => {
@@ -310,6 +324,7 @@ impl Watcher {
         self.stream = None;
         let active = std::mem::take(&mut self.active);
         self.waiting.extend(active.into_values());
+
         if error.is_halt() || error.is(EtcdError::NoLeader) {
             for number in std::mem::take(&mut self.waiting) {
                 self.ready.push_back((number, Notification::closed(error.clone())));
