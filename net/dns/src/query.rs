@@ -40,6 +40,7 @@ pub(crate) fn records(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<
         let failed = |reason: &str| format!("lookup {name} on {server}: {reason}");
         match exchange(name, kind, *server) {
             Ok(Some(records)) if !records.is_empty() => return Ok(records),
+            // This answer is final, so the other servers are not asked.
             Ok(Some(_)) => return Err(failed("no such host")),
             Ok(None) => last_error = failed("server misbehaving"),
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
@@ -59,20 +60,24 @@ fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec
     let owner = Name::new(name).map_err(io::Error::other)?;
     request.questions.push(Question::new(owner, kind.into(), CLASS::IN.into(), false));
     let encoded = request.build_bytes_vec().map_err(io::Error::other)?;
+
     let mut response = exchange_udp(server, &encoded)?;
-    if !Packet::parse(&response).is_ok_and(|packet| !packet.has_flags(PacketFlag::TRUNCATION)) {
+    let is_complete = Packet::parse(&response).is_ok_and(|packet| !packet.has_flags(PacketFlag::TRUNCATION));
+    if !is_complete {
         response = exchange_tcp(server, &encoded)?;
     }
+
     let Ok(response) = Packet::parse(&response) else { return Ok(None) };
-    let is_valid = response.id() == request.id()
+    let question = response.questions.first();
+    let answers_request = response.id() == request.id()
         && response.has_flags(PacketFlag::RESPONSE)
-        && response
-            .questions
-            .first()
-            .is_some_and(|question| question.qname.to_string().eq_ignore_ascii_case(name))
-        && matches!(response.rcode(), RCODE::NoError | RCODE::NameError);
+        && question.is_some_and(|question| question.qname.to_string().eq_ignore_ascii_case(name));
+    if !answers_request || !matches!(response.rcode(), RCODE::NoError | RCODE::NameError) {
+        return Ok(None);
+    }
+
     let records = response.answers.into_iter().map(|record| record.rdata.into_owned());
-    Ok(is_valid.then(|| records.filter(|data| data.type_code() == kind).collect()))
+    Ok(Some(records.filter(|data| data.type_code() == kind).collect()))
 }
 
 fn exchange_udp(server: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
@@ -81,6 +86,7 @@ fn exchange_udp(server: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let socket = UdpSocket::bind((local, 0))?;
     socket.connect(server)?;
     socket.set_read_timeout(Some(TIMEOUT))?;
+
     socket.send(request)?;
     let mut response = [0; DATAGRAM_BYTES_MAX];
     let length = socket.recv(&mut response)?;
@@ -95,9 +101,8 @@ fn exchange_tcp(server: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 fn write_message(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
-    stream.write_all(
-        &[&u16::try_from(message.len()).map_err(io::Error::other)?.to_be_bytes(), message].concat(),
-    )
+    let length = u16::try_from(message.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&length.to_be_bytes(), message].concat())
 }
 
 fn read_message(stream: &mut TcpStream) -> io::Result<Vec<u8>> {

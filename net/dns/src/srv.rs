@@ -22,6 +22,7 @@ pub struct Target {
 /// Both the `https` and the `http` lookup failed. The text is etcd's.
 pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)>, String> {
     let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
+
     let mut endpoints = Vec::new();
     let mut errors = Vec::new();
     for (scheme, service) in [("https", "etcd-client-ssl"), ("http", "etcd-client")] {
@@ -32,10 +33,11 @@ pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)
             Err(error) => errors.push(error),
         }
     }
-    match endpoints.is_empty() {
-        true => Err(format!("dns lookup errors: {}", errors.join(" and "))),
-        false => Ok(endpoints),
+
+    if endpoints.is_empty() {
+        return Err(format!("dns lookup errors: {}", errors.join(" and ")));
     }
+    Ok(endpoints)
 }
 
 /// Returns the targets of `_service._tcp.domain`, sorted by priority. The list is never empty.
@@ -46,10 +48,12 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     let configuration = query::configuration();
     let name = format!("_{service}._tcp.{domain}");
     let servers = query::name_servers(&configuration);
+
     let mut failure = String::new();
     for candidate in candidates(&name, &configuration) {
         match query_targets(&candidate, &servers) {
             Ok(targets) => return Ok(targets),
+            // Report the error for the name that the user gave, not for a name with a search domain.
             Err(error) if candidate == name.trim_end_matches('.') => failure = error,
             Err(_) => {}
         }
@@ -64,10 +68,12 @@ fn candidates(name: &str, configuration: &str) -> Vec<String> {
     if let Some(absolute) = name.strip_suffix('.') {
         return vec![absolute.to_owned()];
     }
+
     let mut names = Vec::new();
     let mut ndots = 1;
     for mut words in configuration.lines().map(str::split_whitespace) {
         match words.next() {
+            // In resolv.conf(5), the last of these lines replaces the earlier ones.
             Some("search" | "domain") => {
                 let domains =
                     words.map(|domain| domain.trim_end_matches('.')).filter(|domain| !domain.is_empty());
@@ -79,6 +85,7 @@ fn candidates(name: &str, configuration: &str) -> Vec<String> {
             _ => {}
         }
     }
+
     let at = if name.matches('.').count() >= ndots { 0 } else { names.len() };
     names.insert(at, name.to_owned());
     names
@@ -97,6 +104,7 @@ fn query_targets(name: &str, servers: &[SocketAddr]) -> Result<Vec<Target>, Stri
             _ => None,
         })
         .collect();
+
     targets.sort();
     Ok(targets)
 }
