@@ -38,12 +38,13 @@ pub struct Collector {
 impl Collector {
     /// Starts the thread. It connects when it has the first batch.
     pub fn start(address: &str, service_name: &str, instance_id: &str) -> io::Result<Collector> {
-        let (batches, queue) = channel(1);
         let mut attributes = vec![KeyValue::new("service.name", service_name)];
         if !instance_id.is_empty() {
             attributes.push(KeyValue::new("service.instance.id", instance_id));
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
+
+        let (batches, queue) = channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let thread = thread::Builder::new().name("collector".into()).spawn(move || {
             runtime.block_on(export(&endpoint, Resource { attributes }, queue));
@@ -62,8 +63,11 @@ impl Collector {
     /// Sends the remaining batches and joins the thread.
     pub fn finish(self, last: impl Iterator<Item = Vec<ScopeSpans>>) {
         for batch in last.filter(|batch| !batch.is_empty()) {
+            // Sending fails only if the thread has ended.
             let _ = self.batches.blocking_send(batch);
         }
+
+        // The thread ends once its queue is closed and empty.
         drop(self.batches);
         let _ = self.thread.join();
     }
@@ -74,9 +78,11 @@ impl Collector {
 async fn export(endpoint: &Endpoint, resource: Resource, mut batches: Receiver<Vec<ScopeSpans>>) {
     let connect = || Grpc::new(endpoint.connect_lazy());
     let mut collector = connect();
+
     while let Some(scope_spans) = batches.recv().await {
         let resource_spans = vec![ResourceSpans { resource: Some(resource.clone()), scope_spans }];
         let request = ExportRequest { resource_spans };
+
         let attempts = async {
             match send(&mut collector, request.clone()).await {
                 // A status that the collector sent has no source.
@@ -91,6 +97,7 @@ async fn export(endpoint: &Endpoint, resource: Resource, mut batches: Receiver<V
             collector = connect();
             Err(Status::deadline_exceeded("the collector did not respond in time"))
         });
+
         match outcome {
             Ok(ExportResponse { partial_success: Some(part) }) if part.rejected_spans > 0 => {
                 let rejected = part.rejected_spans;
