@@ -260,9 +260,12 @@ impl Connection {
     fn send_pending(&mut self) {
         while let Some(first) = self.pending.front_mut() {
             let rest = &first.bytes[first.sent..];
-            let Some(call) = self.calls.get_mut(&first.stream).filter(|_| !rest.is_empty()) else {
-                self.pending.pop_front();
-                continue;
+            let call = match self.calls.get_mut(&first.stream) {
+                Some(call) if !rest.is_empty() => call,
+                _ => {
+                    self.pending.pop_front();
+                    continue;
+                }
             };
             let length = rest.len().min(frame_limit(self.window, call));
             if length == 0 {

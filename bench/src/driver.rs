@@ -24,8 +24,10 @@ pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a load runs before the measurement begins.
 pub const WARM_UP: Duration = Duration::from_millis(500);
 const EVENTS_PER_TURN: usize = 1024;
-/// The number of connections, and the number of calls in flight, with which [`fill`] writes keys.
-const FILL: (usize, usize) = (10, 1000);
+/// The number of connections on which [`fill`] writes keys.
+const FILL_CONNECTIONS: usize = 10;
+/// The number of calls that [`fill`] keeps in flight.
+const FILL_IN_FLIGHT: usize = 1000;
 const TIMER: Token = Token(usize::MAX);
 
 /// A set of connections that are polled together.
@@ -242,9 +244,9 @@ impl Request {
 
 /// Puts each key in `numbers` once, with a value of `value_bytes` bytes.
 pub fn fill(server: &Subject, mut numbers: Range<u64>, value_bytes: usize) -> io::Result<()> {
-    let mut driver = Driver::connect(&server.target(), FILL.0)?;
+    let mut driver = Driver::connect(&server.target(), FILL_CONNECTIONS)?;
     let count = numbers.end - numbers.start;
-    complete(&mut driver, FILL.1, count, &mut |body| {
+    complete(&mut driver, FILL_IN_FLIGHT, count, &mut |body| {
         Request::for_key(numbers.next().expect("one call for each key"), value_bytes, true, body)
     })
 }

@@ -10,11 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-/// The number of watchers that receive an event for every put, and the number of streams that carry them. The client
-/// never reads these events.
-const UNREAD_WATCHERS: (usize, usize) = (20_000, 100);
-/// The number of watchers on keys that are not written, and the number of streams that carry them.
-const IDLE_WATCHERS: (usize, usize) = (50_000, 100);
+/// The number of watchers that receive an event for every put. The client never reads these events.
+const UNREAD_WATCHERS: usize = 20_000;
+/// The number of watchers on keys that are not written.
+const IDLE_WATCHERS: usize = 50_000;
+/// The number of streams that carry each of these two groups of watchers.
+const WATCH_STREAMS: usize = 100;
 /// The number of clients that read all keys at once.
 const LISTS: usize = 5;
 const LISTED_KEYS: u64 = 183_000;
@@ -34,8 +35,8 @@ const TURN: Duration = Duration::from_secs(1);
 pub fn run(server: &Subject, puts: &dyn Fn() -> io::Result<Measurement>) -> io::Result<Figures> {
     let alone = puts()?;
     let watched = {
-        let _unread = watch(server, UNREAD_WATCHERS, 0)?;
-        let _idle = watch(server, IDLE_WATCHERS, WRITE_KEYS)?;
+        let _unread = watch(server, UNREAD_WATCHERS, WATCH_STREAMS, 0)?;
+        let _idle = watch(server, IDLE_WATCHERS, WATCH_STREAMS, WRITE_KEYS)?;
         // The first run fills the socket buffers, which hold many megabytes each.
         puts()?;
         puts()?
@@ -79,7 +80,7 @@ pub fn run(server: &Subject, puts: &dyn Fn() -> io::Result<Measurement>) -> io::
 
 /// Creates `watchers` watchers on `streams` streams, then stops reading. If `first` is 0, every watcher covers all
 /// [`WRITE_KEYS`] keys. Otherwise watcher `n` covers only key number `first + n`.
-fn watch(server: &Subject, (watchers, streams): (usize, usize), first: u64) -> io::Result<Driver> {
+fn watch(server: &Subject, watchers: usize, streams: usize, first: u64) -> io::Result<Driver> {
     let mut driver = Driver::connect(&server.target(), streams)?;
     let opened: Vec<u32> = driver.connections.iter_mut().map(|c| c.open(path::WATCH, 0)).collect();
     for watcher in 0..watchers {

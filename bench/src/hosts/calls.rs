@@ -61,7 +61,9 @@ pub fn open_loop(
     let mut next = Some(begun);
     while next.is_some() || latencies.len() < scheduled.len() {
         let left = next.map_or(driver::STALL_TIMEOUT, |due| due.saturating_duration_since(Instant::now()));
-        if let Some(due) = next.filter(|_| left <= POLL_STEP) {
+        if let Some(due) = next
+            && left <= POLL_STEP
+        {
             thread::sleep(left);
             let (path, body) = call(scheduled.len() as u64);
             driver.connections[0].call(path, &body, scheduled.len() as u32);

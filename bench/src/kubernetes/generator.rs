@@ -362,7 +362,9 @@ impl Generator {
         let is_put = kind != Kind::PodDeletion;
         object.is_being_written = false;
         // Deleting a pod whose creation has failed changes nothing.
-        if let Some(revision) = revision.filter(|_| is_put || object.exists) {
+        if let Some(revision) = revision
+            && (is_put || object.exists)
+        {
             object.revision = revision;
             object.exists = is_put;
             self.digests[resource].add(call.object, revision, is_put.then_some(call.due));

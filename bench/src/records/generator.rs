@@ -147,8 +147,11 @@ impl<'a> Generator<'a> {
     fn send(&mut self, now: Duration) {
         loop {
             let due = driver::scheduled(self.sent, self.plan.rate);
+            if due > now {
+                return;
+            }
             let due_ms = due.as_millis() as u32;
-            let Some(client) = self.free_client(due_ms as usize).filter(|_| due <= now) else { return };
+            let Some(client) = self.free_client(due_ms as usize) else { return };
             let connection = &mut self.driver.connections[client];
 
             self.body.clear();

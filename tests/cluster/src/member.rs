@@ -229,7 +229,7 @@ impl<'a> Member<'a> {
             // The pages of Go etcd have data in that place.
             let was_sealed = sealed(&bytes[page.clone()]).is_some_and(|sealed| sealed == bytes[page.clone()]);
             bytes[at..at + to.len()].copy_from_slice(to);
-            if let Some(sealed) = sealed(&bytes[page.clone()]).filter(|_| was_sealed) {
+            if was_sealed && let Some(sealed) = sealed(&bytes[page.clone()]) {
                 bytes[page].copy_from_slice(&sealed);
             }
         }

@@ -123,7 +123,7 @@ impl Cluster {
             (setup.has_client_tls, Side::Client, "--client-cert-auth"),
             (setup.has_peer_tls, Side::Peer, "--peer-client-cert-auth"),
         ] {
-            if let Some(files) = certificates.as_ref().filter(|_| has_tls) {
+            if has_tls && let Some(files) = certificates.as_ref() {
                 flags.extend(files.flags(side));
                 flags.push(required.to_owned());
             }

@@ -271,8 +271,11 @@ impl Member {
     /// Checks that the client port, if it is a TCP port, belongs to this member and not to some other process.
     pub fn check_owns_port(&self) -> Result<()> {
         let url = self.client_url();
-        let port =
-            url.rsplit(':').next().and_then(|port| port.parse().ok()).filter(|_| url.starts_with("http"));
+        if !url.starts_with("http") {
+            return Ok(());
+        }
+
+        let port = url.rsplit(':').next().and_then(|port| port.parse().ok());
         match port {
             Some(port) if !usage::listens_on(self.pid()?, port) => {
                 Err(Error(format!("the member's process does not listen on port {port}")))

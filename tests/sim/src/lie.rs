@@ -98,7 +98,7 @@ fn used_len(disk: &SimDisk, path: &Path) -> io::Result<usize> {
         && let Some(last) = chunk[..count].iter().rposition(|byte| *byte != 0)
     {
         used = offset + last + 1;
-        offset = offset + count;
+        offset += count;
     }
     Ok(used)
 }
@@ -148,7 +148,9 @@ fn hash_metadata(read_tx: &bolt::ReadTx) -> bolt::Result<u64> {
     for bucket in read_tx.buckets()? {
         bucket.hash(&mut hasher);
         let mut rows = read_tx.cursor(&bucket)?;
-        while let Some(row) = rows.next()?.filter(|_| bucket != Bucket::Key.name()) {
+        while let Some(row) = rows.next()?
+            && bucket != Bucket::Key.name()
+        {
             row.hash(&mut hasher);
         }
     }
@@ -232,10 +234,9 @@ pub fn harm_file(
         None if before.is_some_and(|before| before.has_unchecked_pages) && end > 2 * PAGE_BYTES => {
             changes_keys = is_changed();
             let metadata = |content: Content| content.metadata;
-            let after = database_content(disk).filter(|_| changes_keys).map(metadata);
-            after
-                .is_some_and(|after| Some(after) != before.map(metadata))
-                .then_some(Exemption::UncheckedMetadata)
+            let after = database_content(disk).map(metadata);
+            let changes_metadata = after.is_some_and(|after| Some(after) != before.map(metadata));
+            (changes_keys && changes_metadata).then_some(Exemption::UncheckedMetadata)
         }
         None => None,
     };

@@ -67,9 +67,11 @@ impl Operator {
         }
         let pause = scene.draw.between(200 * MS, 2 * SECOND);
         scene.wake(pause);
-        let Some(slot) = scene.any_up().filter(|_| self.acts_at_random && self.pending.is_empty()) else {
+        let Some(slot) = scene.any_up() else { return };
+        if !self.acts_at_random || !self.pending.is_empty() {
             return;
-        };
+        }
+
         match scene.draw.below(12) {
             0..=3 if self.reconfigures => self.reconfigure(slot, scene),
             4 if self.moves_leader => self.transfer(scene),

@@ -127,7 +127,7 @@ impl Probe {
         } else if let Some(pb::AuthenticateResponse { token, .. }) = response.message() {
             scene.acts.push(Act::LogIn { token, is_root: self.user() == users::ROOT });
             self.needs_token = false;
-            self.logins = self.logins + 1;
+            self.logins += 1;
         }
         match response {
             // A login that only replaces a refused token completes no step.
@@ -135,7 +135,7 @@ impl Probe {
                 self.complete_step(called, scene.now)
             }
             CallResult::Full => {
-                self.refused_puts = self.refused_puts + 1;
+                self.refused_puts += 1;
                 self.is_full = true;
                 if self.accepts_full {
                     self.step = Step::Delete;

@@ -56,8 +56,10 @@ impl Node {
 
     pub fn try_post(&self, path: &str, body: &str) -> Result<Value, String> {
         let response = self.endpoint().request(gateway(path, body))?;
-        let value = serde_json::from_slice(&response.body).ok().filter(|_| response.status == 200);
-        value.ok_or_else(|| format!("{response:?}"))
+        match serde_json::from_slice(&response.body) {
+            Ok(value) if response.status == 200 => Ok(value),
+            _ => Err(format!("{response:?}")),
+        }
     }
 
     #[track_caller]

@@ -31,10 +31,17 @@ const EARLIER_RELEASE_ONE_IN: usize = 10;
 const DISK_SIZE: u32 = 2000;
 const FLAGS: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 const OUR_FLAGS: [&str; 2] = ["--quorate-repairs-per-hour=1000", "--quorate-scrub-interval=500ms"];
-/// `--snapshot-count` and the catch-up entries with which the leader refills a member by a snapshot.
-const SHORT_LOG: (u32, u32) = (200, 50);
+/// The settings with which the leader refills a member by a snapshot.
+const SHORT_LOG: LogRetention = LogRetention { snapshot_count: 200, catch_up: 50 };
 /// The settings with which the leader keeps all entries, and refills a member with them.
-const LONG_LOG: (u32, u32) = (1_000_000, 1_000_000);
+const LONG_LOG: LogRetention = LogRetention { snapshot_count: 1_000_000, catch_up: 1_000_000 };
+
+/// `--snapshot-count`, and the number of catch-up entries.
+#[derive(Clone, Copy)]
+struct LogRetention {
+    snapshot_count: u32,
+    catch_up: u32,
+}
 
 /// A cluster, and the number of its damages.
 #[derive(Debug)]
@@ -102,7 +109,8 @@ impl Stage {
         (1..=MEMBERS - self.go.len()).collect()
     }
 
-    fn setup(&self, server: &Path, (snapshot_count, catch_up): (u32, u32)) -> Result<Setup, Failure> {
+    fn setup(&self, server: &Path, retention: LogRetention) -> Result<Setup, Failure> {
+        let LogRetention { snapshot_count, catch_up } = retention;
         let lowest = Release::of(self.go.first().map_or(server, PathBuf::as_path))?;
         println!(
             "cluster damage: release {lowest}, {} Go members, --snapshot-count={snapshot_count}",

@@ -170,11 +170,11 @@ impl AutoWorld {
         }
         self.check(self.check_permission(&request));
         // Some clients never use their reservation. A scenario stops the member itself.
-        if let Some((slot, _)) = request.process.filter(|_| {
-            request.action != StopAction::DryRun
-                && !self.plan.common.faults.is_empty()
-                && self.env.draw.percent(70)
-        }) {
+        if let Some((slot, _)) = request.process
+            && request.action != StopAction::DryRun
+            && !self.plan.common.faults.is_empty()
+            && self.env.draw.percent(70)
+        {
             let fault =
                 *self.env.draw.pick(&[Fault::Kill, Fault::PowerLoss, Fault::LostHost, Fault::LostHost]);
             self.env.after(MS, 2000 * MS, Event::Fault(fault, slot));

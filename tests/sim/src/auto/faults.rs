@@ -87,9 +87,9 @@ impl AutoWorld {
             let is_failing = self.has_hung(id, 0, self.env.now.saturating_sub(3 * ELECTION))
                 || self.may_be_looping(leader, id, 0);
             let is_registered = cluster.members()?.get(id)?.peer_urls[0] == self.hosts[slot].url;
-            self.env.member(slot).filter(|_| {
-                is_in_contact && !is_failing && is_registered && !cluster.proposed_removals.contains(&id)
-            })
+            let remains =
+                is_in_contact && !is_failing && is_registered && !cluster.proposed_removals.contains(&id);
+            if remains { self.env.member(slot) } else { None }
         };
         // While the cluster shrinks, the leader may remove one more voter that runs.
         let needed = |voters: usize| quorum(voters) + usize::from(self.is_shrinking());
@@ -133,7 +133,9 @@ impl AutoWorld {
                 self.trigger(self.leader().unwrap_or(slot));
             }
             Fault::MoveLeader => {
-                if let Some(leader) = self.leader().filter(|_| self.voters().contains(&slot)) {
+                if let Some(leader) = self.leader()
+                    && self.voters().contains(&slot)
+                {
                     let id = self.hosts[slot].identity.member;
                     self.with_process(leader, |process, _| process.server.member_mut().transfer_leader(id));
                 }

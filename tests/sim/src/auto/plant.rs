@@ -21,9 +21,11 @@ impl AutoWorld {
     /// Called before a member's input.
     pub(super) fn plant_removal(&mut self, slot: usize, due: &Due) {
         let strikes = self.env.bug == Some(Bug::EarlyRemoval) && matches!(due, Due::Turn(_));
-        let Some(member) = self.env.member(slot).filter(|_| strikes) else {
+        if !strikes {
             return;
-        };
+        }
+
+        let Some(member) = self.env.member(slot) else { return };
         let members = member.state().members();
         let settings = member.settings();
         let is_idle = member.applied_index() == member.consensus().node().last_index();

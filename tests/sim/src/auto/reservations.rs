@@ -16,10 +16,8 @@ impl AutoWorld {
         let action =
             *self.env.draw.pick(&[Reserve, Reserve, Reserve, Leave, Leave, DryRun, Cancel, CancelLeaving]);
         let reserved = self.members().find(|member| member.is_reserved()).map(|member| member.id);
-        self.ask_stoppable(
-            reserved.filter(|_| matches!(action, Cancel | CancelLeaving)).unwrap_or(id),
-            action,
-        );
+        let target = if matches!(action, Cancel | CancelLeaving) { reserved.unwrap_or(id) } else { id };
+        self.ask_stoppable(target, action);
     }
 
     /// Cancels the reservation of a leaving member whose host stays after all, if it keeps a learner waiting or

@@ -75,10 +75,10 @@ impl AutoWorld {
     /// Makes the checks of the receiver on `slot`, and tells a removed sender so.
     fn accepts(&mut self, slot: usize, sender: Sender, recipient: u64) -> bool {
         let host = &self.hosts[slot];
-        let Some(member) = self.env.member(slot).filter(|_| host.identity.cluster == sender.identity.cluster)
-        else {
+        let Some(member) = self.env.member(slot) else { return false };
+        if host.identity.cluster != sender.identity.cluster {
             return false;
-        };
+        }
         if member.state().members().is_removed(sender.identity.member) {
             if self.can_connect(slot, sender.slot) {
                 self.notify(sender, PeerEvent::Removed);
@@ -96,13 +96,17 @@ impl AutoWorld {
     fn look_up_members(&mut self, slot: usize) {
         let Transport { peers, next_lookup, last_asked } = &mut self.hosts[slot].transport;
         let next = peers.keys().find(|id| *id > last_asked).or(peers.keys().next());
-        let Some(&peer) = next.filter(|_| self.env.now >= *next_lookup) else { return };
+        let Some(&peer) = next else { return };
+        if self.env.now < *next_lookup {
+            return;
+        }
+
         *next_lookup = self.env.now + SECOND;
         *last_asked = peer;
         let Some(to) = self.addressee(slot, peer).filter(|to| self.can_connect(slot, *to)) else { return };
         if let Ok([host, asked]) = self.hosts.get_disjoint_mut([slot, to])
-            && let Some(member) =
-                self.env.member(to).filter(|_| asked.identity.cluster == host.identity.cluster)
+            && let Some(member) = self.env.member(to)
+            && asked.identity.cluster == host.identity.cluster
         {
             let others = member.state().members().iter().filter(|other| other.id != host.identity.member);
             host.transport.introduce(others.map(|other| (other.id, &other.peer_urls)));

@@ -165,7 +165,7 @@ impl World {
             }
             return;
         }
-        if let Some(open) = self.calls.get_mut(&call).filter(|_| begins) {
+        if begins && let Some(open) = self.calls.get_mut(&call) {
             open.reached = true;
         }
         self.with_process(slot, |process, cx| process.on_client_event(event, cx));

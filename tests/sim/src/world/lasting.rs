@@ -117,7 +117,9 @@ impl World {
             self.set_pace(slot, DiskPace { log: Pace::Slow(sync), database: Pace::Slow(sync) });
         }
         if !liveness.begins_calm {
-            if let Some(leader) = self.leader().filter(|_| self.env.draw.percent(50)) {
+            if let Some(leader) = self.leader()
+                && self.env.draw.percent(50)
+            {
                 let down = self.env.draw.between(MS, 3 * SECOND);
                 self.stop(leader, Crash::Killed, Some(down));
             }

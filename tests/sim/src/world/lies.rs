@@ -24,12 +24,17 @@ const STALE_TERMS_AHEAD: u64 = 1000;
 impl World {
     /// Makes one disk lie, and schedules the next lie.
     pub(super) fn lie(&mut self) {
-        let Some(lie) = self.env.draw.try_pick(&self.plan.lies).copied().filter(|_| !self.env.closing) else {
+        let Some(&lie) = self.env.draw.try_pick(&self.plan.lies) else { return };
+        if self.env.closing {
             return;
-        };
+        }
+
         self.env.after(300 * MS, 3 * SECOND, Event::Lie);
         let any = self.any_machine();
-        let slot = self.leader().filter(|_| self.env.draw.percent(25)).unwrap_or(any);
+        let slot = match self.leader() {
+            Some(leader) if self.env.draw.percent(25) => leader,
+            _ => any,
+        };
         let copy = self.env.machines[slot].disk.fork();
         copy.crash(Crash::DropUnsynced);
         if lie == Lie::PassingReadError {
@@ -222,7 +227,9 @@ impl World {
             let down = self.env.draw.between(1, 300) * MS;
             self.env.set_timer(delay, Timer::Stop { slot, incarnation, crash, down });
         }
-        if let Some(leader) = self.leader().filter(|_| self.env.draw.percent(40)) {
+        if let Some(leader) = self.leader()
+            && self.env.draw.percent(40)
+        {
             self.env.cut_off(leader, true, true, None);
         }
     }
@@ -243,7 +250,7 @@ impl World {
         // The member may vote for a candidate that has the entries which it has lost itself.
         let is_grant = matches!(message.r#type(), MessageType::MsgVoteResp | MessageType::MsgPreVoteResp)
             && !message.reject();
-        let candidate = host.candidates.get(&(message.to(), message.term())).filter(|_| is_grant);
+        let candidate = if is_grant { host.candidates.get(&(message.to(), message.term())) } else { None };
         let elects_short_log = candidate.map_or(lacks_entries, |last| now.last.max(*last) < owed.last);
         match exemption {
             Some(exemption) if lacks_entries || lacks_vote => self.env.exempt(exemption),

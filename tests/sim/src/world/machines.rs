@@ -110,7 +110,7 @@ impl World {
             self.hash_mismatch(slot);
             return self.stop(slot, Crash::Killed, Some(1000 * MS));
         }
-        let process = self.env.process(slot).filter(|_| self.hosts[slot].was_damaged);
+        let process = if self.hosts[slot].was_damaged { self.env.process(slot) } else { None };
         match process.map(|process| process.record_damage(fault)) {
             Some(Ok(true)) => {
                 self.env.tell(format_args!("m{slot} finds damage ({fault})."));
@@ -164,7 +164,9 @@ impl World {
         if message.term_tag().is_some() && !self.honors_tags(to) {
             return;
         }
-        if let Some(from) = self.slot_of(message.from()).filter(|_| message.term() != 0) {
+        if let Some(from) = self.slot_of(message.from())
+            && message.term() != 0
+        {
             self.peer_event(to, PeerEvent::TermTags { id: message.from(), honored: self.honors_tags(from) });
         }
         self.note_candidate(to, &message);

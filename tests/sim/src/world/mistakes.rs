@@ -81,7 +81,9 @@ impl World {
         }
         let mut choice = None;
         for slot in struck.iter().copied() {
-            choice = choice.filter(|_| self.env.draw.percent(85));
+            if choice.is_some() && !self.env.draw.percent(85) {
+                choice = None;
+            }
             let draw = &mut self.env.draw;
             let (mistake, backup) =
                 *choice.get_or_insert_with(|| (*draw.pick(&Mistake::ALL), draw.try_pick(backups)));

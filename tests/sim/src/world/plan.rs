@@ -106,7 +106,12 @@ impl Plan {
     /// Makes the disks of this many voters lie.
     pub fn add_lies(&mut self, voters: usize, draw: &mut Rng) {
         let share = [100, 40, 20][draw.below(3) as usize];
-        self.lies = Lie::ALL.into_iter().filter(|_| draw.percent(share)).collect();
+        self.lies.clear();
+        for lie in Lie::ALL {
+            if draw.percent(share) {
+                self.lies.push(lie);
+            }
+        }
         self.lies.push(Lie::ALL[draw.below(Lie::ALL.len() as u64) as usize]);
         self.initial_members = voters;
         self.scenario = None;

@@ -87,7 +87,12 @@ impl World {
 
     fn draw_round(&mut self) -> Result<Round, String> {
         let leader = self.await_leader()?;
-        let mut hardships: Vec<_> = Hardship::ALL.into_iter().filter(|_| self.env.draw.percent(22)).collect();
+        let mut hardships = Vec::new();
+        for hardship in Hardship::ALL {
+            if self.env.draw.percent(22) {
+                hardships.push(hardship);
+            }
+        }
         let drawn = hardships.clone();
         hardships.retain(|hardship| match hardship {
             Hardship::Added => {
@@ -151,9 +156,10 @@ impl World {
             let context = r#"{"id":77,"peerURLs":["http://new:2380"],"isLearner":true}"#;
             self.ledger().add_member();
             self.load_until("the addition", RETURN_WITHIN, |world| {
-                let Some(leader) = world.leader().filter(|_| world.hosts.len() <= round.slot) else {
-                    return world.hosts.len() > round.slot;
-                };
+                if world.hosts.len() > round.slot {
+                    return true;
+                }
+                let Some(leader) = world.leader() else { return false };
                 _ = world.propose_change(
                     leader,
                     ConfChangeType::ConfChangeAddLearnerNode,
@@ -247,8 +253,10 @@ impl World {
         let layout = boot::layout();
         let segments =
             wal::segment_names(&self.env.machines[slot].disk, &layout.wal_dir).map_or(0, |names| names.len());
-        let database =
-            self.env.member(slot).filter(|_| !is_short).map_or(0, |member| member.state().read_tx().size());
+        let database = match self.env.member(slot) {
+            Some(member) if !is_short => member.state().read_tx().size(),
+            _ => 0,
+        };
         match segments as u64 <= OWN_SEGMENTS_MAX + database / layout.segment_bytes {
             true => Ok(()),
             false => Err(format!("m{slot} keeps {segments} segments for an absent member")),

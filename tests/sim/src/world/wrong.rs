@@ -151,9 +151,9 @@ impl World {
         let member = process.server.member_mut();
         let is_at_rest =
             member.state().buffer_pending() == 0 && member.state().mvcc().compactions_queued() == 0;
-        match member.state_mut().hash_kv(0).ok().filter(|_| is_at_rest)? {
-            HashJob::Work(work) => Some((member.applied_index(), work.run().ok()?)),
-            HashJob::Done(_) => None,
+        match member.state_mut().hash_kv(0).ok()? {
+            HashJob::Work(work) if is_at_rest => Some((member.applied_index(), work.run().ok()?)),
+            HashJob::Work(_) | HashJob::Done(_) => None,
         }
     }
 }

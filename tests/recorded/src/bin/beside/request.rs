@@ -45,9 +45,10 @@ const TTLS_REFUSED: &[i64] = &[9_000_000_001, i64::MAX];
 /// test with such a TTL. Servers list leases by remaining time, and the large difference keeps that order independent
 /// of timing.
 const TTL_STEP: i64 = 10_000;
-/// The multiplier and the modulus with which [`Generator::ttl`] turns a counter into a multiple of [`TTL_STEP`]. They
-/// are coprime, so the first 10,007 TTLs are all different, and come in a scrambled order.
-const TTL_STEPS: (i64, i64) = (7919, 10_007);
+/// The multiplier with which [`Generator::ttl`] turns a counter into a multiple of [`TTL_STEP`]. It is coprime to
+/// [`TTL_MODULUS`], so the first 10,007 TTLs are all different, and come in a scrambled order.
+const TTL_MULTIPLIER: i64 = 7919;
+const TTL_MODULUS: i64 = 10_007;
 /// The usual lease IDs are 1 to this number.
 const LEASES: i64 = 8;
 const ODD_LEASES: &[i64] = &[-3, i64::MAX, i64::MIN, 99];
@@ -180,7 +181,7 @@ impl Generator {
             return *self.rng.pick(TTLS_REFUSED);
         }
         self.ttls += 1;
-        TTL_STEP * (1 + self.ttls * TTL_STEPS.0 % TTL_STEPS.1)
+        TTL_STEP * (1 + self.ttls * TTL_MULTIPLIER % TTL_MODULUS)
     }
 
     fn below(&mut self, bound: i64) -> i64 {

@@ -80,8 +80,10 @@ pub async fn read(channel: &Channel) -> Result<BTreeMap<String, Stored>, Failure
             };
             found.insert(key, stored);
         }
-        let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(found) };
-        next = [&last.key[..], b"\0"].concat().into();
+        match page.kvs.last() {
+            Some(last) if page.more => next = [&last.key[..], b"\0"].concat().into(),
+            _ => return Ok(found),
+        }
     }
 }
 

@@ -41,7 +41,11 @@ fn inject_next(sim: &mut impl Simulation) {
     let faults = sim.plan().faults.clone();
     let pause_max = sim.plan().pause_between_faults;
     let env = sim.env();
-    let Some(&fault) = env.draw.try_pick(&faults).filter(|_| !env.closing) else { return };
+    let Some(&fault) = env.draw.try_pick(&faults) else { return };
+    if env.closing {
+        return;
+    }
+
     let pause = match fault {
         Fault::LongIsolation => LONG_ISOLATION,
         _ => env.draw.between(pause_max / 4, pause_max),
