@@ -59,6 +59,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let session = Session::open(&mut run)?;
         let settings = settings(session.config, &run.flags)?;
         let Port { listener, guard } = Port::open(&run.flags).await?;
+
         let ability = if settings.may_write { "can change keys" } else { "is read-only" };
         complain!("The console {ability}. Open this URL, and keep it secret. Ctrl-C ends it.");
         write_line(&guard.url())?;
@@ -88,9 +89,11 @@ pub fn start_for_demo(
     ] {
         flags.set(flags.lookup(name).expect("the console has this flag"), value).map_err(bad_args)?;
     }
+
     // The demo tells its user to export this variable, and etcdctl refuses the flag beside it.
     let shell = Shell::new(&flags, ["ETCDCTL_ENDPOINTS".to_owned()].into());
     let settings = Settings { board: Some(board), shell, ..settings(config, &flags)? };
+
     let url = guard.url();
     spawn_local(web::serve(listener, Rc::new(guard), Console::start(settings)));
     Ok(url)
@@ -112,6 +115,7 @@ impl Port {
         let unbound =
             |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
         let listener = TcpListener::bind(address).await.map_err(unbound)?;
+
         if !address.ip().is_loopback() {
             complain!(
                 "Warning: other hosts may reach {address}. Only the secret in the URL keeps them out, and nothing is encrypted."
@@ -145,16 +149,19 @@ fn settings(mut config: Config, flags: &Flags) -> Result<Settings, Failure> {
     } else if flags.bool(INSTANCE.name) && !flags.changed(BACKUP.name) {
         return Err(bad_args("--instance-credentials needs --backup"));
     }
+
     // The pages explain every failure.
     if !flags.bool("debug") {
         config.logger = ctl::SILENT_LOGGER;
     }
+
     let url = flags.string(BACKUP.name);
     let source = flags.changed(BACKUP.name).then(|| Source::open(url, flags)).transpose()?;
     let cluster = match flags.string(LABEL.name) {
         "" => config.endpoints.first().map(name).unwrap_or_default(),
         label => line(label),
     };
+
     Ok(Settings {
         label: if let Login::Password { user, .. } = &config.login {
             format!("{cluster} as {}", name(user))

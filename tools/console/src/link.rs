@@ -37,6 +37,7 @@ impl Params {
             let at = pair.iter().position(|byte| *byte == b'=')?;
             Some((decode(&pair[..at]), decode(&pair[at + 1..])))
         };
+
         Params(encoded.split(|byte| *byte == b'&').take(Params::PAIRS_MAX).filter_map(pair).collect())
     }
 
@@ -51,7 +52,12 @@ impl Params {
 
     pub fn key(&self, name: &str) -> Vec<u8> {
         let text = self.text(name).as_bytes();
-        text.starts_with(b"\"").then(|| unquote(text)).flatten().unwrap_or_else(|| text.to_vec())
+        if text.starts_with(b"\"")
+            && let Some(key) = unquote(text)
+        {
+            return key;
+        }
+        text.to_vec()
     }
 
     /// `None` if the parameter is missing, or no number from 0 up. The pages print numbers with commas, so they are allowed.
@@ -80,7 +86,10 @@ impl Link {
     /// Sets a parameter. An empty value removes it.
     pub fn with(mut self, name: &'static str, value: impl Display) -> Link {
         self.pairs.retain(|(key, _)| *key != name);
-        self.pairs.extend(Some((name, value.to_string())).filter(|(_, value)| !value.is_empty()));
+        let value = value.to_string();
+        if !value.is_empty() {
+            self.pairs.push((name, value));
+        }
         self
     }
 

@@ -64,6 +64,7 @@ impl Console {
             readers: Semaphore::new(READERS_MAX),
             settings,
         });
+
         let shared = console.clone();
         spawn_local(async move {
             let Console { settings, monitor, meter, .. } = &*shared;
@@ -75,6 +76,7 @@ impl Console {
             };
             tokio::join!(monitor.run(settings), meter.run(), store)
         });
+
         console
     }
 
@@ -85,11 +87,14 @@ impl Console {
         if let Health::Refused(error) = health {
             return Err(error.into());
         }
+
         let endpoints =
             self.monitor.record().stand_ins(&given.endpoints).unwrap_or_else(|| given.endpoints.clone());
         let config = Config { endpoints, ..given.clone() };
         let timeout = self.settings.timeout;
+
         if health.lacks_leader() {
+            // A login needs a leader, so the token of the surveys is used.
             let login = self.monitor.record().login.clone();
             return Ok(Cluster {
                 allows_stale_reads: true,
@@ -105,7 +110,10 @@ impl Console {
         if let Some((_, cluster)) = connection.as_ref().filter(|(known, _)| *known == wanted) {
             return Ok(cluster.clone());
         }
-        Ok(connection.insert((wanted, Cluster::connect(config, timeout).await?)).1.clone())
+
+        let cluster = Cluster::connect(config, timeout).await?;
+        *connection = Some((wanted, cluster.clone()));
+        Ok(cluster)
     }
 
     pub async fn reader(&self) -> Result<Reader<'_>, keys::Error> {

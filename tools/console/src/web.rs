@@ -58,10 +58,13 @@ pub async fn serve(listener: TcpListener, guard: Rc<Guard>, console: Rc<Console>
             continue;
         };
         let _as_before = stream.set_nodelay(true);
+
         strangers.retain(|(task, is_admitted)| !task.is_finished() && !is_admitted.get());
-        strangers
-            .drain(..strangers.len().saturating_sub(STRANGERS_MAX - 1))
-            .for_each(|(task, _)| task.abort());
+        let excess = strangers.len().saturating_sub(STRANGERS_MAX - 1);
+        for (task, _) in strangers.drain(..excess) {
+            task.abort();
+        }
+
         let guard = guard.clone();
         let console = console.clone();
         let is_admitted = Rc::new(Cell::new(false));
@@ -94,11 +97,13 @@ async fn respond(
         );
     };
     is_admitted.set(true);
+
     let mut query = Params::parse(head.uri.query().unwrap_or("").as_bytes());
     // An address from a bookmark or the list of downloads reveals no Secret.
     if head.headers.get("sec-fetch-site").is_some_and(|site| site == "none") {
         query = query.without("secrets");
     }
+
     let reply = match head.method {
         Method::GET => routes::get(console, path, query).await,
         Method::POST => match Limited::new(body, FORM_BYTES_MAX).collect().await {
@@ -121,6 +126,7 @@ fn encode(reply: Reply) -> Response<Full<Bytes>> {
         response.headers_mut().insert(name, value.parse().expect("links and numbers are ASCII"));
         response
     };
+
     match reply {
         Reply::Page(status, markup) => plain(status, HTML, markup.into_string()),
         Reply::Part(part) => {

@@ -18,7 +18,9 @@ pub struct Drafts {
 
 impl Drafts {
     pub fn new_id(&self) -> i64 {
-        self.last_id.replace(self.last_id.get() + 1) + 1
+        let id = self.last_id.get() + 1;
+        self.last_id.set(id);
+        id
     }
 
     /// Keeps a form under its field `draft`. No address may show the values of a Secret, so such a form is not kept.

@@ -78,11 +78,13 @@ impl Feeds {
             all.sort_by_key(|feed| std::cmp::Reverse(feed.asked.get()));
             all.retain(|feed| feed.asked.get().elapsed() < DISPLACED);
             all.truncate(FEEDS_MAX - 1);
+
             let asked = Instant::now().into();
             let phase = Phase::Stopped.into();
             all.push(Rc::new(Feed { prefix: prefix.to_vec(), asked, items: RefCell::default(), phase }));
             all[all.len() - 1].clone()
         });
+
         feed.asked.set(Instant::now());
         if matches!(*feed.phase.borrow(), Phase::Stopped) {
             feed.phase.replace(Phase::Connecting);
@@ -102,12 +104,16 @@ impl Feed {
             Err(error) = self.watch(&cluster) => Some(error),
             () = self.until_abandoned() => None,
         };
+
         // A watch that has worked gets a second chance: its member may have stopped, or its token expired.
         let has_worked = matches!(*self.phase.borrow(), Phase::Following);
         if has_worked {
             self.push(Item::Pause);
         }
-        self.phase.replace(error.filter(|_| !has_worked).map_or(Phase::Stopped, Phase::Failed));
+        self.phase.replace(match error {
+            Some(error) if !has_worked => Phase::Failed(error),
+            _ => Phase::Stopped,
+        });
     }
 
     async fn until_abandoned(self: &Rc<Feed>) {
@@ -119,10 +125,12 @@ impl Feed {
 
     /// Returns only on an error.
     async fn watch(&self, cluster: &Cluster) -> Result<(), Error> {
+        // The empty key is invalid, so a zero byte is the first key.
         let key = if self.prefix.is_empty() { vec![0] } else { self.prefix.clone() }.into();
         let range_end = prefix_range_end(&self.prefix).into();
         let create = WatchCreateRequest { key, range_end, fragment: true, ..WatchCreateRequest::default() };
         let create = request(RequestUnion::CreateRequest(create));
+
         let open = cluster.client.duplex(
             &method::WATCH,
             CallOptions { require_leader: true, ..CallOptions::default() },
@@ -130,11 +138,13 @@ impl Feed {
         );
         let (sender, mut receiver) =
             timeout(cluster.timeout, open).await.map_err(|_| Error::DeadlineExceeded)??;
+
         let mut period_end = Instant::now() + PERIOD;
         let mut spent = 0;
         loop {
             let response = receiver.next().await?.ok_or(Error::UnexpectedEof)?;
             if response.canceled && spent >= BUDGET {
+                // This confirms the feed's own cancellation below.
                 sleep_until(period_end).await;
                 period_end = Instant::now() + PERIOD;
                 spent = 0;
@@ -148,15 +158,18 @@ impl Feed {
                     reason.unwrap_or("the member has ended the watch"),
                 ));
             } else if spent >= BUDGET {
+                // The member sent these events before it saw the cancellation.
                 continue;
             } else if Instant::now() > period_end {
                 period_end = Instant::now() + PERIOD;
                 spent = 0;
             }
+
             self.phase.replace(Phase::Following);
             for event in &response.events {
                 spent += self.record(event);
             }
+
             if spent >= BUDGET {
                 self.push(Item::Pause);
                 sender
@@ -176,6 +189,7 @@ impl Feed {
             (_, 1) => ChangeKind::Created,
             _ => ChangeKind::Changed,
         };
+
         let key = row.key[..row.key.len().min(KEY_BYTES_MAX + 1)].to_vec();
         let value_bytes = row.value.len();
         self.push(Item::Change(Change {
@@ -185,6 +199,7 @@ impl Feed {
             key,
             value_bytes,
         }));
+
         1 + (row.key.len() + value_bytes) / EVENT_BYTES
     }
 

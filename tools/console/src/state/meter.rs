@@ -101,12 +101,15 @@ impl Meter {
             known.asked.set(Instant::now());
             return Some(known.clone());
         }
+
+        // Dropping an unfinished measurement stops its work.
         all.retain(|it| it.work.result.get().is_some() || it.asked.get().elapsed() < ABANDONED);
         if all.iter().any(|it| it.work.result.get().is_none()) {
             return None;
         } else if all.len() == RESULTS_MAX {
             all.remove(0);
         }
+
         let work = Arc::<Work>::default();
         let download = self.download.borrow().clone();
         let prefix = prefix.to_vec();
@@ -115,11 +118,13 @@ impl Meter {
             asked: Instant::now().into(),
             work: work.clone(),
         }));
+
         spawn_blocking(move || {
             let mut download = download.lock().unwrap_or_else(PoisonError::into_inner);
             let usage = Handle::current().block_on(tally(&cluster, &prefix, &mut download, &work));
             work.result.get_or_init(|| usage.map(|usage| (usage, Timestamp::now())));
         });
+
         all.last().cloned()
     }
 }

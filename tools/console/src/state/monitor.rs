@@ -64,13 +64,19 @@ pub struct Record {
     /// With the token that the surveys use. It may still work when no leader can give a new one.
     pub login: Login,
     /// The cluster's ID and revision, as the last leader has reported them.
-    position: Option<(u64, i64)>,
+    position: Option<Position>,
     /// The ID of the cluster that was last reached through a given endpoint, if all of them were its members.
     own_cluster: Option<u64>,
     /// The alarms of the last survey that had an answer.
     alarms: Vec<&'static str>,
     /// The Unix time of the last repair that is among the events.
     last_repair: f64,
+}
+
+#[derive(Clone, Copy)]
+struct Position {
+    cluster_id: u64,
+    revision: i64,
 }
 
 impl Health {
@@ -128,6 +134,7 @@ impl Monitor {
                 hash_bytes_max: HASH_BYTES_MAX,
             },
         );
+
         let mut has_changed = false;
         loop {
             let depth = if self.wants_thorough.get() { Depth::Thorough } else { Depth::Quick };
@@ -139,6 +146,7 @@ impl Monitor {
                     let pause = pause(&survey);
                     let mut report = diagnose(&survey, shell);
                     report.accept(&settings.accepted);
+
                     let mut record = self.record.borrow_mut();
                     record.add(Diagnosis { survey, report }, &config.endpoints);
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
@@ -150,8 +158,13 @@ impl Monitor {
                     PAUSE_REFUSED
                 }
             };
+
             self.record.borrow_mut().generation += 1;
-            self.wants_thorough.set(self.wants_thorough.get() && depth == Depth::Quick);
+            // A request that has arrived during a quick survey stays pending.
+            if depth == Depth::Thorough {
+                self.wants_thorough.set(false);
+            }
+
             let due = Instant::now() + pause;
             has_changed = false;
             while !has_changed && !self.wants_thorough.get() && Instant::now() < due {
@@ -200,6 +213,7 @@ impl Record {
             );
             self.alarms = alarms;
         }
+
         let known = self.last_repair;
         for member in &survey.members {
             let repaired = member
@@ -207,9 +221,11 @@ impl Record {
                 .and_then(|it| it.metric("quorate_last_repair_timestamp_seconds"))
                 .unwrap_or(0.0);
             let Some(before) = self.health.survey() else {
+                // Repairs from before the first survey are no events.
                 self.last_repair = survey.now as f64;
                 break;
             };
+
             if repaired > known {
                 self.last_repair = self.last_repair.max(repaired);
                 texts.push(format!("{} has repaired damaged data", member.label()));
@@ -227,22 +243,27 @@ impl Record {
         if is_reached_through(survey, given) && given.iter().all(|endpoint| is_among(endpoint, urls())) {
             self.own_cluster = survey.cluster_id;
         }
-        let position = survey.cluster_id.zip(survey.leader().and_then(|leader| leader.reading()?.revision()));
+
+        let revision = survey.leader().and_then(|leader| leader.reading()?.revision());
+        let position =
+            survey.cluster_id.zip(revision).map(|(cluster_id, revision)| Position { cluster_id, revision });
         let mut texts = match self.position.zip(position) {
-            Some((old, new)) if old.0 != new.0 || new.1 < old.1 => {
+            Some((old, new)) if old.cluster_id != new.cluster_id || new.revision < old.revision => {
                 vec![format!(
                     "The cluster has other data, as after a restore: revision {} follows {}",
-                    new.1, old.1
+                    new.revision, old.revision
                 )]
             }
             _ => self.health.survey().map(|before| events(before, survey)).unwrap_or_default(),
         };
         texts.extend(self.troubles(survey));
         self.position = position.or(self.position);
+
         for text in texts {
             self.events.push_front((now, text));
         }
         self.events.truncate(EVENTS_MAX);
+
         self.series.add(now, &diagnosis.survey);
         self.health = Health::Surveyed(Rc::new(diagnosis));
     }
@@ -252,8 +273,10 @@ impl Record {
 fn events(before: &Survey, after: &Survey) -> Vec<String> {
     let mut events = Vec::new();
     let started = |member: &Member| member.reading()?.metric("process_start_time_seconds");
-    for member in after.members.iter().filter(|_| !before.members.is_empty()) {
+    for member in &after.members {
         let event = match before.members.iter().find(|old| old.id == member.id) {
+            // The earlier survey has reached no member, so it proves no addition.
+            None if before.members.is_empty() => continue,
             None => "has been added",
             Some(old) if old.answer.is_some() && member.answer.is_none() => "has stopped answering",
             Some(old) if old.answer.is_none() && member.answer.is_some() => "answers",
@@ -265,10 +288,13 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
         };
         events.push(format!("{} {event}", member.label()));
     }
-    let gone = before.members.iter().filter(|old| after.members.iter().all(|member| member.id != old.id));
-    events.extend(
-        gone.filter(|_| after.list_error.is_none()).map(|old| format!("{} has been removed", old.label())),
-    );
+
+    // Without the member list, a missing member may only be silent.
+    if after.list_error.is_none() {
+        let gone = before.members.iter().filter(|old| after.members.iter().all(|member| member.id != old.id));
+        events.extend(gone.map(|old| format!("{} has been removed", old.label())));
+    }
+
     match after.leader_id() {
         Some(id) if before.leader_id() != Some(id) => {
             events.push(format!("{} has become the leader", after.label_of(id)))
@@ -278,6 +304,7 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
         }
         _ => {}
     }
+
     events
 }
 

@@ -83,12 +83,13 @@ impl Series {
         let answers = || members.iter().filter_map(|member| member.answer.as_ref());
         let most = |figure: &dyn Fn(&Answer) -> Option<f64>| answers().filter_map(figure).reduce(f64::max);
         let size = |bytes: fn(&Reading) -> Option<i64>| most(&|answer| Some(bytes(&answer.last)? as f64));
+
         let figures = [
             answers().filter_map(calls).reduce(|a, b| a + b),
-            most(&|answer| Some(latency(answer)?.0)),
-            most(&|answer| Some(latency(answer)?.1)),
-            most(&|answer| Some(syncs(answer)?.0)),
-            most(&|answer| Some(syncs(answer)?.1)),
+            most(&|answer| Some(latency(answer)?.mean)),
+            most(&|answer| Some(latency(answer)?.p99)),
+            most(&|answer| Some(syncs(answer)?.mean)),
+            most(&|answer| Some(syncs(answer)?.p99)),
             size(Reading::file_bytes),
             size(Reading::used_bytes),
         ];
@@ -120,16 +121,23 @@ fn calls(answer: &Answer) -> Option<f64> {
     Some(calls / answer.interval.as_secs_f64())
 }
 
-/// Returns the mean and the 99th percentile between the readings, if there was a sample.
-fn durations(answer: &Answer, name: &str, is_wanted: fn(&Sample) -> bool) -> Option<(f64, f64)> {
+/// A summary of a histogram, in seconds.
+struct Durations {
+    mean: f64,
+    p99: f64,
+}
+
+/// Summarizes the samples between the readings, if there are any.
+fn durations(answer: &Answer, name: &str, is_wanted: fn(&Sample) -> bool) -> Option<Durations> {
     let [first, last] = both(answer)?.map(|metrics| metrics.histogram(name, is_wanted));
     let recent = last.since(&first);
     let p99 = recent.quantile_ceiling(0.99)?;
-    Some((answer.growth(&format!("{name}_sum"), is_wanted)? / recent.count(), p99))
+    let mean = answer.growth(&format!("{name}_sum"), is_wanted)? / recent.count();
+    Some(Durations { mean, p99 })
 }
 
 /// Older releases have only the second histogram, and only with `--metrics=extensive`.
-fn latency(answer: &Answer) -> Option<(f64, f64)> {
+fn latency(answer: &Answer) -> Option<Durations> {
     let is_unary =
         |it: &Sample| it.label("grpc_type") == "unary" && !OWN_SERVICES.contains(&it.label("grpc_service"));
     durations(answer, "etcd_server_request_duration_seconds", |it| {
@@ -138,7 +146,7 @@ fn latency(answer: &Answer) -> Option<(f64, f64)> {
     .or_else(|| durations(answer, "grpc_server_handling_seconds", is_unary))
 }
 
-fn syncs(answer: &Answer) -> Option<(f64, f64)> {
+fn syncs(answer: &Answer) -> Option<Durations> {
     durations(answer, "etcd_disk_wal_fsync_duration_seconds", |_| true)
 }
 

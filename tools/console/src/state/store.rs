@@ -41,6 +41,7 @@ impl Store {
             let begun = Timestamp::now();
             let id = cluster_id();
             let listed = spawn_blocking(move || source.overview(id).map_err(|error| error.to_string())).await;
+
             let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok((inventory, prospect)) => (Ok(inventory), prospect.map_err(|error| error.to_string())),
                 Err(error) => (Err(error.clone()), Err(error)),
@@ -51,6 +52,7 @@ impl Store {
                 inventory,
                 prospect,
             })));
+
             let next_id = async {
                 while cluster_id().is_none_or(|now| Some(now) == id) {
                     sleep(Duration::from_secs(1)).await;

@@ -19,7 +19,7 @@ use crate::{
     state::{Console, Store},
 };
 
-/// Only the newest so many spans, gaps and chains are drawn.
+/// Limits the spans, the gaps and the chains that the timeline draws.
 const MARKS_MAX: usize = 500;
 const ROWS_MAX: usize = 50;
 const DATE_TIME: &str = "%Y-%m-%d %H:%M:%S";
@@ -42,6 +42,7 @@ fn content(console: &Console) -> Markup {
         };
         return card(empty(Icon::CLOCK, "The console knows of no backup", advice));
     };
+
     let Some(listing) = store.show() else { return card(loading("Listing the store")) };
     let url = html! { span.key { (name(&store.url)) } };
     let inventory = match &listing.inventory {
@@ -54,6 +55,7 @@ fn content(console: &Console) -> Markup {
             ));
         }
     };
+
     let cluster_id = console.monitor.health().survey().and_then(|survey| survey.cluster_id);
     let later = html! {
         @if let Some(chain) = &inventory.later_format {
@@ -64,11 +66,13 @@ fn content(console: &Console) -> Markup {
             ))
         }
     };
+
     if inventory.chains.is_empty() {
         let advice =
             html! { "The console looks in " (url) ". Does " code { "quorate backup run" } " write there?" };
         return card(html! { (later) (empty(Icon::CLOCK, "The store holds no backup", advice)) });
     }
+
     html! {
         section.card {
             header.title { h2 { "What can be restored" } span.muted { (url) " · listed at " (clock(listing.begun)) } }
@@ -104,6 +108,7 @@ fn facts(inventory: &Inventory, now: Timestamp) -> Markup {
     let ago = |time: Option<Timestamp>, otherwise: &str| {
         time.map_or(otherwise.into(), |time| format!("{} ago", length(time, now)))
     };
+
     html! {
         dl.facts.large {
             (fact("Newest moment", ago(inventory.spans.iter().map(|span| span.until).max(), "none")))
@@ -121,6 +126,7 @@ fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
     let whole = spans.iter().map(|span| span.until).fold(now, Timestamp::max).duration_since(start);
     let place = |time: Timestamp| time.duration_since(start).as_secs_f64() / whole.as_secs_f64().max(0.001);
     let format = if whole.as_hours() >= 12 { "%b %-d, %H:%M" } else { "%H:%M:%S" };
+
     // A short gap must not vanish.
     let stretch = |class: &str, words: &str, Span { from, until, .. }: &Span| {
         html! {
@@ -130,12 +136,14 @@ fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
             }
         }
     };
+
     let summary = format!(
         "{} since {}, with {}",
         counted(spans.len() as u64, "span"),
         local(start, DATE_TIME),
         counted(inventory.gaps.len() as u64, "gap")
     );
+
     html! {
         svg.timeline role="img" aria-label=(summary) {
             rect.track y="22" width="100%" height="34" {}
@@ -169,6 +177,7 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
     let instance = if store.uses_instance_credentials { " --instance-credentials" } else { "" };
     let url = argument(&store.url);
     let time = argument(moment::show(last.until));
+
     html! {
         p.muted {
             "To take the cluster back, stop all members, and run this on one host with the wanted time. An encrypted backup also needs "
@@ -188,7 +197,8 @@ fn gaps(gaps: &[Span]) -> Markup {
                 thead { tr { th { "From" } th.optional { "Until" } th.number { "Length" } th.grow { "Revisions" } } }
                 tbody {
                     @for gap in newest(gaps, ROWS_MAX).iter().rev() {
-                        @let (first, last) = (number(gap.first_revision), number(gap.last_revision));
+                        @let first = number(gap.first_revision);
+                        @let last = number(gap.last_revision);
                         tr {
                             td { (local(gap.from, DATE_TIME)) } td.optional { (local(gap.until, DATE_TIME)) }
                             td.number { (length(gap.from, gap.until)) }
@@ -213,6 +223,7 @@ fn chains(chains: &[ChainSummary], cluster_id: Option<u64>) -> Markup {
         "damaged" => Tone::Bad,
         _ => Tone::Plain,
     };
+
     html! {
         section.card {
             header {

@@ -30,6 +30,7 @@ pub fn plain(line: &str) -> Vec<Piece<'_>> {
 pub fn text(bytes: &[u8], split: fn(&str) -> Vec<Piece<'_>>) -> Markup {
     let shown = &bytes[..bytes.len().min(TEXT_BYTES_MAX)];
     let mut lines = shown.split_inclusive(|byte| *byte == b'\n');
+
     html! {
         pre.code.numbered {
             @for text in lines.by_ref().take(LINES_MAX) {
@@ -80,6 +81,7 @@ fn difference_within(lines: &[Line], lines_max: usize, chars_max: usize) -> Mark
     let runs = lines.chunk_by(|a, b| is_changed(a) && is_changed(b));
     let partnered =
         runs.flat_map(|run| run.iter().enumerate().map(move |(at, line)| (line, partner(run, at))));
+
     html! {
         pre.code.difference {
             @for (line, partner) in partnered.take(lines_max) {
@@ -107,12 +109,14 @@ fn partner(run: &[Line], at: usize) -> Option<&str> {
 /// Marks the part in which `text` differs from its partner. That part is shown even at the end of a long line.
 fn changed(text: &str, partner: Option<&str>, chars_max: usize) -> Markup {
     let Some(partner) = partner else { return start(text, chars_max) };
+
     let shared = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
         pairs.take_while(|(a, b)| a == b).map(|(c, _)| c.len_utf8()).sum()
     };
     let (head, rest) = text.split_at(shared(&mut text.chars().zip(partner.chars())));
     let tail_bytes = shared(&mut rest.chars().rev().zip(partner[head.len()..].chars().rev()));
     let (middle, tail) = rest.split_at(rest.len() - tail_bytes);
+
     let skipped = head.char_indices().nth_back(CONTEXT_CHARS_MAX).map_or(0, |(at, _)| at);
     html! {
         @if skipped > 0 { em { "… " } }

@@ -111,6 +111,7 @@ impl Draft {
     fn edit(&self) -> Result<Edit, &'static str> {
         let value =
             if self.is_hex { from_hex(&self.text).ok_or(NOT_HEX)? } else { self.text.clone().into_bytes() };
+
         match self.key.len() {
             0 => Err("The key must not be empty."),
             length if length > KEY_BYTES_MAX => Err("The key is too long for the console."),
@@ -172,12 +173,10 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
     } else if !params.has("key") {
         return editor(console, &Draft { key: params.key("in"), ..Draft::default() }, html! {});
     }
+
     let draft = Draft { key: params.key("key"), shows_secrets: params.has("secrets"), ..Draft::default() };
-    let obstacle = match async {
-        keys::stored(&console.reader().await?.cluster, &draft.key, 0, secrets(params)).await
-    }
-    .await
-    {
+    let read = async { keys::stored(&console.reader().await?.cluster, &draft.key, 0, secrets(params)).await };
+    let obstacle = match read.await {
         Ok(stored) if stored.version.bytes > VALUE_BYTES_MAX => empty(
             Icon::WARNING,
             "The value is too large to edit here",
@@ -204,6 +203,7 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
         }
         Err(error) => trouble::explain(console, &error),
     };
+
     sheet(console, "Edit", &draft.key, obstacle)
 }
 
@@ -219,6 +219,7 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
     let draft =
         &Draft { id: if draft.id == 0 { console.drafts.new_id() } else { draft.id }, ..draft.clone() };
     let is_new = draft.mod_revision == 0;
+
     let form = html! {
         (remark)
         form.editor method="post" action="review" data-address=(draft.address("edit")) {
@@ -246,6 +247,7 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
             }
         }
     };
+
     sheet(console, if is_new { "New key" } else { "Edit" }, if is_new { b"" } else { &draft.key }, form)
 }
 
@@ -274,6 +276,7 @@ pub async fn review(console: &Console, form: &Params) -> Reply {
         Ok(edit) => edit,
         Err(mistake) => return editor(console, &draft, notice(Tone::Bad, mistake, html! {})),
     };
+
     match preview(console, &draft, &edit).await {
         Ok(preview) if preview.mod_revision != draft.mod_revision && !preview.is_unchanged => {
             conflict(console, &draft, &preview)
@@ -310,6 +313,7 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
         @if !draft.is_deletion { button formaction="edit" { "Back to the editor" } }
         a.button href=(draft.back()) { "Cancel" }
     };
+
     let content = html! {
         @if preview.is_unchanged {
             (empty(
@@ -334,6 +338,7 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
             (back)
         }
     };
+
     sheet(console, draft.verb(), &draft.key, content)
 }
 
@@ -344,6 +349,7 @@ fn conflict(console: &Console, draft: &Draft, preview: &Preview) -> Reply {
         (_, 0) => "The key has been deleted meanwhile.",
         _ => "The key has changed meanwhile.",
     };
+
     let rebased = Draft { mod_revision: preview.mod_revision, ..draft.clone() };
     let content = html! {
         (notice(
@@ -358,6 +364,7 @@ fn conflict(console: &Console, draft: &Draft, preview: &Preview) -> Reply {
             a.button href=(to_key(&draft.key, &Params::default()).with("tab", "history")) { "See the key's history" }
         }
     };
+
     sheet(console, draft.verb(), &draft.key, content)
 }
 
@@ -377,13 +384,17 @@ fn failure(console: &Console, draft: &Draft, error: &Error, outcome: &str) -> Re
 pub async fn write(console: &Console, form: &Params) -> Reply {
     let draft = Draft::read(form);
     let Ok(edit) = draft.edit() else { return review(console, form).await };
+
     let cluster = match console.cluster().await {
         Ok(cluster) if !cluster.allows_stale_reads => cluster,
+        // Stale reads are allowed only while there is no leader, and a write needs one.
         Ok(_) => {
             return failure(console, &draft, &client::Error::DeadlineExceeded.into(), "Nothing was written.");
         }
         Err(error) => return failure(console, &draft, &error, "Nothing was written."),
     };
+
+    // The mod revision that the user has seen means nothing in another cluster.
     match edit.cluster_id(&cluster).await {
         Ok(id) if form.has("cluster") && form.text("cluster") != id.to_string() => {
             let refusal = trouble::other_cluster();
@@ -396,6 +407,7 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
         Ok(_) => {}
         Err(error) => return failure(console, &draft, &error, "Nothing was written."),
     }
+
     match edit.apply(&cluster).await {
         Ok(Some(_)) => Reply::Redirect(to_key(&draft.key, &Params::default())),
         Ok(None) => match preview(console, &draft, &edit).await {

@@ -109,6 +109,8 @@ pub fn verdict(health: &Health) -> (Tone, String) {
         Health::Refused(_) => return (Tone::Bad, "The login is refused".into()),
         Health::Surveyed(diagnosis) => &diagnosis.report.findings,
     };
+
+    // The findings are sorted, so the first has the worst severity.
     let hurt = HEADLINES.iter().find(|(id, _)| {
         findings.iter().any(|finding| finding.id == *id && finding.severity == findings[0].severity)
     });
@@ -118,6 +120,7 @@ pub fn verdict(health: &Health) -> (Tone, String) {
             (*words).into(),
         );
     }
+
     match findings.iter().filter(|finding| finding.severity == Severity::Critical).count() {
         0 if findings.is_empty() => (Tone::Good, "All is well".into()),
         0 => (Tone::Warning, counted(findings.len() as u64, "warning")),

@@ -69,6 +69,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
     };
     let root = Link::to("level.part").with("prefix", params.text("search")).keeping(params, &CONTEXT);
     let here = Link::to("keys").keeping(params, &["key", "prefix", "search", "tab", "as"]);
+
     let content = html! {
         h1.unseen { "Keys" }
         (toolbar(console, params, &selection))
@@ -98,6 +99,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
             section.card #detail aria-label="Selection" { (detail) }
         }
     };
+
     frame::page(
         console,
         Tab::Keys,

@@ -56,8 +56,10 @@ async fn table(cluster: &Cluster, from: u64) -> Result<Markup, Error> {
             html! { "A key with a lease ends when its client stops renewing that." },
         ));
     }
+
     let mut ids: Vec<u64> = all.iter().map(|lease| lease.id as u64).filter(|id| *id >= from).collect();
     ids.sort_unstable();
+
     Ok(html! {
         p.muted { (counted(all.len() as u64, "lease")) }
         table.listing {
@@ -84,6 +86,7 @@ async fn row(cluster: &Cluster, id: u64) -> Result<Markup, Error> {
         lease => (lease?, "none"),
     };
     lease.keys.sort_unstable();
+
     Ok(html! {
         tr {
             td { code { (format!("{id:016x}")) } }

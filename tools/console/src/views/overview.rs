@@ -42,6 +42,7 @@ pub fn part(console: &Console, params: &Params) -> Part {
 fn content(console: &Console) -> Markup {
     let record = console.monitor.record();
     let (tone, verdict) = frame::verdict(&record.health);
+
     html! {
         section.card.hero.(tone.class()) {
             (tone.icon())
@@ -85,11 +86,13 @@ fn summary(console: &Console, health: &Health) -> String {
         }
         Health::Surveyed(diagnosis) => &**diagnosis,
     };
+
     let answering = survey.answering().count();
     let all = counted(survey.members.len() as u64, "member");
     if answering == 0 {
         return format!("The console keeps asking {}.", endpoints());
     }
+
     let voters = survey.members.iter().filter(|member| !member.is_learner);
     let is_failing = |it| {
         report.names(
@@ -107,6 +110,7 @@ fn summary(console: &Console, health: &Health) -> String {
     let serving = voters.clone().filter(|it| {
         it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader) && !is_failing(*it)
     });
+
     let outlook = match serving.count().checked_sub(voters.count() / 2 + 1) {
         _ if report.has(&["quorum-lost", "no-leader", "writes-fail", "alarm-corrupt"]) => {
             "No write succeeds.".into()
@@ -117,6 +121,7 @@ fn summary(console: &Console, health: &Health) -> String {
         Some(0) => "One more failure stops the cluster.".into(),
         Some(spare) => format!("The cluster survives the loss of {}.", counted(spare as u64, "voter")),
     };
+
     let leader =
         survey.leader_id().map(|id| format!(", and {} leads", survey.label_of(id))).unwrap_or_default();
     format!("{answering} of {all} {}{leader}. {outlook}", if answering == 1 { "answers" } else { "answer" })

@@ -14,11 +14,14 @@ pub fn indent_json(json: &str, bytes_max: usize) -> String {
     while !rest.is_empty() && out.len() <= bytes_max {
         let (token, after) = rest.split_at(token_length(rest));
         rest = after.trim_start();
+
+        // An empty object or list stays on one line.
         let opens = matches!(token, "{" | "[") && !rest.starts_with(['}', ']']);
         if matches!(token, "}" | "]") && !out.ends_with(['{', '[']) {
             depth = depth.saturating_sub(1);
             out += &format!("\n{}", "  ".repeat(depth.min(DEPTH_MAX)));
         }
+
         out += token;
         depth += usize::from(opens);
         if opens || token == "," {
@@ -27,6 +30,7 @@ pub fn indent_json(json: &str, bytes_max: usize) -> String {
             out.push(' ');
         }
     }
+
     out
 }
 
@@ -61,6 +65,7 @@ pub fn json(mut line: &str) -> Vec<Piece<'_>> {
             true => "string",
             false => "literal",
         };
+
         pieces.push((class, token));
         line = rest;
     }
@@ -76,6 +81,7 @@ pub fn yaml(line: &str) -> Vec<Piece<'_>> {
     if content.starts_with('#') {
         return vec![indent, ("muted", content)];
     }
+
     let quoted = if content.starts_with('"') { token_length(content) } else { 0 };
     let colon =
         content[quoted..].find(": ").map(|at| at + quoted).or(content.strip_suffix(':').map(str::len));
@@ -83,6 +89,7 @@ pub fn yaml(line: &str) -> Vec<Piece<'_>> {
         Some(at) => (&content[..at], ":", &content[at + 1..]),
         None => ("", "", content),
     };
+
     let class = match value.trim() {
         "|" | "|-" | "|+" | ">" | ">-" | "{}" | "[]" => "",
         word if ["true", "false", "null"].contains(&word) || word.parse::<f64>().is_ok() => "literal",

@@ -14,6 +14,7 @@ pub struct Tile {
 pub fn tiles(weights: &[f64], mut free: Tile) -> Vec<Tile> {
     let scale = free.width * free.height / weights.iter().sum::<f64>();
     let areas: Vec<f64> = weights.iter().map(|weight| weight * scale).collect();
+
     let mut rest = &areas[..];
     let mut tiles = Vec::new();
     while !rest.is_empty() {
@@ -25,6 +26,7 @@ pub fn tiles(weights: &[f64], mut free: Tile) -> Vec<Tile> {
             rest[..count].iter().map(|area| (area / square).max(square / area)).fold(0.0, f64::max)
         };
         let count = (1..rest.len()).find(|count| worst(count + 1) > worst(*count)).unwrap_or(rest.len());
+
         let thickness = thickness(count);
         let mut along = 0.0;
         for length in rest[..count].iter().map(|area| area / thickness) {
@@ -35,15 +37,17 @@ pub fn tiles(weights: &[f64], mut free: Tile) -> Vec<Tile> {
             });
             along += length;
         }
+
         if is_column {
-            free.x = free.x + thickness;
-            free.width = free.width - thickness;
+            free.x += thickness;
+            free.width -= thickness;
         } else {
-            free.y = free.y + thickness;
-            free.height = free.height - thickness;
+            free.y += thickness;
+            free.height -= thickness;
         }
         rest = &rest[count..];
     }
+
     tiles
 }
 

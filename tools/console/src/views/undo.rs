@@ -122,6 +122,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
     let wish = Wish::read(params);
     let (label, field) =
         if wish.write.is_some() { ("Take back revision", "write") } else { ("Return to revision", "to") };
+
     let content = html! {
         form.toolbar action="undo" {
             label.revision {
@@ -159,14 +160,20 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
     if !wish.is_complete() {
         return incomplete().into();
     }
+
     match async { wish.plan(&console.long_reader().await?.cluster, 0, false, params).await }.await {
         Ok(plan) => proposal(&wish, &plan, params).into(),
         Err(error @ Error::Compacted(_)) => {
             let from =
                 console.settings.store.as_ref().map_or("FILE_OR_URL".into(), |store| argument(&store.url));
             let mut words = format!("quorate undo --from {from} --to-revision {}", wish.to);
-            words.extend(wish.is_exact.then_some(" --exact"));
-            words.extend(wish.undo().namespace.map(|it| format!(" --namespace={}", argument(it))));
+            if wish.is_exact {
+                words += " --exact";
+            }
+            if let Some(namespace) = wish.undo().namespace {
+                words += &format!(" --namespace={}", argument(namespace));
+            }
+
             let words = console.settings.shell.again(&words);
             html! {
                 (trouble::explain(console, &error)) (command(&format!("{words} -- {}", argument(&wish.target))))
@@ -222,6 +229,7 @@ pub async fn step(console: &Console, params: &Params) -> Part {
     let wish = Wish { is_exact: true, touches_leased: true, ..Wish::read(params) };
     let since = params.number("since").unwrap_or(0);
     let link = step_link(&wish.target, wish.to, since);
+
     match async { wish.plan(&console.reader().await?.cluster, since, true, params).await }.await {
         Ok(plan) => Part::from(html! {
             @for step in &plan.steps {
@@ -247,21 +255,26 @@ pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
     if !wish.is_complete() || since < wish.to {
         return wish.sheet(console, incomplete());
     }
+
     let own = console.clone();
     // As a task, it goes on if the browser leaves.
     let work = spawn_local(async move {
         let wish = Wish::read(&form);
         let reader = own.long_reader().await?;
         let cluster = Cluster { allows_stale_reads: false, ..reader.cluster.clone() };
+
+        // The form carries only the plan's fingerprint, so the plan is made again, at the same revision.
         let plan = wish.plan(&cluster, since, false, &form).await?;
         if form.has("plan") && form.text("plan") != plan.fingerprint.to_string() {
             return Ok(None);
         }
+
         Ok(Some(
             undo::apply(&cluster, wish.undo(), &plan, Some(STEPS_MAX), &mut |_, _| ControlFlow::Continue(()))
                 .await,
         ))
     });
+
     let content = match work.await.unwrap_or(Err(Error::Interrupted)) {
         Ok(Some(applied)) => outcome(console, &applied),
         Ok(None) => trouble::other_cluster(),
@@ -282,6 +295,7 @@ fn outcome(console: &Console, applied: &Applied) -> Markup {
         @if applied.skipped > 0 { "Skipped " (counted(applied.skipped, "key")) ". " }
         @if applied.error.is_some() { "The undo is unfinished. A new plan shows what is left." }
     };
+
     html! {
         (notice(tone, &format!("Wrote {}.", counted(applied.written, "key")), rest))
         @if let Some(warning) = &applied.warning { (notice(Tone::Warning, "Warning:", html! { (warning.message) })) }

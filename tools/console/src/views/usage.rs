@@ -26,9 +26,18 @@ use crate::{
     state::Console,
 };
 
+struct MapSize {
+    class: &'static str,
+    width: f64,
+    height: f64,
+}
+
 /// The treemap's usual sizes in pixels, on a wide and on a narrow window. They decide the shapes and which labels fit. The
 /// style sheet shows one, and stretches it.
-const MAPS: [(&str, f64, f64); 2] = [("wide", 1100.0, 400.0), ("narrow", 350.0, 350.0)];
+const MAPS: [MapSize; 2] = [
+    MapSize { class: "wide", width: 1100.0, height: 400.0 },
+    MapSize { class: "narrow", width: 350.0, height: 350.0 },
+];
 /// A request waits this many short steps for a measurement, so that a small database shows no progress bar.
 const WAIT_STEPS: usize = 20;
 const WAIT_STEP: Duration = Duration::from_millis(10);
@@ -75,6 +84,7 @@ pub async fn sizes(console: &Console, params: &Params) -> Part {
     let Some(measurement) = console.meter.measure(cluster, &params.key("prefix")) else {
         return Part::from(loading("Waiting for another measurement")).then(300, sizes_link(params));
     };
+
     for _ in 0..WAIT_STEPS {
         match measurement.work.result.get() {
             Some(Ok((usage, time))) => return result(usage, *time).into(),
@@ -85,6 +95,7 @@ pub async fn sizes(console: &Console, params: &Params) -> Part {
             None => sleep(WAIT_STEP).await,
         }
     }
+
     let (done, total) = measurement.work.progress();
     let progress = html! {
         progress value=[(total > 0).then_some(done.min(total))] max=(total.max(1)) aria-label="Progress" {}
@@ -124,6 +135,7 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
         };
         Row { label: name(if rest.is_empty() { whole } else { rest }), link: Some(link), size: group.size }
     };
+
     let mut rows: Vec<Row> = usage.groups.iter().map(row).collect();
     rows.extend(usage.others().map(|size| Row { label: "all others".into(), link: None, size }));
     rows.retain(|row| row.bytes() > 0.0);
@@ -134,6 +146,7 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
             html! { "No key and no old version has this prefix." },
         );
     }
+
     html! {
         dl.facts.large {
             (fact("Keys", grouped(total.keys)))
@@ -170,9 +183,10 @@ fn treemap(rows: &[Row]) -> Markup {
     let mut rows: Vec<&Row> = rows.iter().collect();
     rows.sort_by(|a, b| b.bytes().total_cmp(&a.bytes()));
     let weights: Vec<f64> = rows.iter().map(|row| row.bytes()).collect();
+
     html! {
         // The table below has the same links, for the keyboard and for screen readers.
-        @for (class, width, height) in MAPS {
+        @for MapSize { class, width, height } in MAPS {
             @let map = Tile { x: 0.0, y: 0.0, width, height };
             svg.treemap.(class) aria-hidden="true" {
                 @for (row, place) in rows.iter().zip(tiles(&weights, map)) {
@@ -190,10 +204,12 @@ fn treemap(rows: &[Row]) -> Markup {
 fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Markup {
     let live = row.size.live_bytes as f64 / row.bytes();
     let room = ((width - 10.0) / 7.9) as usize;
+
     // A tile that is too narrow drops its folder's parent first.
     let own = row.label.trim_end_matches('/').rfind('/').map_or(&row.label[..], |at| &row.label[at + 1..]);
     let label = [&row.label, own].into_iter().find(|label| label.chars().count() <= room).map(str::to_owned);
     let label = label.unwrap_or_else(|| own.chars().take(room.saturating_sub(1)).chain(['…']).collect());
+
     let [x, y] = [x / map.width, y / map.height].map(percent);
     html! {
         svg x=(x) y=(y) width=(percent(width / map.width)) height=(percent(height / map.height)) {
@@ -213,6 +229,7 @@ fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Markup {
 fn table(rows: &[Row]) -> Markup {
     let largest = rows.iter().map(Row::bytes).fold(1.0, f64::max);
     let unknown = || "–".to_owned();
+
     html! {
         div.scroll tabindex="0" role="group" aria-label="Sizes" {
             table {
@@ -255,6 +272,7 @@ pub async fn load(console: &Console) -> Part {
         return Part::from(empty(Icon::INFO, "Go etcd does not count its callers", advice))
             .then(LOAD_MS, link);
     }
+
     match console.cluster().await {
         Ok(cluster) => {
             let mut load = top::survey(&cluster.client, &console.settings.config, cluster.timeout).await;
@@ -272,6 +290,7 @@ fn callers(load: &Load) -> Markup {
     if load.members.is_empty() {
         return empty(Icon::LOCK, "No member has given its counters", unseen);
     }
+
     let prefix =
         |prefix: &terminal::Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
     html! {

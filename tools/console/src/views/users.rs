@@ -54,13 +54,15 @@ async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Resul
     let call = || CallOptions::with_timeout(*timeout);
     let users = client.call(&method::USER_LIST, call(), pb::AuthUserListRequest {}).await?.users;
     let roles = client.call(&method::ROLE_LIST, call(), pb::AuthRoleListRequest {}).await?.roles;
+
     let mut user_rows = Vec::new();
-    let mut role_rows = Vec::new();
     for user in users.iter().skip(skip).take(ROWS_MAX) {
         let found =
             client.call(&method::USER_GET, call(), pb::AuthUserGetRequest { name: user.clone() }).await?;
         user_rows.push(row(user, &found.roles, |role| html! { span.key { (name(role)) } }));
     }
+
+    let mut role_rows = Vec::new();
     for role in roles.iter().skip(skip).take(ROWS_MAX) {
         let found =
             client.call(&method::ROLE_GET, call(), pb::AuthRoleGetRequest { role: role.clone() }).await?;
@@ -70,6 +72,7 @@ async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Resul
             row(role, &found.perm, permission)
         });
     }
+
     Ok(html! {
         @for (noun, count, detail, rows) in [("user", users.len(), "Roles", user_rows), ("role", roles.len(), "May", role_rows)] {
             h2 { (counted(count as u64, noun)) }
@@ -100,6 +103,7 @@ fn permission(permission: &Permission) -> Markup {
     let start = &permission.key[..];
     let end = &permission.range_end[..];
     let here = &Params::default();
+
     html! {
         @match permission.perm_type() {
             Type::Read => "read ",

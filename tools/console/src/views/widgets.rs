@@ -106,11 +106,13 @@ pub fn key_link(key: &[u8], link: impl FnOnce() -> Link) -> Markup {
 pub fn breadcrumbs(path: &[u8], link: impl Fn(&[u8]) -> Link) -> Markup {
     /// Deeper folders are one piece.
     const PIECES_MAX: usize = 12;
+
     let ends =
         std::iter::successors(Some(&path[..0]), |prefix| keys::folder_of(path, prefix)).map(<[u8]>::len);
     let mut starts: Vec<usize> = ends.filter(|end| *end < path.len()).take(PIECES_MAX).collect();
     let last = starts.pop().unwrap_or(0);
     let ends = starts.iter().skip(1).chain([&last]);
+
     html! {
         @for (start, end) in starts.iter().zip(ends) {
             a.key href=(link(&path[..*end])) { (name(&path[*start..*end])) }

@@ -14,9 +14,12 @@ pub struct Guard {
 
 /// Any other name may be one that an attacker's DNS points at the loopback address. A tunnel may change the port.
 fn is_loopback(host: &[u8]) -> bool {
-    let Some(authority) = Authority::try_from(host).ok().filter(|_| !host.contains(&b'@')) else {
+    // The parser would take the text before an `@` as a user, and ignore it.
+    if host.contains(&b'@') {
         return false;
-    };
+    }
+    let Ok(authority) = Authority::try_from(host) else { return false };
+
     let name = authority.host().trim_matches(['[', ']']);
     name.eq_ignore_ascii_case("localhost") || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
@@ -40,6 +43,7 @@ impl Guard {
     pub fn admit<'a>(&self, request: &'a Parts) -> Option<&'a str> {
         let header = |name| request.headers.get(name).map(|value| value.as_bytes());
         let host = header("host").filter(|host| is_loopback(host))?;
+
         let is_own = |origin: &[u8]| origin.strip_prefix(b"http://") == Some(host);
         let is_trusted = match (header("sec-fetch-site"), header("origin")) {
             // Under the policy `no-referrer`, a form sends the origin `null` even to its own.
@@ -48,6 +52,7 @@ impl Guard {
             (Some(b"none") | None, None) => request.method == Method::GET,
             _ => false,
         };
+
         let has_host =
             request.headers.get_all("host").iter().count() == 1 && request.uri.authority().is_none();
         let (secret, path) = request.uri.path().strip_prefix('/')?.split_once('/')?;

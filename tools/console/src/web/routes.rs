@@ -12,6 +12,7 @@ pub async fn get(console: &Rc<Console>, path: &str, params: Params) -> Reply {
     if let Some(name) = path.strip_suffix(".part") {
         return part(console, name, &params).await;
     }
+
     // A Secret is shown after a click, and never because of the address.
     let page = &params.clone().without("secrets");
     match path {
@@ -42,6 +43,7 @@ async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
     if let ("demo", Some(board)) = (name, &console.settings.board) {
         return Reply::Part(demo::part(board));
     }
+
     Reply::Part(match name {
         "status" => frame::status(console),
         "overview" => overview::part(console, params),
@@ -68,6 +70,7 @@ pub async fn post(console: &Rc<Console>, path: &str, form: Params) -> Reply {
     if let ("demo", Some(board)) = (path, &console.settings.board) {
         return demo::act(board, &form);
     }
+
     console.drafts.keep(&form);
     match path {
         "check" => {

@@ -37,6 +37,7 @@ fn changes_link(params: &Params) -> Link {
 pub async fn folder(console: &Console, params: &Params) -> Part {
     let prefix = params.key("prefix");
     let revision = revision(params);
+
     let counted_keys = async {
         let cluster = console.cluster().await?;
         Ok::<_, Error>((keys::count_keys(&cluster, &prefix, revision).await?, trouble::staleness(&cluster)))
@@ -45,6 +46,7 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
         Ok(found) => found,
         Err(error) => return trouble::part(console, &error, part_link(params)),
     };
+
     let undo = Link::to("undo").key("prefix", &prefix).revision("to", revision);
     Part::from(html! {
         header.title {
@@ -105,6 +107,7 @@ pub async fn writes(console: &Console, params: &Params) -> Part {
         only_deletions: params.has("only"),
         limit: WRITES_MAX,
     };
+
     let read = async {
         keys::writes::writes(&console.long_reader().await?.cluster, &question, &mut |_, _| {
             ControlFlow::Continue(())
@@ -115,6 +118,7 @@ pub async fn writes(console: &Console, params: &Params) -> Part {
         Ok(found) => found,
         Err(error) => return trouble::part(console, &error, link),
     };
+
     Part::from(html! {
         (writes_buttons(params))
         @if found.writes.is_empty() { p.muted { "The history has no such write here." } } @else {
@@ -123,7 +127,7 @@ pub async fn writes(console: &Console, params: &Params) -> Part {
                 tbody { @for write in found.writes.iter().rev() { (write_row(console, write, params)) } }
             }
         }
-        @if let Some(oldest) = found.writes.front().filter(|_| found.omitted > 0) {
+        @if found.omitted > 0 && let Some(oldest) = found.writes.front() {
             div.actions {
                 button type="button" data-swap=(link.with("until", oldest.revision - 1)) {
                     "Show " (counted(found.omitted, "older revision"))
@@ -145,11 +149,12 @@ fn write_row(console: &Console, write: &Write, params: &Params) -> Markup {
         (ChangeKind::Deleted, write.deleted),
     ];
     let undo = Link::to("undo").key(if is_one { "key" } else { "prefix" }, key).with("write", write.revision);
+
     html! {
         tr {
             td.number { (number(write.revision)) }
             td {
-                @for (kind, count) in counts.into_iter().filter(|it| it.1 > 0) {
+                @for (kind, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
                     p { (change_badge(kind)) @if !is_one { " " (counted(count, "key")) } }
                 }
             }
@@ -167,6 +172,7 @@ pub async fn changes(console: &Console, params: &Params) -> Part {
         Ok(cluster) => console.feeds.follow(cluster, &params.key("prefix")),
         Err(error) => return trouble::part(console, &error, changes_link(params)),
     };
+
     let phase = feed.phase.borrow().clone();
     let Phase::Failed(error) = phase else {
         let is_new = !matches!(phase, Phase::Following) && feed.items.borrow().is_empty();
@@ -174,11 +180,14 @@ pub async fn changes(console: &Console, params: &Params) -> Part {
             if is_new { (loading("Connecting"), 100) } else { (table(&feed, params), 500) };
         return Part::from(markup).then(pause_ms, changes_link(params));
     };
+
+    // The next request starts a stopped feed again.
     feed.phase.replace(Phase::Stopped);
     let error = Error::from(error);
     if error.is_unknown_token() && matches!(console.settings.config.login, client::Login::Password { .. }) {
         return Part::from(loading("Logging in")).then(2000, changes_link(params));
     }
+
     // Each attempt logs in, which is costly.
     let pause_ms = if trouble::is_passing(&error) { 2000 } else { 15_000 };
     Part::from(trouble::explain(console, &error)).then(pause_ms, changes_link(params))
@@ -193,6 +202,7 @@ fn table(feed: &Feed, params: &Params) -> Markup {
             html! { "Each put and deletion appears here. Choose a key in the tree to see its value." },
         );
     }
+
     html! {
         table.changes {
             thead {

@@ -32,6 +32,7 @@ pub async fn found(console: &Console, params: &Params) -> Part {
         found_max: FOUND_MAX,
         searched_max: SEARCHED_MAX,
     };
+
     let searched = async {
         keys::find(&console.long_reader().await?.cluster, &search, &mut |_, _| ControlFlow::Continue(()))
             .await
@@ -43,6 +44,7 @@ pub async fn found(console: &Console, params: &Params) -> Part {
         }
         Err(error) => return trouble::part(console, &error, part_link(params).keeping(params, &["after"])),
     };
+
     Part::from(html! {
         p.muted.more { (found.keys.len()) " of " (counted(found.searched_keys, "key")) " with " span.key { (name(word)) } }
         ul { @for key in &found.keys { li { (tree::entry(&keys::Entry { name: key.clone(), is_folder: false, keys: 1 }, 0, params)) } } }

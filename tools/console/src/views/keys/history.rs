@@ -45,6 +45,7 @@ pub async fn recent(
     let until = params.number("until").unwrap_or(revision(params));
     let history = keys::versions(cluster, key, extent(until), secrets(params)).await?;
     let oldest = history.changes.first().map_or(1, |change| change.revision);
+
     Ok(html! {
         @if params.has("until") {
             p { a href=(to_key(key, params).with("tab", "history")) { "Go to the newest changes" } }
@@ -77,9 +78,10 @@ pub fn search(params: &Params, until: i64, label: &str) -> Markup {
 pub async fn earlier(console: &Console, params: &Params) -> Part {
     let key = params.key("key");
     let until = params.number("until").unwrap_or(0);
+
     let found = async {
-        let cluster = console.long_reader().await?;
-        keys::history(&cluster.cluster, &key, extent(until), secrets(params), &mut |_, _| {
+        let reader = console.long_reader().await?;
+        keys::history(&reader.cluster, &key, extent(until), secrets(params), &mut |_, _| {
             ControlFlow::Continue(())
         })
         .await
@@ -88,6 +90,7 @@ pub async fn earlier(console: &Console, params: &Params) -> Part {
         Ok(history) => history,
         Err(error) => return trouble::part(console, &error, earlier_link(params, until)),
     };
+
     let is_hidden =
         history.changes.iter().filter_map(|change| change.version.as_ref()).any(|it| it.value.is_hidden());
     Part::from(html! {
@@ -99,7 +102,7 @@ pub async fn earlier(console: &Console, params: &Params) -> Part {
             }
         }
         (changes(console, &key, &history, params))
-        @if let Some(oldest) = history.changes.first().filter(|_| history.omitted > 0) {
+        @if history.omitted > 0 && let Some(oldest) = history.changes.first() {
             div.region {
                 button type="button" data-swap=(earlier_link(params, oldest.revision - 1)) {
                     "Show " (counted(history.omitted, "older change"))
@@ -149,9 +152,11 @@ fn changes(console: &Console, key: &[u8], history: &History, params: &Params) ->
 
 fn undo(key: &[u8], change: &Change, history: &History) -> Markup {
     let is_last = history.changes.last().is_some_and(|last| last.revision == change.revision);
+    let revival = if is_last { history.revival.as_ref() } else { None };
     let link = |name, target: &[u8], to: i64| Link::to("undo").key(name, target).with("to", to);
+
     html! {
-        @match history.revival.as_ref().filter(|_| is_last) {
+        @match revival {
             Some(Revival { revision, contents: Some(Contents::Namespace { prefix, name }), .. }) => {
                 a href=(link("prefix", prefix, *revision).with("namespace", name)) { "Bring it back with its objects" }
             }

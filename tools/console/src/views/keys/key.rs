@@ -30,33 +30,29 @@ pub async fn key(console: &Console, params: &Params) -> Part {
         let is_costly = params.text("tab") == "history" && part.markup.is_some() && params.has("seen");
         if revision == 0 { part.then(if is_costly { HISTORY_MS } else { FOLLOW_MS }, link) } else { part }
     };
+
     let drawn = async {
         let cluster = console.cluster().await?;
-        if let Some(seen) =
-            params.number("seen").filter(|_| params.text("stale") == cluster.allows_stale_reads.to_string())
+        // The part warns of stale reads, so it is also drawn again when they begin or end.
+        if let Some(seen) = params.number("seen")
+            && params.text("stale") == cluster.allows_stale_reads.to_string()
             && keys::mod_revision(&cluster, &key).await? == seen
         {
             return Ok(follow(&cluster, seen, Part::UNCHANGED));
         }
-        let cluster = &console.reader().await?;
-        let stored = match keys::stored(
-            &cluster.cluster,
-            &key,
-            revision,
-            keys::Reveal { managed_fields: true, ..secrets(params) },
-        )
-        .await
-        {
+
+        let reader = console.reader().await?;
+        let reveal = keys::Reveal { managed_fields: true, ..secrets(params) };
+        let stored = match keys::stored(&reader.cluster, &key, revision, reveal).await {
             Err(Error::NotFound { .. }) => None,
             stored => Some(stored?),
         };
-        let markup = content(console, &cluster.cluster, &key, stored.as_ref(), params).await?;
-        Ok::<_, Error>(follow(
-            &cluster.cluster,
-            stored.map_or(0, |it| it.version.mod_revision),
-            markup.into(),
-        ))
+
+        let markup = content(console, &reader.cluster, &key, stored.as_ref(), params).await?;
+        let mod_revision = stored.map_or(0, |it| it.version.mod_revision);
+        Ok::<_, Error>(follow(&reader.cluster, mod_revision, markup.into()))
     };
+
     drawn.await.unwrap_or_else(|error| trouble::part(console, &error, key_part(params)))
 }
 
@@ -80,6 +76,7 @@ async fn content(
             (history::search(params, revision(params), "Look for its history"))
         },
     };
+
     Ok(html! {
         header.title {
             h2 { (breadcrumbs(key, |prefix| to_folder(prefix, params))) }
@@ -106,6 +103,7 @@ fn secret_notice(is_hidden: bool, params: &Params) -> Markup {
             button type="button" data-swap=(key_part(params).with("secrets", shows)) { (label) }
         }
     };
+
     html! {
         @if params.has("secrets") {
             (notice(Tone::Warning, "The Secret's values are visible.", switch("Hide the values", "")))
@@ -143,6 +141,7 @@ fn facts(Stored { version, lease_id, .. }: &Stored, revision: i64) -> Markup {
             @if revision == 0 { (region(&Link::to("lease.part").with("id", *lease_id as u64), html! {})) }
         } @else { "none" }
     };
+
     html! {
         dl.facts {
             (fact("Size", si_size(version.bytes as u64)))

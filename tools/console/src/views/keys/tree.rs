@@ -40,20 +40,22 @@ fn level_link(prefix: &[u8], params: &Params) -> Link {
 pub async fn level(console: &Console, params: &Params) -> Part {
     let prefix = params.key("prefix");
     let listed = async {
-        let cluster = &console.reader().await?;
+        let reader = console.reader().await?;
         let list = async |from: Option<Vec<u8>>| {
             let limit = Some(ENTRIES_MAX);
             let bytes_max = Some(NAMES_BYTES_MAX);
             let options = ListOptions { from, limit, bytes_max, revision: revision(params), after: None };
-            keys::list(&cluster.cluster, &prefix, &options, &mut |_, _| std::ops::ControlFlow::Continue(()))
+            keys::list(&reader.cluster, &prefix, &options, &mut |_, _| std::ops::ControlFlow::Continue(()))
                 .await
         };
+
         let first = match list(params.has("from").then(|| params.key("from"))).await {
             Err(error) if error.is_denied() => {
-                return Ok(refused(&cluster.cluster, console, params).await.into());
+                return Ok(refused(&reader.cluster, console, params).await.into());
             }
             listing => listing?,
         };
+
         let at = params.key("at");
         let wanted = folder_of(&at, &first.prefix.0).unwrap_or(&at);
         let is_later =
@@ -63,11 +65,13 @@ pub async fn level(console: &Console, params: &Params) -> Part {
                 level_link(&prefix, params).key("from", &first.entries[0].name.0[..prefix.len().max(1)]);
             return Ok(entries(&list(Some(wanted.to_vec())).await?, params, Some(earlier)).into());
         }
+
         let is_empty = first.entries.is_empty();
         let part = Part::from(entries(&first, params, None));
         let awaits_first_key = is_empty && prefix.is_empty() && revision(params) == 0 && !params.has("from");
         Ok::<_, Error>(if awaits_first_key { part.then(EMPTY_MS, level_link(b"", params)) } else { part })
     };
+
     match listed.await {
         Ok(part) => part,
         Err(error) => {
@@ -90,11 +94,13 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
     let search = params.key("search");
     // The results of a search have no parent in the tree, so they show their whole names.
     let parent = if params.key("prefix") == search { 0 } else { prefix.len() };
-    let next = listing
-        .entries
-        .last()
-        .filter(|_| listing.remaining_keys > 0)
-        .map(|last| level_link(&params.key("prefix"), params).key("from", &successor(last)));
+    let next = match listing.entries.last() {
+        Some(last) if listing.remaining_keys > 0 => {
+            Some(level_link(&params.key("prefix"), params).key("from", &successor(last)))
+        }
+        _ => None,
+    };
+
     html! {
         @if let Some(link) = earlier { button.more type="button" data-swap=(link) { "Go to the first keys" } }
         @if listing.entries.is_empty() {
@@ -132,6 +138,7 @@ pub fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
             }
         }
     };
+
     html! {
         @if whole.len() > KEY_BYTES_MAX {
             span.row.muted title="This name is too long to be opened here" { (Icon::KEY) (label) }
@@ -176,6 +183,7 @@ async fn readable(cluster: &Cluster, login: &Login) -> Option<Vec<(Vec<u8>, Vec<
     let call = client::CallOptions::with_timeout(cluster.timeout);
     let found =
         cluster.client.call(&method::USER_GET, call, AuthUserGetRequest { name: user.clone() }).await.ok()?;
+
     let mut ranges = Vec::new();
     for role in found.roles.into_iter().take(GRANTS_MAX) {
         let grants =

@@ -71,6 +71,7 @@ pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
     if stored.version.bytes == 0 {
         return empty(Icon::KEY, "The value is empty", html! {});
     }
+
     let download = Link::to("value.bin").key("key", key).keeping(params, &["rev", "secrets"]);
     html! {
         @if let Value::Encrypted { provider, key_name } = &stored.version.value {
@@ -109,6 +110,7 @@ pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
 fn body(format: Format, stored: &Stored) -> Markup {
     let bytes = stored.bytes.as_deref().unwrap_or_default();
     let json = |text: &str| code::text(syntax::indent_json(text, TEXT_BYTES_MAX).as_bytes(), syntax::json);
+
     match (format, &stored.version.value) {
         (Format::Kubernetes, Value::Kubernetes { object, .. }) => kubernetes(object),
         (Format::Json, Value::Kubernetes { object, .. }) => {
@@ -118,9 +120,8 @@ fn body(format: Format, stored: &Stored) -> Markup {
         (Format::Yaml, Value::Kubernetes { yaml, .. }) => code::text(yaml.as_bytes(), syntax::yaml),
         (Format::Yaml, Value::Text { text }) => {
             // JSON is YAML already, so a large or a deep one stays as it is.
-            let parsed = (text.len() <= 8 * TEXT_BYTES_MAX && is_json(text))
-                .then(|| serde_json::from_str(text).ok())
-                .flatten();
+            let is_converted = text.len() <= 8 * TEXT_BYTES_MAX && is_json(text);
+            let parsed = if is_converted { serde_json::from_str(text).ok() } else { None };
             code::text(parsed.as_ref().map(kube::yaml).as_ref().unwrap_or(text).as_bytes(), syntax::yaml)
         }
         (Format::Hex, _) => code::dump(bytes),
@@ -134,6 +135,7 @@ fn kubernetes(object: &serde_json::Value) -> Markup {
     if let Some(metadata) = shown["metadata"].as_object_mut() {
         metadata.remove("managedFields");
     }
+
     let metadata = &object["metadata"];
     let fields = [
         ("Kind", &object["kind"]),
@@ -147,6 +149,7 @@ fn kubernetes(object: &serde_json::Value) -> Markup {
         .into_iter()
         .flatten()
         .filter_map(|(label, value)| Some((label, value.as_str()?)));
+
     html! {
         div.object {
             dl.facts {

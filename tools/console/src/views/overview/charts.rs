@@ -39,6 +39,7 @@ pub fn section(series: &Charted, survey: &Survey) -> Markup {
         .iter()
         .filter_map(|member| member.release())
         .any(|it| it < doctor::survey::Release(3, 7));
+
     let calls = Chart {
         title: "Calls a second",
         lines: &[(Figure::CallsPerSecond, "all members")],
@@ -70,7 +71,10 @@ pub fn section(series: &Charted, survey: &Survey) -> Markup {
         limit: quota.map(|bytes| (bytes as f64, "quota ")),
         ..calls
     };
-    let shown = survey.members.iter().filter(|_| survey.members.len() > 1).take(MEMBERS_MAX);
+
+    // The trace of a single member would repeat the cluster's.
+    let traces_max = if survey.members.len() > 1 { MEMBERS_MAX } else { 0 };
+    let shown = survey.members.iter().take(traces_max);
     let members: Vec<Trace> =
         shown.filter_map(|it| Some((it.label(), &series.members.get(&it.id)?.0[..]))).collect();
     html! { div.charts { @for chart in [calls, latency, syncs, database] { (chart.render(&series.whole.0, &members)) } } }
@@ -93,6 +97,7 @@ impl Chart<'_> {
             .flat_map(|point| self.lines.iter().filter_map(|(figure, _)| point.get(*figure)))
             .reduce(f64::max);
         let newest = |figure| points.last().and_then(|point| point.get(figure)).map_or("–".into(), self.show);
+
         html! {
             section.card.chart {
                 h2 { (self.title) }
@@ -131,6 +136,7 @@ impl Chart<'_> {
                 .filter_map(|(figure, label)| Some(format!("{label} {}", (self.show)(point.get(*figure)?))));
             format!("{}: {}", clock(point.time), figures.collect::<Vec<_>>().join(", "))
         };
+
         html! {
             svg.plot viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img"
                 aria-label=(format!("{} over time", self.title)) {
@@ -159,12 +165,15 @@ fn paths(places: impl Iterator<Item = Option<(f64, f64)>>) -> (String, String) {
     let places = places.collect::<Vec<_>>();
     let mut line = String::new();
     let mut area = String::new();
+
     for run in places.split(Option::is_none) {
-        let (Some(Some(first)), Some(Some(last))) = (run.first(), run.last()) else { continue };
+        let (Some(Some((first_x, first_y))), Some(Some((last_x, _)))) = (run.first(), run.last()) else {
+            continue;
+        };
         // The first place stands twice, so that a lone one is a dot.
         let steps: String = run.iter().flatten().map(|(x, y)| format!("L{x:.1} {y:.1}")).collect();
-        write!(line, "M{:.1} {:.1}{steps}", first.0, first.1).expect("a string grows");
-        write!(area, "M{:.1} {HEIGHT}{steps}L{:.1} {HEIGHT}z", first.0, last.0).expect("a string grows");
+        write!(line, "M{first_x:.1} {first_y:.1}{steps}").expect("a string grows");
+        write!(area, "M{first_x:.1} {HEIGHT}{steps}L{last_x:.1} {HEIGHT}z").expect("a string grows");
     }
     (line, area)
 }

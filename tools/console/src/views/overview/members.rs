@@ -29,6 +29,7 @@ struct Seat<'a> {
 fn seat<'a>(survey: &Survey, report: &Report, member: &'a Member) -> Seat<'a> {
     let leads = report.members.iter().any(|row| row.id == hex(member.id) && row.role == "leader");
     let is_heard = survey.is_running(member) == Some(true) && !report.names(&["member-hangs"], member);
+
     let (role, tone) = match member.reading() {
         _ if repair_step(survey, member).is_some() => ("repairing", Tone::Warning),
         None if member.name.is_empty() => ("not started", Tone::Warning),
@@ -45,12 +46,14 @@ fn seat<'a>(survey: &Survey, report: &Report, member: &'a Member) -> Seat<'a> {
         Some(_) if member.is_learner => ("learner", Tone::Plain),
         Some(_) => ("follower", Tone::Plain),
     };
+
     Seat { member, role, tone, is_linked: member.reading().map_or(is_heard, Reading::has_leader) }
 }
 
 pub fn section(survey: &Survey, report: &Report) -> Markup {
     let seats: Vec<Seat> =
         survey.members.iter().take(MEMBERS_MAX).map(|member| seat(survey, report, member)).collect();
+
     html! {
         @if !seats.is_empty() {
             section.card {
@@ -79,9 +82,11 @@ fn picture(seats: &[Seat]) -> Markup {
         let middle = if count == 3 { 122.0 } else { 104.0 };
         ((130.0 - 1.1 * reach * angle.sin()).round(), (middle - reach * angle.cos()).round())
     };
+
     let leader = seats.iter().position(|seat| seat.role == "leader").map(place);
     let roles: Vec<String> =
         seats.iter().map(|seat| format!("{}: {}", seat.member.label(), seat.role)).collect();
+
     html! {
         svg.picture viewBox="0 0 260 225" role="img" aria-label=(roles.join(", ")) {
             @for (index, seat) in seats.iter().enumerate() {
@@ -131,6 +136,7 @@ fn card(survey: &Survey, report: &Report, Seat { member, role, tone, .. }: &Seat
         .or(member.client_urls.first())
         .or(member.peer_urls.first());
     let is_found = |ids: &[&str]| report.names(ids, member);
+
     html! {
         article.member.(tone.class()) {
             header { h3.key { (member.label()) } (badge(*tone, role)) }
@@ -163,6 +169,7 @@ fn lag(survey: &Survey, member: &Member) -> String {
     let unapplied = committed
         .zip(member.reading().and_then(Reading::applied))
         .map(|(all, own)| (all - own).max(0).unsigned_abs());
+
     match unapplied.max(backlog(survey, member)) {
         None => "unknown".into(),
         Some(0) => "none".into(),
