@@ -10,7 +10,7 @@ impl Arguments {
     /// Returns the last value of a flag that takes one. With a configuration file, the member ignores etcd's flags, and the file may override ours.
     #[must_use]
     pub fn value(&self, flag: &str) -> Option<&str> {
-        self.find(flag).filter(|_| !self.names_file())
+        if self.names_file() { None } else { self.find(flag) }
     }
 
     #[must_use]

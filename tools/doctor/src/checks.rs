@@ -70,7 +70,9 @@ const CHECKS: &[Check] = &[
 pub fn diagnose(survey: &Survey, shell: &Shell) -> Report {
     let mut report = Report::of(survey);
     gaps(survey, &mut report);
-    CHECKS.iter().for_each(|check| check(survey, shell, &mut report));
+    for check in CHECKS {
+        check(survey, shell, &mut report);
+    }
     order::hold_back(&mut report);
     report
 }
@@ -80,6 +82,7 @@ fn gaps(survey: &Survey, report: &mut Report) {
     if survey.answering().next().is_none() {
         return;
     }
+
     if let Some(reason) = &survey.login_error {
         report.skip("login", None, reason);
     }
@@ -90,6 +93,7 @@ fn gaps(survey: &Survey, report: &mut Report) {
             format!("{reason}; only the given endpoints were asked, and other members count as voters"),
         );
     }
+
     for (member, answer) in survey.answering() {
         if let Err(reason) = &answer.last.status {
             report.skip(
@@ -98,6 +102,7 @@ fn gaps(survey: &Survey, report: &mut Report) {
                 format!("{reason}; the metrics stand in, but before 3.6 they lack the alarms"),
             );
         }
+
         if let Err(reason) = &answer.last.metrics {
             report.skip(
                 "metrics",

@@ -56,6 +56,7 @@ async fn discover(
     let round = || CallOptions::with_timeout(options.timeout / 3);
     let given = probes.to(&config.endpoints).await;
     let asked = probes.to(&with_known(config, known)).await;
+
     let follow = async |asked: &[Probe]| {
         let listing = list(asked, round()).await.map(|listing| listing.with_urls_of(known));
         let is_given = |url: &&String| given.iter().any(|probe| is_same_port(&probe.endpoint, url));
@@ -70,6 +71,7 @@ async fn discover(
     };
     let (mut given_visits, (mut listing, mut advertised_visits)) =
         tokio::join!(visit(&given, round()), follow(&asked));
+
     // The cluster is that of most given endpoints, or else of the first, whichever has been faster with its list.
     let at = |id| given_visits.iter().filter(move |visit| visit.cluster_id() == id);
     survey.cluster_id =
@@ -78,6 +80,7 @@ async fn discover(
         let own: Vec<Probe> = at(survey.cluster_id).map(|visit| visit.probe.clone()).collect();
         (listing, advertised_visits) = follow(&own).await;
     }
+
     match listing {
         Ok(listing) => {
             survey.cluster_id = Some(listing.cluster_id);
@@ -88,12 +91,16 @@ async fn discover(
             survey.members = known.to_vec();
         }
     }
+
     for member in &mut survey.members {
-        let refusal = member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err());
-        member.silence = refusal
-            .map(|reason| Silence { reason: reason.into(), is_hanging: false })
-            .or(member.silence.take());
+        if let Some(reason) =
+            member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err())
+        {
+            member.silence = Some(Silence { reason: reason.into(), is_hanging: false });
+        }
     }
+
+    // A member that no visit has reached may be behind a balancer.
     let is_met = |member: &Member| {
         given_visits.iter().chain(&advertised_visits).any(|it| it.probe.member == Some(member.id))
     };
@@ -103,14 +110,15 @@ async fn discover(
             probe.is_shared.get()
                 || is_thorough && urls.filter(|url| is_same_port(url, &probe.endpoint)).count() != 1
         };
-        let doors = given_visits
+        let balancers = given_visits
             .iter()
             .filter(|it| it.cluster_id().is_some())
             .map(|it| &it.probe)
             .filter(may_be_shared);
-        let others = join_all(doors.map(|probe| spread(probe, probes, round))).await;
+        let others = join_all(balancers.map(|probe| spread(probe, probes, round))).await;
         given_visits.extend(others.into_iter().flatten());
     }
+
     let answered = place_all(survey, given_visits, advertised_visits);
     if survey.list_error.is_some() {
         add_known_peers(survey);
@@ -135,12 +143,14 @@ fn with_known(config: &Config, known: &[Member]) -> Vec<String> {
 async fn log_in(config: &mut Config, survey: &mut Survey) -> Result<(), LoginRefused> {
     let Login::Password { user: name, password } = config.login.clone() else { return Ok(()) };
     config.login = Login::Anonymous;
+
     let call = if config.dial_timeout.is_zero() {
         CallOptions::default()
     } else {
         CallOptions::with_timeout(config.dial_timeout)
     };
     let client = Client::connect(config.clone()).await.map_err(LoginRefused)?;
+
     // A learner refuses a login at once, and so does a member without a leader. The next attempt goes to the next endpoint.
     for _ in &config.endpoints {
         let request = pb::AuthenticateRequest { name: name.clone(), password: password.clone() };
@@ -172,16 +182,19 @@ async fn list(probes: &[Probe], call: CallOptions) -> Result<Listing, CallError>
     if probes.is_empty() {
         return Err(CallError(client::Error::Plain("no endpoint is usable".into())));
     }
+
     let ask = |require_leader| {
         select_ok(
             probes.iter().map(move |probe| Box::pin(probe.list(CallOptions { require_leader, ..call }))),
         )
     };
+    // Both requests share one deadline, so the fallback must run while the other is awaited.
     let mut any = std::pin::pin!(futures_util::future::maybe_done(ask(false)));
     let current = tokio::select! {
         current = ask(true) => current,
         never = async { any.as_mut().await; std::future::pending().await } => never,
     };
+
     if let Ok((listing, _)) = current {
         return Ok(listing);
     }
@@ -193,6 +206,7 @@ fn place_all(survey: &mut Survey, given: Vec<Visit>, advertised: Vec<Visit>) -> 
     let visits = given.into_iter().map(|visit| (visit, true));
     let mut visits: Vec<_> = visits.chain(advertised.into_iter().map(|visit| (visit, false))).collect();
     join_ports(&mut visits);
+
     // A member's answer is that of its best endpoint: one with a status, and then one of its own.
     visits.sort_by_key(|(visit, _)| (visit.cluster_id().is_none(), visit.probe.is_shared.get()));
     visits.into_iter().filter_map(|(visit, is_given)| place(survey, visit, is_given)).collect()
@@ -215,20 +229,26 @@ fn place(
                 let client_urls = vec![endpoint.clone()];
                 survey.silent.push(Member { name, client_urls, silence: Some(silence), ..Member::default() });
             } else {
-                owners
-                    .filter(|owner| owner.answer.is_none())
-                    .for_each(|owner| owner.silence = Some(silence.clone()));
+                for owner in owners.filter(|owner| owner.answer.is_none()) {
+                    owner.silence = Some(silence.clone());
+                }
             }
             return None;
         }
     };
+
     if let Some(cluster_id) = reading.header().map(|header| header.cluster_id)
         && *survey.cluster_id.get_or_insert(cluster_id) != cluster_id
     {
-        survey.members.iter_mut().filter(advertises).for_each(|it| it.foreign_cluster = Some(cluster_id));
-        survey.foreign.extend(is_given.then_some((endpoint, cluster_id)));
+        for owner in survey.members.iter_mut().filter(advertises) {
+            owner.foreign_cluster = Some(cluster_id);
+        }
+        if is_given {
+            survey.foreign.push((endpoint, cluster_id));
+        }
         return None;
     }
+
     let id = reading.id()?;
     if is_given && survey.members.iter().all(|member| member.id != id) {
         let name = reading.variables.as_ref().ok().and_then(|variables| variables.arguments.value("name"));
@@ -239,6 +259,7 @@ fn place(
         let is_learner = reading.is_learner();
         survey.members.push(Member { id, name, is_learner, ..Member::default() });
     }
+
     let member = survey.members.iter_mut().find(|member| member.id == id && member.answer.is_none())?;
     member.answer = Some(Answer { is_shared: probe.is_shared.get(), ..Answer::new(endpoint, reading) });
     member.silence = None;
@@ -250,6 +271,7 @@ fn add_known_peers(survey: &mut Survey) {
     let Some(metrics) = survey.leader().into_iter().chain(&survey.members).find_map(Member::metrics) else {
         return;
     };
+
     let ids: Vec<u64> =
         metrics.raised("etcd_network_known_peers").filter_map(|peer| peer.id("Remote")).collect();
     for id in ids {
@@ -262,9 +284,9 @@ fn add_known_peers(survey: &mut Survey) {
 
 /// Returns a member to ask about the whole cluster: one with a leader, if there is one.
 fn witness<'a>(survey: &Survey, answered: &'a [(Probe, Instant)]) -> Option<&'a Probe> {
-    let led =
+    let (member, _) =
         survey.answering().find(|(_, answer)| answer.last.has_leader()).or(survey.answering().next())?;
-    answered.iter().map(|(probe, _)| probe).find(|probe| probe.member == Some(led.0.id))
+    answered.iter().map(|(probe, _)| probe).find(|probe| probe.member == Some(member.id))
 }
 
 pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
@@ -293,6 +315,7 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
         let own = known.answering().find(|(member, _)| probe.member == Some(member.id));
         own.is_some_and(|(_, it)| it.last.metric("quorate_rival_clusters") > Some(0.0))
     });
+
     let (readings, hashes, handshakes, needs_user, notes, rivals) = tokio::join!(
         join_all(answered.iter().map(reread)),
         hashes::gather(known, answered, options),
@@ -309,21 +332,25 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
         async { witness?.notes(call).await },
         join_all(disputing.map(|(probe, _)| probe.rival_members(call))),
     );
+
     survey.needs_user = needs_user;
     survey.rival_members = rivals.into_iter().max_by_key(Vec::len).unwrap_or_default();
     add_notes(survey, notes.unwrap_or_default());
+
     for (member, handshakes) in survey.members.iter_mut().chain(&mut survey.silent).zip(handshakes) {
         member.handshakes = handshakes;
         let Some(answer) = &mut member.answer else { continue };
         let Some(at) = answered.iter().position(|(probe, _)| probe.member == Some(member.id)) else {
             continue;
         };
+
         if let (Ok(reading), interval) = &readings[at]
             && reading.id() == Some(member.id)
         {
             answer.last = reading.clone();
             answer.interval = *interval;
-            answered[at].1 += *interval;
+            let (_, read_at) = &mut answered[at];
+            *read_at += *interval;
         }
         if let Some(hash) = hashes.get(at) {
             answer.hash = hash.clone();

@@ -97,6 +97,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     take_endpoints(&mut run)?;
     validate(&run)?;
     let accepted = accepted(&run.flags)?;
+
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
         let wants_json = session.wants_json()?;
@@ -105,6 +106,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             None => with_progress(examine(&session, &run.flags)).await?,
         };
         report.accept(&accepted);
+
         if wants_json {
             write_line(&terminal::json(&report))
         } else {
@@ -139,6 +141,7 @@ fn take_endpoints(Invocation { flags, args, .. }: &mut Invocation<()>) -> Outcom
             "give the endpoints once: as arguments, in --endpoints or in ETCDCTL_ENDPOINTS",
         ));
     }
+
     let flag = flags.lookup("endpoints").expect("a connection flag");
     let list = std::mem::take(args).join(&b',');
     flags.set(flag, &String::from_utf8_lossy(&list)).map_err(exit::with(exit::BAD_ARGS))

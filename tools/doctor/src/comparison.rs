@@ -53,6 +53,7 @@ impl KeyComparison {
         let present = || rows.iter().flatten();
         let Some(first) = present().next() else { return };
         self.compared += 1;
+
         let difference = if rows.contains(&None) {
             Difference::Missing
         } else if present().any(|row| row.value != first.value) {
@@ -65,6 +66,7 @@ impl KeyComparison {
             return;
         };
         self.differing += 1;
+
         let metadata = |&KeyValue { create_revision, mod_revision, version, .. }: &KeyValue| Metadata {
             create_revision,
             mod_revision,
@@ -82,6 +84,7 @@ impl KeyComparison {
         if let (0, Some(reason)) = (self.compared, &self.stopped) {
             return vec![format!("The keys were not compared: {reason}.")];
         }
+
         let read = self.members.iter().zip(&self.revisions).map(|(it, at)| format!("{it} at revision {at}"));
         let result = match self.differing {
             0 if self.stopped.is_some() => "none differs.".into(),
@@ -94,6 +97,7 @@ impl KeyComparison {
         };
         let keys = counted(self.compared, "key");
         let read = read.collect::<Vec<_>>().join(" and ");
+
         let mut lines = vec![format!("Compared {keys} of {read}: {result}")];
         lines.extend(self.sample.iter().map(|key| self.describe(key)));
         lines.extend(self.stopped.iter().map(|reason| format!("The comparison stopped early: {reason}.")));

@@ -22,7 +22,7 @@ fn metrics(extra: &str) -> Metrics {
     let usual = "etcd_server_go_version{server_go_version=\"go1\"} 1\nprocess_start_time_seconds 999940\n\
                  etcd_server_leader_changes_seen_total 1\netcd_debugging_mvcc_compact_revision 0\n\
                  etcd_debugging_mvcc_keys_total 99\n";
-    let peers: String = peers.filter(|_| !extra.contains("active_peers")).collect();
+    let peers: String = if extra.contains("active_peers") { String::new() } else { peers.collect() };
     Metrics::parse(&format!("{extra}\n{usual}{peers}"))
 }
 

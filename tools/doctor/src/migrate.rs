@@ -13,8 +13,9 @@ use crate::{
     survey::{HandshakeError, Member, Release, Survey},
 };
 
-/// The releases of Go etcd whose data Quorate takes over. Quorate itself reports the last.
-const RELEASES: [Release; 2] = [Release(3, 4), Release(3, 7)];
+/// The oldest and the newest release of Go etcd whose data Quorate takes over. Quorate itself reports the newest.
+const OLDEST_RELEASE: Release = Release(3, 4);
+const NEWEST_RELEASE: Release = Release(3, 7);
 /// These warnings mean that the cluster cannot spare a member now.
 const BLOCKERS: [&str; 9] = [
     "writes-unknown",
@@ -34,6 +35,7 @@ pub fn plan_migration(survey: &Survey, shell: &Shell) -> Report {
     let mut report = diagnose(survey, shell);
     // Versions differ during a migration, and its steps end that.
     report.findings.retain(|finding| finding.id != "mixed-versions");
+
     let mut remaining: Vec<(&Member, Vec<Step>)> = Vec::new();
     for member in
         survey.members.iter().chain(&survey.silent).filter(|member| member.is_quorate() != Some(true))
@@ -45,6 +47,7 @@ pub fn plan_migration(survey: &Survey, shell: &Shell) -> Report {
     }
     check_apply_checks(survey, &mut report);
     roles::check(survey, shell, &mut report);
+
     // Learners come first, and the leader last.
     remaining.sort_by_key(|(member, _)| (!member.is_learner, member.is_leader()));
     let migration = match (obstacle(survey, &report), remaining.first()) {
@@ -67,10 +70,12 @@ fn check_from_outside(member: &Member, report: &mut Report) {
             report.findings.insert(0, finding);
         }
     }
-    if let Some(release) = member.release().filter(|release| !(RELEASES[0]..=RELEASES[1]).contains(release)) {
+
+    if let Some(release) =
+        member.release().filter(|release| !(OLDEST_RELEASE..=NEWEST_RELEASE).contains(release))
+    {
         let advice = Step::note(format!(
-            "Bring the cluster to a release from {} to {} first.",
-            RELEASES[0], RELEASES[1]
+            "Bring the cluster to a release from {OLDEST_RELEASE} to {NEWEST_RELEASE} first."
         ));
         let message = format!("{} runs etcd {release}, which Quorate cannot replace", member.label());
         report
@@ -86,6 +91,7 @@ fn check_apply_checks(survey: &Survey, report: &mut Report) {
     let versions =
         go.iter().zip(&names).filter_map(|(member, name)| Some((&name[..], member.reading()?.version()?)));
     let Some(advice) = messages::apply_checks::conflict(versions) else { return };
+
     let (severity, step) = match survey.needs_user {
         Some(false) => (Severity::Warning, "Or leave authentication off until the last Go member has gone."),
         _ => (Severity::Critical, "Then run `quorate doctor --compare`, since the keys may differ already."),
@@ -99,6 +105,7 @@ fn obstacle(survey: &Survey, report: &Report) -> Option<String> {
     let unknown = labels(
         survey.members.iter().filter(|member| member.is_quorate().is_none() || member.release().is_none()),
     );
+
     if let Some(finding) = report.findings.iter().find(blocks) {
         Some(format!("fix {} first", finding.id))
     } else if let Some(reason) = &survey.list_error {
@@ -117,7 +124,7 @@ fn obstacle(survey: &Survey, report: &Report) -> Option<String> {
 fn cluster_release(survey: &Survey) -> Release {
     let reported = survey.answering().filter_map(|(_, answer)| answer.last.cluster_release()).max();
     let lowest = survey.members.iter().filter_map(Member::release).min();
-    reported.filter(|release| *release >= RELEASES[0]).or(lowest).unwrap_or(RELEASES[1])
+    reported.filter(|release| *release >= OLDEST_RELEASE).or(lowest).unwrap_or(NEWEST_RELEASE)
 }
 
 /// The setting that holds the cluster version down. Go etcd ignores the variable, but would refuse the flag.
@@ -131,7 +138,7 @@ fn cap(member: &Member, release: Release) -> String {
 
 /// True if only `member` keeps the cluster version from rising.
 fn is_last_at(survey: &Survey, member: &Member, release: Release) -> bool {
-    release < RELEASES[1]
+    release < NEWEST_RELEASE
         && survey.members.iter().all(|other| other.id == member.id || other.release() > Some(release))
 }
 
@@ -149,11 +156,15 @@ fn snapshot(survey: &Survey, shell: &Shell, file: &str) -> Step {
 }
 
 fn hand_over(survey: &Survey, shell: &Shell, member: &Member) -> Option<Step> {
+    if !member.is_leader() {
+        return None;
+    }
+
     let successor = survey
         .members
         .iter()
         .find(|it| it.id != member.id && !it.is_learner && it.is_quorate() == Some(true))?;
-    let endpoint = &member.answer.as_ref().filter(|_| member.is_leader())?.endpoint;
+    let endpoint = &member.answer.as_ref()?.endpoint;
     Some(shell.run(&format!("etcdctl move-leader {}", hex(successor.id)), &[endpoint]))
 }
 
@@ -173,6 +184,7 @@ fn replace(
             way_back(member, release, "if Quorate starts on it with no limit on its version").fix([advice]),
         );
     }
+
     let mut next = Vec::new();
     if remaining == total {
         next.extend([
@@ -183,13 +195,15 @@ fn replace(
     if survey.members.iter().filter(|member| !member.is_learner).count() < 3 && !member.is_learner {
         next.push(Step::note("With fewer than three voters, the cluster pauses during the restart."));
     }
+
     next.extend(hand_over(survey, shell, member));
     let extra =
-        if release < RELEASES[1] { format!(", and add {}", cap(member, release)) } else { String::new() };
+        if release < NEWEST_RELEASE { format!(", and add {}", cap(member, release)) } else { String::new() };
     next.push(Step::note(format!(
         "On the host of {name}, install Quorate in place of Go etcd. Keep its data and settings{extra}."
     )));
     next.push(Step::restart([member], Vec::new()));
+
     let summary = format!(
         "{} of {total} members run Quorate, and the cluster version is {release}; {name} is next",
         total - remaining
@@ -198,15 +212,16 @@ fn replace(
 }
 
 fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
-    let capped = survey.members.iter().filter(|member| member.release() < Some(RELEASES[1]));
+    let capped = survey.members.iter().filter(|member| member.release() < Some(NEWEST_RELEASE));
     let Some(member) = capped.min_by_key(|member| member.is_leader()) else {
-        let summary = format!("all members run Quorate, at version {}", RELEASES[1]);
+        let summary = format!("all members run Quorate, at version {NEWEST_RELEASE}");
         let next = vec![
             snapshot(survey, shell, "after-quorate.db")
                 .only("If you have no snapshot from after the migration:"),
         ];
         return Migration { stage: Stage::Done, member: None, summary, next };
     };
+
     let name = member.label();
     let release = cluster_release(survey);
     if is_last_at(survey, member, release) {
@@ -215,6 +230,7 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
         );
         report.add(way_back(member, release, "when it restarts without its limit").fix([advice]));
     }
+
     let setting = match member.flag("quorate-cluster-version-max") {
         Some(_) => "the flag --quorate-cluster-version-max".into(),
         None => cap(member, member.release().unwrap_or(release)),
@@ -223,6 +239,7 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
         "When you no longer need the rollback, remove {setting} from {name}. \
          If a tool such as kubespray installs your etcd, first read docs/managers.md."
     ));
+
     let summary =
         format!("all members run Quorate, and Go etcd {release} can still take over; {name} is next");
     Migration {

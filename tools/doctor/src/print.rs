@@ -42,10 +42,12 @@ pub fn text(report: &Report, palette: Palette) -> String {
         out.extend(finding.fix.iter().map(|it| step(it, palette)));
         out.push('\n');
     }
+
     if !report.members.is_empty() {
         let headings = ["MEMBER", "ROLE", "RUNS", "ANSWERED AT"].map(|text| (text, Align::Left));
         out += &(Columns { headings, rows: report.members.iter().map(row).collect() }.draw(palette) + "\n");
     }
+
     if report.findings.is_empty() {
         out.extend(report.passed.iter().map(|it| format!("passed: {}\n", line(&it.message))));
     }
@@ -57,6 +59,7 @@ pub fn text(report: &Report, palette: Palette) -> String {
             &palette.paint(Colour::Dim, &line(format!("not checked: {}{whose}: {}", gap.check, gap.reason)));
         out.push('\n');
     }
+
     out += &match report.findings.len() {
         0 => palette.paint(Colour::Green, "No findings."),
         count => counted(count as u64, "finding") + ".",
@@ -68,6 +71,7 @@ pub fn text(report: &Report, palette: Palette) -> String {
         out += &leader.map_or(".".into(), |leader| format!("; {} leads.", name(&leader.name)));
     }
     out.push('\n');
+
     if let Some(migration) = &report.migration {
         out += &format!("\n{} {}\n", palette.paint(Colour::Bold, "migration:"), line(&migration.summary));
         out.extend(migration.next.iter().map(|it| step(it, palette)));

@@ -162,7 +162,8 @@ impl Step {
 
     /// Puts a condition before a command, which is then no longer safe to paste.
     pub(crate) fn only(self, condition: &str) -> Step {
-        Step::Note { text: format!("{condition} {}", self.text()), command: self.parts().1 }
+        let (_, command) = self.parts();
+        Step::Note { text: format!("{condition} {}", self.text()), command }
     }
 
     /// Splits the text into a sentence and a command. Either may be empty.
@@ -237,6 +238,7 @@ impl Report {
                 .and_then(|reading| reading.quorate_version())
                 .map(str::to_owned),
         };
+
         let members = survey.members.iter().map(row).collect();
         Report { cluster_id: survey.cluster_id.map(notation::hex), members, ..Report::default() }
     }

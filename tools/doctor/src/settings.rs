@@ -52,11 +52,13 @@ impl Process {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(ProcessError::Missing(pid)),
             Err(error) => Err(ProcessError::Unreadable(folder.join(file), error)),
         };
+
         let mut arguments = words("cmdline")?.into_iter();
         let program = arguments.next().unwrap_or_default();
         if !program.rsplit('/').next().is_some_and(|name| name.contains("etcd") || name.contains("quorate")) {
             return Err(ProcessError::Other(pid, terminal::name(program)));
         }
+
         let variables = words("environ")?
             .iter()
             .filter_map(|it| it.split_once('='))
@@ -81,6 +83,7 @@ impl Process {
         if let Some(word) = parsed.positional.first() {
             return Err(format!("{} is not a flag", notation::quote(word)));
         }
+
         let locate = |path: &str| self.locate(path.as_ref()).to_string_lossy().into_owned();
         config::inspect(parsed.flags, &self.variables, locate).map_err(|error| error.to_string())
     }
@@ -89,10 +92,9 @@ impl Process {
         let mut settings = settings.clone();
         let pairs = settings.certificate.iter_mut().chain(&mut settings.client_certificate);
         let paths = pairs.flat_map(|pair| [&mut pair.certificate, &mut pair.key]);
-        paths
-            .chain(&mut settings.ca_file)
-            .chain(&mut settings.crl_file)
-            .for_each(|path| *path = self.locate(path));
+        for path in paths.chain(&mut settings.ca_file).chain(&mut settings.crl_file) {
+            *path = self.locate(path);
+        }
         settings
     }
 }
@@ -129,6 +131,7 @@ pub(crate) fn check_command_line(member: &Member, report: &mut Report) -> Vec<St
         Some(member),
         format!("variables, a configuration file and key files are invisible from here; {ON_HOST}"),
     );
+
     let Some(arguments) = member.arguments().filter(|arguments| !arguments.names_file()) else {
         return Vec::new();
     };
@@ -157,11 +160,13 @@ pub fn check_host(process: &Process, now: i64) -> Report {
         Ok(config) => check_files(process, &config, now, &mut report),
         Err(error) => report.add(refusal("these", &error)),
     }
+
     report.skip(
         "v2-data",
         None,
         "if a client ever wrote through the v2 API, see docs/upgrade.md, \"v2 data\"",
     );
+
     let (stage, summary) = match report.worst() {
         Some(Severity::Critical) => (Stage::Blocked, "fix the critical findings first"),
         _ => (
@@ -188,6 +193,7 @@ fn check_files(process: &Process, config: &Config, now: i64, report: &mut Report
             report.add(unsupported_tls(place, &error));
         }
     }
+
     let mut monitor = ExpiryMonitor::new([&clients, &peers]);
     monitor.check(now);
     for (path, left) in monitor.time_left(now) {
@@ -206,21 +212,18 @@ fn check_side(settings: &Settings, host: Option<&str>) -> Result<(), String> {
             weak.join(",")
         ));
     }
+
     if settings.certificate.is_none() {
         return Ok(());
     }
     let acceptor = Acceptor::new(settings.clone())?;
-    match host {
-        Some(host) => {
-            shake_hands(&acceptor, &Connector::new(settings.clone(), &[])?, host).map_err(|error| match error
-                .downcast_ref()
-            {
-                Some(error) => tls::error_text(error),
-                None => error.to_string(),
-            })
-        }
-        None => Ok(()),
-    }
+
+    let Some(host) = host else { return Ok(()) };
+    let connector = Connector::new(settings.clone(), &[])?;
+    shake_hands(&acceptor, &connector, host).map_err(|error| match error.downcast_ref() {
+        Some(error) => tls::error_text(error),
+        None => error.to_string(),
+    })
 }
 
 /// Runs a handshake in memory.
@@ -233,6 +236,7 @@ fn shake_hands(
         connector.config(),
         connector.name_of(host)?,
     )?);
+
     let mut greeting = rustls::server::Acceptor::default();
     let mut bytes = Vec::new();
     sender.write_tls(&mut bytes)?;
@@ -241,6 +245,7 @@ fn shake_hands(
     let config = acceptor.config(&accepted.client_hello());
     let mut receiver =
         rustls::Connection::from(accepted.into_connection(config).map_err(|(error, _)| error)?);
+
     while sender.wants_write() || receiver.wants_write() {
         std::mem::swap(&mut sender, &mut receiver);
         bytes.clear();

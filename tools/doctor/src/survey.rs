@@ -393,6 +393,7 @@ impl Survey {
         if member.answer.is_some() {
             return Some(true);
         }
+
         // A connection to a host that has lost its power stays open for some seconds, but a follower answers its leader.
         let leader = self.leader().and_then(|leader| leader.answer.as_ref());
         if leader.is_some_and(|it| {
@@ -400,8 +401,10 @@ impl Survey {
         }) {
             return Some(false);
         }
+
         let connected =
             self.witnesses().filter_map(|(it, _)| Some(it.metrics()?.is_connected_to(member.id))).max();
+        // A closed peer port proves something only if this host reaches those of all members that answer.
         let reaches_others =
             self.answering().map(|(it, _)| it.accepts_peers == Some(true)).min() == Some(true);
         connected.or((reaches_others && member.accepts_peers == Some(false)).then_some(false))
@@ -442,9 +445,11 @@ impl Survey {
             .answering()
             .filter_map(|(member, answer)| Some((member, *answer.hash.as_ref().ok()?)))
             .collect();
+
         let span = |hash: &Hash| (hash.revision, hash.compact_revision);
         let sharers = |hash: &Hash| hashes.iter().filter(|(_, other)| span(other) == span(hash)).count();
         let common = hashes.iter().map(|(_, hash)| hash).max_by_key(|hash| sharers(hash)).map(span);
+
         let mut groups: Vec<(Hash, Vec<&Member>)> = Vec::new();
         for (member, hash) in hashes.iter().filter(|(_, hash)| Some(span(hash)) == common) {
             match groups.iter_mut().find(|(known, _)| known == hash) {

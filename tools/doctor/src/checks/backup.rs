@@ -11,7 +11,8 @@ use crate::{
 };
 
 /// The ages in seconds from which a backup is a warning, and critical. A writer is at most 10 s behind, even when idle.
-const AGE_SECONDS: [i64; 2] = [60, 3600];
+const AGE_WARNING_SECONDS: i64 = 60;
+const AGE_CRITICAL_SECONDS: i64 = 3600;
 
 /// The command must run beside a member, so it takes the first that shows its data directory.
 fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
@@ -21,13 +22,19 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
     else {
         return Vec::new();
     };
+
     let directory = member.flag("data-dir").map_or_else(|| "\"$ETCD_DATA_DIR\"".into(), argument);
     let mut words = format!("quorate backup run --data-dir {directory} --to {}", argument(&backup.url));
-    words.extend(member.flag("wal-dir").map(|path| format!(" --wal-dir {}", argument(path))));
-    words.extend(backup.uses_instance_credentials.then_some(" --instance-credentials"));
+    if let Some(path) = member.flag("wal-dir") {
+        words += &format!(" --wal-dir {}", argument(path));
+    }
+    if backup.uses_instance_credentials {
+        words += " --instance-credentials";
+    }
     if backup.url.contains("://") && !backup.url.starts_with("file:") {
         words += " --recipient \"$PUBLIC_KEY\"";
     }
+
     let advice = format!(
         "Read the writer's log. If none runs, keep this running on the host of {} (docs/backup.md):",
         member.label()
@@ -53,17 +60,25 @@ pub fn prospect(survey: &Survey, shell: &Shell, report: &mut Report) {
     let Some(backup) = &survey.backup else { return };
     let Prospect { states, damage } = match &backup.prospect {
         Ok(prospect) => prospect,
-        Err(error) => return report.add(unreadable(error)),
+        Err(error) => {
+            report.add(unreadable(error));
+            return;
+        }
     };
     if let Some(damage) = damage {
-        return report.add(damaged(backup, damage));
+        report.add(damaged(backup, damage));
+        return;
     }
+
     let Some(cluster_id) = survey.cluster_id else {
-        return report.skip("backup", None, "no member has given the cluster's ID");
+        report.skip("backup", None, "no member has given the cluster's ID");
+        return;
     };
     let Some(own) = states.iter().position(|state| state.cluster_id == cluster_id) else {
-        return report.add(missing(survey, shell, backup, states));
+        report.add(missing(survey, shell, backup, states));
+        return;
     };
+
     let other = states.get(if own == 0 { 1 } else { 0 });
     if let Some(finding) = ahead(survey, backup, states).or_else(|| Some(forked(survey, backup, other?))) {
         report.add(finding);
@@ -93,6 +108,7 @@ fn missing(survey: &Survey, shell: &Shell, backup: &Backup, states: &[LatestStat
             backup.url, other.cluster_id, other.revision
         ),
     };
+
     Finding::new("backup-missing", Severity::Critical, message)
         .fix(states.first().map(|_| restore(survey, "If this cluster has come back without its data")))
         .fix(start_writer(survey, shell, backup))
@@ -129,10 +145,11 @@ fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
 
 fn age(survey: &Survey, shell: &Shell, backup: &Backup, own: &LatestState) -> Option<Finding> {
     let distance = own.age_seconds.abs();
-    if distance <= AGE_SECONDS[0] {
+    if distance <= AGE_WARNING_SECONDS {
         return None;
     }
-    let severity = Severity::critical_if(distance > AGE_SECONDS[1]);
+
+    let severity = Severity::critical_if(distance > AGE_CRITICAL_SECONDS);
     let start = format!("the newest moment in {} is {}", backup.url, span(distance as f64));
     let finding = if own.age_seconds > 0 {
         Finding::new("backup-old", severity, format!("{start} old"))

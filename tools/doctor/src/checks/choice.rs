@@ -20,6 +20,7 @@ pub fn offer(survey: &Survey, shell: &Shell, finding: Finding, sides: &[Vec<&Mem
     } else {
         "No majority agrees."
     };
+
     let mut steps = vec![Step::note(format!(
         "{caution} Choose the side whose keys are right, and follow only its steps (docs/recovery.md, \"The members' data differs\")."
     ))];
@@ -33,6 +34,7 @@ pub fn offer(survey: &Survey, shell: &Shell, finding: Finding, sides: &[Vec<&Mem
             restore(survey, side.iter().find(|it| !it.is_learner).unwrap_or(&side[0]))
         });
     }
+
     // A quick survey has the comparison of an earlier one, whose sides may have been others.
     let keys = survey.keys.clone().filter(|keys| {
         keys.members.iter().zip(sides).all(|(read, side)| side.iter().any(|it| it.label() == *read))
@@ -65,6 +67,7 @@ fn replace(survey: &Survey, shell: &Shell, kept: &[&Member], odd: &[&Member]) ->
         let start = Step::note("Meanwhile start it with the settings that this command prints.");
         [Step::offer("Then:", &replacement(shell, member, &endpoints)), start]
     };
+
     odd.iter()
         .map(stop)
         .chain(disarm(survey, shell, &endpoints))

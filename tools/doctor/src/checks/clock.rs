@@ -27,6 +27,7 @@ pub fn differences(survey: &Survey, _: &Shell, report: &mut Report) {
             None => lead_by_certificate(member),
         };
         let Some(lead) = lead.filter(|lead| lead.abs() >= WARNING_SECONDS) else { continue };
+
         let message = format!(
             "the clock of {} is {}{} {} this host's",
             member.label(),

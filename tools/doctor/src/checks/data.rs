@@ -11,6 +11,7 @@ pub fn hashes(survey: &Survey, _: &Shell, report: &mut Report) {
     let groups = survey.hash_groups();
     let compared = || groups.iter().flat_map(|(_, members)| members);
     let voters = survey.members.iter().filter(|member| !member.is_learner).count();
+
     // A learner refuses the call.
     for (member, answer) in survey.answering().filter(|(member, _)| voters > 1 && !member.is_learner) {
         if compared().count() < 2 || compared().all(|other| other.id != member.id) {
@@ -19,6 +20,7 @@ pub fn hashes(survey: &Survey, _: &Shell, report: &mut Report) {
             report.skip("hashes", Some(member), reason);
         }
     }
+
     if let [(hash, agreeing)] = &groups[..]
         && agreeing.len() > 1
     {
@@ -33,10 +35,10 @@ pub fn require_hashes(survey: &Survey, report: &mut Report) {
         survey.hash_groups().iter().flat_map(|(_, members)| members).map(|it| it.id).collect();
     let voters = || survey.members.iter().filter(|member| !member.is_learner);
     let missed = || voters().filter(|member| compared.len() < 2 || !compared.contains(&member.id));
-    if (voters().count() > 1 || survey.list_error.is_some())
-        && missed().next().is_some()
-        && survey.sides().is_none()
-    {
+
+    // Without the member list, there may be further voters.
+    let may_have_peers = voters().count() > 1 || survey.list_error.is_some();
+    if may_have_peers && missed().next().is_some() && survey.sides().is_none() {
         let message = format!("the keys of {} were not compared", names(missed()));
         let advice =
             Step::note("Another finding or a line `not checked` says why. Correct that, and compare again.");
@@ -59,8 +61,10 @@ pub fn revisions(survey: &Survey, _: &Shell, report: &mut Report) {
 
 pub fn mismatch(survey: &Survey, shell: &Shell, report: &mut Report) {
     let Some((evidence, sides)) = survey.sides() else {
-        return mismatch_without_sides(survey, shell, report);
+        mismatch_without_sides(survey, shell, report);
+        return;
     };
+
     let groups = survey.hash_groups();
     let finding = match evidence {
         Evidence::Hashes => {
@@ -96,6 +100,7 @@ pub fn mismatch(survey: &Survey, shell: &Shell, report: &mut Report) {
             Finding::new("hash-mismatch", Severity::Critical, message)
         }
     };
+
     report.add(choice::offer(survey, shell, finding, &sides));
 }
 
@@ -113,6 +118,7 @@ fn mismatch_without_sides(survey: &Survey, shell: &Shell, report: &mut Report) {
             || member.reading().and_then(|it| it.metric("quorate_hash_mismatch_peers")) > Some(0.0)
     };
     let members: Vec<&Member> = survey.members.iter().filter(differs).collect();
+
     if !members.is_empty() && survey.hash_groups().iter().all(|(_, agreeing)| agreeing.len() < 2) {
         let message = format!("a peer's keys differ from those of {}", names(members.iter().copied()));
         report.add(
@@ -128,6 +134,7 @@ pub fn corruption(survey: &Survey, shell: &Shell, report: &mut Report) {
     if ids.is_empty() {
         return;
     }
+
     let members: Vec<String> = ids.iter().map(|id| survey.label_of(*id)).collect();
     let voters = survey.members.iter().filter(|member| !member.is_learner).count();
     let disarm = shell.run("etcdctl alarm disarm", &survey.endpoints());
@@ -143,6 +150,7 @@ pub fn corruption(survey: &Survey, shell: &Shell, report: &mut Report) {
         }
         _ => ("", vec![compare(survey, shell)]),
     };
+
     let message = format!(
         "the alarm CORRUPT is raised for {}, so the cluster refuses requests{verdict}",
         members.join(", ")
@@ -158,6 +166,7 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
     if oldest == newest {
         return;
     }
+
     let (older, newer): (Vec<&Member>, Vec<&Member>) = survey
         .members
         .iter()
@@ -172,6 +181,7 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
             .as_ref()
             .is_ok_and(|status| status.downgrade_info.as_ref().is_some_and(|it| it.enabled))
     });
+
     let warning = Step::note(format!(
         "After the last of them, the cluster version rises, and etcd {oldest} refuses the data."
     ));
@@ -193,6 +203,7 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
             warning,
         ]
     };
+
     let message = format!("the version is {oldest} on {names}, and up to {newest} on the others");
     let finding = Finding::new("mixed-versions", Severity::Warning, message).about(older);
     report.add(finding.figure(f64::from(newest.1.abs_diff(oldest.1)), "releases").fix(steps));

@@ -10,7 +10,8 @@ use crate::{
 /// A member keeps this many descriptors for itself, and accepts no client beyond the rest.
 const RESERVED_DESCRIPTORS: f64 = 150.0;
 /// The used shares of the rest from which they are a warning, and critical.
-const DESCRIPTOR_SHARES: [f64; 2] = [0.8, 0.95];
+const DESCRIPTORS_WARNING_SHARE: f64 = 0.8;
+const DESCRIPTORS_CRITICAL_SHARE: f64 = 0.95;
 /// A repair or a failed read is noted for a week.
 const MEMORY_SECONDS: f64 = 7.0 * 86_400.0;
 
@@ -21,15 +22,19 @@ pub fn descriptors(survey: &Survey, _: &Shell, report: &mut Report) {
         else {
             continue;
         };
+
         let share = open / (limit - RESERVED_DESCRIPTORS).max(1.0);
-        if share >= DESCRIPTOR_SHARES[0] {
+        if share >= DESCRIPTORS_WARNING_SHARE {
             let message = format!(
                 "{} uses {open} of its {limit} file descriptors, and keeps the last {RESERVED_DESCRIPTORS} from clients",
                 member.label()
             );
             let advice = "On its host, look for a client that leaks connections (ss -tn), or raise the limit (LimitNOFILE, ulimit -n).";
-            let finding =
-                Finding::new("descriptors", Severity::critical_if(share >= DESCRIPTOR_SHARES[1]), message);
+            let finding = Finding::new(
+                "descriptors",
+                Severity::critical_if(share >= DESCRIPTORS_CRITICAL_SHARE),
+                message,
+            );
             report.add(finding.about([member]).figure(open, "descriptors").fix([Step::note(advice)]));
         }
     }

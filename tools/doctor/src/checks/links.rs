@@ -43,25 +43,35 @@ fn is_in_trouble(survey: &Survey, member: &Member) -> bool {
         || survey.witnesses().any(|(other, answer)| other.id != member.id && lacks_link(answer, member.id))
 }
 
+fn cause(survey: &Survey, shell: &Shell, report: &Report, member: &Member) -> Option<Finding> {
+    if !is_in_trouble(survey, member) {
+        return stale_url(survey, shell, member);
+    }
+
+    // A certificate that is out of date has its own finding already.
+    let is_expired =
+        report.findings.iter().any(|it| is_out_of_date(it) && it.members.contains(&member.label()));
+    other_cluster(survey, member)
+        .or_else(|| if is_expired { None } else { certificate(survey, member) })
+        .or_else(|| never_started(survey, shell, member))
+        .or_else(|| stale_url(survey, shell, member))
+}
+
 pub fn causes(survey: &Survey, shell: &Shell, report: &mut Report) {
-    for member in survey.members.iter().filter(|_| survey.answering().next().is_some()) {
-        let is_expired =
-            report.findings.iter().any(|it| is_out_of_date(it) && it.members.contains(&member.label()));
-        let cause = is_in_trouble(survey, member).then(|| {
-            other_cluster(survey, member)
-                .or_else(|| certificate(survey, member).filter(|_| !is_expired))
-                .or_else(|| never_started(survey, shell, member))
-        });
-        if let Some(finding) = cause.flatten().or_else(|| stale_url(survey, shell, member)) {
-            report.add(finding.about([member]));
+    if survey.answering().next().is_some() {
+        for member in &survey.members {
+            if let Some(finding) = cause(survey, shell, report, member) {
+                report.add(finding.about([member]));
+            }
         }
     }
+
     for (endpoint, id) in &survey.foreign {
-        if !survey
+        let is_reported = survey
             .members
             .iter()
-            .any(|it| it.foreign_cluster == Some(*id) && report.names(&["other-cluster"], it))
-        {
+            .any(|it| it.foreign_cluster == Some(*id) && report.names(&["other-cluster"], it));
+        if !is_reported {
             let message = format!("{endpoint} belongs to the cluster {}, not to this one", hex(*id));
             let advice = "Take it out of the clients' endpoints. If it should be a member, stop it, and run `quorate restore --join` on its host (docs/restore.md).";
             report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
@@ -81,9 +91,9 @@ pub fn is_out_of_date(finding: &Finding) -> bool {
 
 fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {
     let dialled = dial_faults(survey, member).find(|(_, fault)| fault.label("cause") == "other-cluster");
-    let id = dialled
-        .and_then(|(_, fault)| fault.id("detail"))
-        .or(member.foreign_cluster.filter(|_| member.answer.is_none()))?;
+    let at_client_url = if member.answer.is_none() { member.foreign_cluster } else { None };
+    let id = dialled.and_then(|(_, fault)| fault.id("detail")).or(at_client_url)?;
+
     let message = format!("a member of the cluster {} runs at the address of {}", hex(id), member.label());
     let advice = "It was started empty or on other data, and clients may have written to it. Stop it, and keep its data. \
                   Then start the member on its own data, or replace it (docs/members.md).";
@@ -98,11 +108,15 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
     let dialled = dial_faults(survey, member).find(|(_, fault)| fault.label("cause") == "tls");
     let reported = dialled
         .map(|(witness, fault)| format!("is refused by {}: {}", witness.label(), fault.label("detail")));
+
     // The CA files of Go etcd are out of sight, so the certificates that work stand in for them.
     let seen = || {
-        let own = peer_chain(member).filter(|_| {
-            survey.is_running(member).is_some() || member.silence.as_ref().is_some_and(|it| it.is_hanging)
-        })?;
+        let own = peer_chain(member)?;
+        let is_hanging = member.silence.as_ref().is_some_and(|it| it.is_hanging);
+        if survey.is_running(member).is_none() && !is_hanging {
+            return None;
+        }
+
         let working = survey.witnesses().filter(|(other, _)| other.id != member.id);
         let others: Vec<&tls::Summary> = working.filter_map(|(other, _)| peer_chain(other)).collect();
         let usual = &others.first()?.issuer;
@@ -113,9 +127,12 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
                 name(&usual.common_name)
             ));
         }
-        let error = own.host_error.as_ref().filter(|_| others.iter().all(|it| it.host_error.is_none()))?;
-        Some(format!("is for another host: {error}"))
+
+        let error = own.host_error.as_ref()?;
+        let others_fit = others.iter().all(|it| it.host_error.is_none());
+        others_fit.then(|| format!("is for another host: {error}"))
     };
+
     let message = format!("the peer certificate of {} {}", member.label(), reported.or_else(seen)?);
     let advice = if survey.members.iter().any(super::secret::is_held_by) {
         "Give it the other members' secret file, or certificates that are issued from it (docs/secret.md)."
@@ -134,6 +151,7 @@ fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Find
     if !member.name.is_empty() || member.is_learner || survey.is_running(member) == Some(true) {
         return None;
     }
+
     let message = format!(
         "the voter {} was added at {}, and has never started; it counts towards the quorum",
         hex(member.id),
@@ -162,9 +180,12 @@ fn stale_url(survey: &Survey, shell: &Shell, member: &Member) -> Option<Finding>
     let is_closed = member.accepts_peers == Some(false)
         && (is_in_trouble(survey, member)
             || survey.answering().any(|(other, _)| other.accepts_peers == Some(true)));
-    let urls = claimed
-        .filter(|_| survey.is_running(member) == Some(true))
-        .or(member.moved_to().filter(|_| is_closed))?;
+    let urls = match claimed {
+        Some(urls) if survey.is_running(member) == Some(true) => urls,
+        _ if is_closed => member.moved_to()?,
+        _ => return None,
+    };
+
     let message =
         format!("{} advertises {urls}, but its peers dial {}", member.label(), member.peer_urls.join(","));
     let words = format!("etcdctl member update {} --peer-urls {}", hex(member.id), argument(urls));
@@ -173,12 +194,13 @@ fn stale_url(survey: &Survey, shell: &Shell, member: &Member) -> Option<Finding>
 }
 
 /// After a partition, Go etcd may call a peer inactive for good, so its word counts only if that peer agrees.
-fn are_apart(one: (&Member, &Answer), other: (&Member, &Answer)) -> bool {
-    let lacking: Vec<_> = [(one, other.0), (other, one.0)]
-        .into_iter()
-        .filter(|(own, peer)| lacks_link(own.1, peer.id))
-        .collect();
-    lacking.len() == 2 || lacking.iter().any(|(own, _)| own.0.is_quorate() == Some(true))
+fn are_apart(one: &Member, one_answer: &Answer, other: &Member, other_answer: &Answer) -> bool {
+    match (lacks_link(one_answer, other.id), lacks_link(other_answer, one.id)) {
+        (true, true) => true,
+        (true, false) => one.is_quorate() == Some(true),
+        (false, true) => other.is_quorate() == Some(true),
+        (false, false) => false,
+    }
 }
 
 /// Finds two members that serve, but could not form a majority with each other.
@@ -190,8 +212,9 @@ pub fn pairs(survey: &Survey, _: &Shell, report: &mut Report) {
             && !report.names(&["peer-certificate", "stale-peer-url", "other-cluster"], member)
     };
     let settled: Vec<_> = survey.answering().filter(is_settled).collect();
+
     for (at, (one, answer)) in settled.iter().enumerate() {
-        for (other, _) in settled[..at].iter().filter(|(it, its)| are_apart((one, answer), (it, its))) {
+        for (other, _) in settled[..at].iter().filter(|(it, its)| are_apart(one, answer, it, its)) {
             let message =
                 format!("{} and {} serve, but are not connected to each other", other.label(), one.label());
             let advice =

@@ -19,18 +19,22 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
     if report.has(&["no-answer", "quorum-lost", "no-leader"]) {
         return;
     }
-    let passed: Vec<&Member> = survey.answering().filter(|it| it.1.has_passed()).map(|it| it.0).collect();
+
+    let passed: Vec<&Member> =
+        survey.answering().filter(|(_, answer)| answer.has_passed()).map(|(member, _)| member).collect();
     let failed: Vec<(&Member, &CallError)> =
         survey.answering().filter_map(|(it, answer)| Some((it, failure(answer)?))).collect();
     if passed.is_empty() {
-        return report.add(no_passage(survey, &failed));
+        report.add(no_passage(survey, &failed));
+        return;
     }
+
     report.pass("log", format!("a request went through the log on {}", names(passed)));
     refusals(survey, report);
+
     for (member, error) in failed {
-        if !report
-            .names(&["member-cut-off", "member-refusing", "member-repairing", "member-returning"], member)
-        {
+        let causes = ["member-cut-off", "member-refusing", "member-repairing", "member-returning"];
+        if !report.names(&causes, member) {
             let message = format!(
                 "{} answers, but gets no request through the log, unlike the others ({error})",
                 member.label()
@@ -55,6 +59,7 @@ fn refusals(survey: &Survey, report: &mut Report) {
         {
             continue;
         }
+
         let name = member.label();
         let finding = if error.0.is_unknown_token() {
             let advice = "Give all members the same --auth-token, with the same key, and check their clocks. A member that has \
@@ -84,9 +89,10 @@ fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
         let advice = "A majority must sync each write: check the disks of the voters, and the network between them. \
                       If they are only slow, raise --command-timeout.";
         return Finding::new("writes-fail", Severity::Critical, message)
-            .about(failed.iter().map(|it| it.0))
+            .about(failed.iter().map(|(member, _)| *member))
             .fix([Step::note(advice)]);
     }
+
     let (reason, advice) = match survey.answering().find_map(|(_, it)| it.passage.as_ref()?.as_ref().err()) {
         Some(refusal) => (refusal.to_string(), LOG_IN),
         None => ("no voter answers".into(), "Add a voter's URL for gRPC to --endpoints."),
@@ -106,6 +112,7 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
         let name = member.label();
         let end = answer.position.as_ref().map(|it| *it.indexes.end());
         let (severity, message) = match end {
+            // The member has applied a request after `committed` was read. In one log, it would be beyond that index.
             Some(end) if answer.has_passed() && !answer.is_shared && end < committed.unsigned_abs() => (
                 Severity::Critical,
                 format!(
@@ -122,6 +129,7 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
             ),
             _ => continue,
         };
+
         let advice = "Find out which side has your keys, and stop the other (docs/recovery.md, \"Members have different pasts\").";
         report
             .add(Finding::new("other-cluster", severity, message).about([member]).fix([Step::note(advice)]));
@@ -158,16 +166,17 @@ pub fn hung_disks(survey: &Survey, _: &Shell, report: &mut Report) {
         let is_blocked = member.refusal().is_some() || survey.leader().is_some_and(Member::is_contradicted);
         let waits =
             !is_blocked && answer.first.has_leader() && answer.last.has_leader() && failure(answer).is_some();
+        let reports_slow_log =
+            member.is_unfit("slow-log") && survey.answering().any(|(_, answer)| answer.has_passed());
+
         let evidence = if member.is_unfit("hung-database") {
             "it reports that its database file does not respond"
-        } else if is_still
-            && is_fed
-            && (waits || member.is_unfit("slow-log") && survey.answering().any(|it| it.1.has_passed()))
-        {
+        } else if is_still && is_fed && (waits || reports_slow_log) {
             "requests wait for its log, and it has finished no sync"
         } else {
             continue;
         };
+
         let message = format!("the disk of {} appears to hang: {evidence}", member.label());
         let advice = "On its host, read the kernel's log, and check the volume. A restart does not help while the disk hangs.";
         report.add(

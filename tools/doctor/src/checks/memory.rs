@@ -28,6 +28,7 @@ pub fn waits(survey: &Survey, _: &Shell, report: &mut Report) {
             .map(|sample| (sample.label("work") != "slow-clients", sample))
             .max_by_key(|(harms_others, _)| *harms_others);
         let Some((harms_others, sample)) = worst else { continue };
+
         let work = sample.label("work").replace('-', " ");
         let message =
             format!("{work} have been waiting for memory on {} for {}", member.label(), span(sample.value));
@@ -43,6 +44,7 @@ pub fn evictions(survey: &Survey, _: &Shell, report: &mut Report) {
             "{} has closed connections or streams because of their unread responses ({count} since its start); its log has their addresses",
             member.label()
         );
+
         let goes_on = answer.growth(EVICTIONS, |_| true) > Some(0.0);
         let finding = Finding::new("memory-evictions", Severity::Warning, message);
         report.add_if(goes_on, finding.about([member]).figure(count, "connections").fix([advice()]));

@@ -35,7 +35,8 @@ fn needs_sound_data(step: &Step) -> bool {
 }
 
 fn runs(step: &Step, commands: &[&str]) -> bool {
-    commands.iter().any(|words| step.parts().1.contains(words))
+    let (_, command) = step.parts();
+    commands.iter().any(|words| command.contains(words))
 }
 
 /// Replaces the general advice of a symptom if its cause is known.
@@ -47,6 +48,7 @@ fn refer_to_causes(report: &mut Report) {
             || ["no-answer", "member-hangs", "member-returning", "learner-down", "lag", "slow-sync"]
                 .contains(&id)
     };
+
     for symptom in report.findings.iter_mut().filter(|finding| is_symptom(finding.id)) {
         let is_general = ["no-leader", "writes-fail"].contains(&symptom.id);
         let cause_of = |member: &String| {
@@ -56,6 +58,7 @@ fn refer_to_causes(report: &mut Report) {
                     || is_general && !it.members.is_empty()
             })
         };
+
         if let Some([cause, ..]) = symptom.members.iter().map(cause_of).collect::<Option<Vec<_>>>().as_deref()
         {
             symptom.fix = vec![Step::note(format!("Fix {} first, which can cause this.", cause.id))];
@@ -76,6 +79,7 @@ fn hold(report: &mut Report, causes: &[&str], is_harmful: fn(&Step) -> bool) {
     let Some(cause) = report.findings.iter().map(|finding| finding.id).find(|id| causes.contains(id)) else {
         return;
     };
+
     // A certificate, a hanging member or differing data may be the reason for the cause.
     let is_exempt = |id: &str| {
         WEAK_QUORUM.contains(&id)
@@ -84,6 +88,7 @@ fn hold(report: &mut Report, causes: &[&str], is_harmful: fn(&Step) -> bool) {
             || id == "member-hangs"
             || cause == "member-refusing" && BAD_DATA.contains(&id)
     };
+
     for finding in report.findings.iter_mut().filter(|finding| !is_exempt(finding.id)) {
         if let Some(at) = finding.fix.iter().position(is_harmful) {
             finding.fix.truncate(at);

@@ -37,7 +37,7 @@ pub fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
 /// A peer's own error, unless that says no more than that the member does not run.
 fn dial_error(survey: &Survey, member: &Member) -> Option<Step> {
     let (witness, fault) =
-        super::links::dial_faults(survey, member).find(|it| it.1.label("cause") != "refused")?;
+        super::links::dial_faults(survey, member).find(|(_, fault)| fault.label("cause") != "refused")?;
     Some(Step::note(format!("{} cannot connect to it: {}", witness.label(), fault.label("detail"))))
 }
 
@@ -70,17 +70,20 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
             "If the members are down, start them in any order. Otherwise check --endpoints and the TLS flags."
         };
         let message = format!("no member answers ({})", reasons.join("; "));
-        return report.add(
+        report.add(
             Finding::new("no-answer", Severity::Critical, message)
                 .about(all())
                 .fix([Step::note(advice), restore(survey, "Only if the members are gone for good")]),
         );
+        return;
     }
+
     for endpoint in &survey.silent {
         report.skip("endpoint", Some(endpoint), silence(endpoint));
     }
+
     let knows_peers = survey.answering().any(|(_, it)| it.last.metric("etcd_network_known_peers").is_some());
-    if let Some(error) = survey.list_error.as_ref().filter(|_| !knows_peers) {
+    if !knows_peers && let Some(error) = &survey.list_error {
         let finding = Finding::new(
             "member-unknown",
             Severity::Warning,
@@ -92,6 +95,7 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
     } else if survey.members.iter().all(|member| survey.is_running(member) == Some(true)) {
         report.pass("members", "every member has answered, or its peers are connected to it".into());
     }
+
     let rivals =
         survey.answering().filter_map(|(_, it)| it.last.metric("quorate_rival_clusters")).fold(0.0, f64::max);
     if rivals > 0.0 {
@@ -114,6 +118,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     if survey.answering().next().is_none() {
         return;
     }
+
     let voters: Vec<&Member> = survey.members.iter().filter(|member| !member.is_learner).collect();
     let is_down =
         |member: &&Member| survey.is_running(member) == Some(false) && repair_step(survey, member).is_none();
@@ -121,10 +126,13 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     let running = voters.len() - down.len();
     let needed = voters.len() / 2 + 1;
     let spare = running as f64 - needed as f64;
+
     // A leader that has lost its majority steps down only after an election timeout.
     if !survey.has_leader() || running < needed {
-        return report.add(no_leader(survey, &down, voters.len()));
+        report.add(no_leader(survey, &down, voters.len()));
+        return;
     }
+
     for member in &down {
         let outlook = if spare > 0.0 {
             format!("{spare} more may fail")
@@ -137,6 +145,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
             silence(member),
             voters.len()
         );
+
         let otherwise = if member.is_replaceable {
             Step::note(
                 "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
@@ -147,6 +156,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
             let replace = replacement(shell, member, &survey.endpoints());
             Step::offer("If its data is lost, never start it empty, but replace it:", &replace)
         };
+
         let finding =
             Finding::new("member-down", Severity::critical_if(spare <= 0.0), message).about([*member]);
         let note = member.note.as_ref().map(|note| Step::note(format!("The cluster's note on it: {note}")));
@@ -158,6 +168,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
                 .fix(note),
         );
     }
+
     let has_learner = voters.len() < survey.members.len();
     if voters.len().is_multiple_of(2) && down.is_empty() && !has_learner && survey.list_error.is_none() {
         let message = format!(
@@ -178,13 +189,14 @@ fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
     let running = voters - down.len();
     let needed = voters / 2 + 1;
     if running >= needed {
-        let message =
-            format!("{} answered, and had no leader", labels(survey.answering().map(|it| it.0)).join(", "));
+        let answering = || survey.answering().map(|(member, _)| member);
+        let message = format!("{} answered, and had no leader", labels(answering()).join(", "));
         let advice = "Start the members that are down. If all run, check the network and the certificates of the peer ports.";
         return Finding::new("no-leader", Severity::Critical, message)
-            .about(survey.answering().map(|it| it.0).chain(down.iter().copied()))
+            .about(answering().chain(down.iter().copied()))
             .fix([Step::note(advice)]);
     }
+
     let missing = labels(down.iter().copied()).join(", ");
     let message =
         format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
@@ -206,6 +218,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
     let takes_part =
         |it: &&Member| it.reading().map_or(survey.is_running(it) != Some(false), |it| it.has_leader());
     let has_margin = voters.clone().filter(takes_part).count() > voters.count() / 2 + 1;
+
     for member in &survey.members {
         let name = member.label();
         let finding = match (&member.answer, repair_step(survey, member)) {
@@ -263,6 +276,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
             }
             _ => continue,
         };
+
         report.add(finding.about([member]));
     }
 }
@@ -276,6 +290,7 @@ fn follows(survey: &Survey, learner: &Member) -> bool {
 pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
     let committed =
         survey.answering().filter(|(it, _)| !it.is_learner).filter_map(|(_, it)| it.first.committed()).max();
+
     // A note says that a replacement is under way, which promotes the learner by itself.
     for learner in
         survey.members.iter().filter(|it| it.is_learner && it.note.is_none() && survey.has_leader())
@@ -289,6 +304,7 @@ pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
                 .map(|(committed, applied)| (committed - applied).max(0) as u64),
             None => super::speed::backlog(survey, learner),
         };
+
         let finding = if survey.is_running(learner) == Some(false) {
             let message = format!("the learner {name} does not run ({})", silence(learner));
             Finding::new("learner-down", Severity::Warning, message)

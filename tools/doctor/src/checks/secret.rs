@@ -53,6 +53,7 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
     for member in unseen.iter().filter(|member| member.metrics().is_some()) {
         report.skip("secret", Some(member), "it reports no secret");
     }
+
     let each: Vec<String> =
         holders.iter().map(|it| format!("{} {}", it.member.label(), it.describe())).collect();
     let each = each.join("; ");
@@ -62,8 +63,10 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
             Step::note("Put all of these secrets into every member's file, a line each (docs/secret.md).");
         let finding =
             Finding::new("secret-mismatch", Severity::Critical, format!("members refuse each other: {each}"));
-        return report.add(finding.about(members).fix([advice]));
+        report.add(finding.about(members).fix([advice]));
+        return;
     }
+
     let (state, advice) = if holders.iter().any(|it| it.trusted != first.trusted) {
         (each, "Finish adding the new secret, or removing the old one, on every member (docs/secret.md).")
     } else if holders.iter().any(|it| it.signer != first.signer) {
@@ -82,6 +85,7 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
         }
         return;
     };
+
     let by_hand =
         unseen.iter().map(|it| Step::note(format!("First check the files of {} by hand.", it.label())));
     let finding =
@@ -99,6 +103,7 @@ fn connections(holders: &[Holder]) -> String {
         format!("{sum} with {fingerprint}")
     };
     let mut counts: Vec<String> = holders[0].trusted.iter().map(count).collect();
+
     let uncertified = |it: &Holder| it.member.metrics()?.value("quorate_secret_uncertified_connections");
     match holders.iter().map(uncertified).sum::<Option<f64>>() {
         Some(0.0) => {}

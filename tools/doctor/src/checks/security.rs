@@ -22,6 +22,7 @@ pub fn expiry(subject: &str, left: TimeLeft) -> Option<Finding> {
     } else {
         format!("{subject} expires within {} day{}", days + 1, if days == 0 { "" } else { "s" })
     };
+
     let finding = Finding::new(
         "certificate-expiry",
         Severity::critical_if(days < CRITICAL_DAYS && left.is_overdue()),
@@ -42,6 +43,7 @@ fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
     let percent =
         member.metrics()?.samples("quorate_certificate_percent_left").find(|it| it.label("file") == file);
     let left = TimeLeft { days, percent: percent.map_or(0, |it| it.value as i64) };
+
     let Some(user) = file.strip_prefix("client:") else {
         let path = terminal::name(file);
         return Some(
@@ -50,6 +52,7 @@ fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
                 .fix([renewal(&path)]),
         );
     };
+
     let client =
         if user.is_empty() { "a client".into() } else { format!("the user {}", terminal::name(user)) };
     let advice = Step::note(if super::secret::is_held_by(member) {
@@ -68,10 +71,12 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         let name = member.label();
         let files: Vec<_> =
             member.metrics().into_iter().flat_map(|it| it.samples("quorate_certificate_days_left")).collect();
-        files
-            .iter()
-            .filter_map(|it| reported_expiry(member, it.label("file"), it.value as i64))
-            .for_each(|it| report.add(it));
+        for file in &files {
+            if let Some(finding) = reported_expiry(member, file.label("file"), file.value as i64) {
+                report.add(finding);
+            }
+        }
+
         let mut findings = Vec::new();
         for handshake in &member.handshakes {
             let subject = if member.id == 0 {
@@ -81,6 +86,7 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             };
             let flag = if handshake.is_peer { "peer-cert-file" } else { "cert-file" };
             let file = member.flag(flag).map_or_else(|| format!("the file of its --{flag}"), terminal::name);
+
             match &handshake.outcome {
                 // The dates are those of the member's clock.
                 Ok(it) if member_clock(&it.chain).is_some() && report.names(&["wrong-clock"], member) => {}
@@ -112,18 +118,19 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
                 Err(_) => {}
             }
         }
-        if member.answer.is_some()
-            && files.is_empty()
-            && !member.handshakes.is_empty()
-            && !super::secret::is_held_by(member)
-        {
+
+        let has_only_handshakes = files.is_empty() && !member.handshakes.is_empty();
+        if member.answer.is_some() && has_only_handshakes && !super::secret::is_held_by(member) {
             report.skip(
                 "certificates",
                 Some(member),
                 "a handshake shows no CA file; `quorate doctor --migrate --pid PID` reads it on the host",
             );
         }
-        findings.into_iter().for_each(|finding| report.add(finding.about([member])));
+
+        for finding in findings {
+            report.add(finding.about([member]));
+        }
     }
 }
 
@@ -132,7 +139,9 @@ pub fn own_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         let subject = format!("your certificate {}", terminal::name(file));
         // A bundle of CAs may hold an old one that nothing needs.
         let matters = left.days >= 0 || survey.answering().next().is_none();
-        expiry(&subject, *left).into_iter().for_each(|it| report.add_if(matters, it.fix([renewal("it")])));
+        if let Some(finding) = expiry(&subject, *left) {
+            report.add_if(matters, finding.fix([renewal("it")]));
+        }
     }
 }
 
@@ -156,13 +165,13 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
         Some(urls) => urls.split(',').collect(),
         None => advertised.iter().map(String::as_str).collect(),
     };
-    urls.extend(
-        member
-            .flag("listen-client-http-urls")
-            .filter(|it| !is_peer && !it.is_empty())
-            .into_iter()
-            .flat_map(|it| it.split(',')),
-    );
+    if !is_peer
+        && let Some(http_urls) = member.flag("listen-client-http-urls")
+        && !http_urls.is_empty()
+    {
+        urls.extend(http_urls.split(','));
+    }
+
     let mut handshakes = member.handshakes.iter().filter(|handshake| handshake.is_peer == is_peer);
     let demands = handshakes.find_map(|it| it.outcome.as_ref().ok()).map(|it| it.demands_certificate);
     urls.retain(|url| !is_local(url));
@@ -174,12 +183,14 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
 }
 
 pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
+    // Authentication protects only the client ports.
     for is_peer in [false, true].into_iter().filter(|is_peer| *is_peer || survey.needs_user != Some(true)) {
         let all = survey.answering().map(|(member, _)| (member, open_urls(member, is_peer, report)));
         let open: Vec<(&Member, Vec<&str>)> = all.filter(|(_, urls)| !urls.is_empty()).collect();
         let list: Vec<String> =
             open.iter().map(|(member, urls)| format!("{} ({})", urls.join(","), member.label())).collect();
         let list = list.join(", ");
+
         let finding = if open.is_empty() {
             continue;
         } else if is_peer {
@@ -208,6 +219,7 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             .fix([advice])
             .fix(commands)
         };
+
         report
             .add(finding.about(open.iter().map(|(member, _)| *member)).figure(open.len() as f64, "members"));
     }

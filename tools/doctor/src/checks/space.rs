@@ -11,9 +11,11 @@ use crate::{
 };
 
 /// The shares of the quota from which a database file is a warning, and critical. The members log at the same shares.
-const QUOTA_SHARES: [f64; 2] = [0.8, 0.9];
+const QUOTA_WARNING_SHARE: f64 = 0.8;
+const QUOTA_CRITICAL_SHARE: f64 = 0.9;
 /// The free shares of a disk from which it is a warning, and critical.
-const DISK_SHARES: [f64; 2] = [0.1, 0.05];
+const DISK_WARNING_SHARE: f64 = 0.1;
+const DISK_CRITICAL_SHARE: f64 = 0.05;
 /// A disk is never a finding with room for this much log, and for twice the quota: the database, and its copy.
 const LOG_BYTES: f64 = 1e9;
 /// Growth is a warning if it reaches the quota within this many seconds.
@@ -22,8 +24,10 @@ const FORECAST_SECONDS: f64 = 3600.0;
 const FORECAST_SHARE_MIN: f64 = 0.5;
 /// Compaction counts as missing after this many seconds without one, which allows for a daily job.
 const COMPACTION_SECONDS_MAX: f64 = 25.0 * 3600.0;
-/// History is a warning from this many old versions, or if the database uses this share of its quota.
-const HISTORY_MIN: (f64, f64) = (10_000.0, 0.25);
+/// History is a warning from this many old versions.
+const OLD_VERSIONS_MIN: f64 = 10_000.0;
+/// Fewer old versions are a warning too if the database uses this share of its quota.
+const LARGE_DATABASE_SHARE: f64 = 0.25;
 /// A smaller share of the database is not worth the history that a compaction discards.
 const HISTORY_SHARE_MIN: f64 = 0.1;
 
@@ -45,12 +49,15 @@ pub fn disks(survey: &Survey, _: &Shell, report: &mut Report) {
             );
             continue;
         };
+
         let is_ample =
             answer.last.quota_bytes().is_some_and(|quota| quota > 0 && free > 2.0 * quota as f64 + LOG_BYTES);
-        if share > DISK_SHARES[0] || is_ample {
+        if share > DISK_WARNING_SHARE || is_ample {
             continue;
         }
-        let directory = member.flag("wal-dir").filter(|_| disk == "wal").or(member.flag("data-dir"));
+
+        let wal_dir = if disk == "wal" { member.flag("wal-dir") } else { None };
+        let directory = wal_dir.or(member.flag("data-dir"));
         let place = directory.map_or_else(|| "its data".into(), argument);
         let message = format!(
             "the disk of {}'s {disk} has {} free ({:.1} %)",
@@ -61,7 +68,7 @@ pub fn disks(survey: &Survey, _: &Shell, report: &mut Report) {
         let advice = format!(
             "On its host, free or add space on the file system of {place}. Delete nothing under member/."
         );
-        let finding = Finding::new("disk-full", Severity::critical_if(share <= DISK_SHARES[1]), message);
+        let finding = Finding::new("disk-full", Severity::critical_if(share <= DISK_CRITICAL_SHARE), message);
         report.add(finding.about([member]).figure(free, "bytes").fix([Step::note(advice)]));
     }
 }
@@ -83,27 +90,31 @@ pub fn unequal_quotas(survey: &Survey, shell: &Shell, report: &mut Report) {
     if lowest == highest {
         return;
     }
+
     let low = || quotas(survey).filter(|(_, bytes)| *bytes < highest);
     let is_above = |member: &Member, quota: i64| {
-        member.reading().and_then(Reading::file_bytes).unwrap_or(0) as f64 >= QUOTA_SHARES[1] * quota as f64
+        member.reading().and_then(Reading::file_bytes).unwrap_or(0) as f64
+            >= QUOTA_CRITICAL_SHARE * quota as f64
     };
     let alarms = survey.alarms("NOSPACE");
     let is_cause = low().any(|(member, quota)| {
         (alarms.contains(&member.id) || is_above(member, quota)) && !is_above(member, highest)
     });
+
     let list: Vec<String> =
         low().map(|(member, bytes)| format!("{} on {}", size(bytes), member.label())).collect();
     let others = if highest == i64::MAX { "none".into() } else { size(highest) };
     let message =
         format!("the quota is {}, but {others} on the others; the lowest stops all writes", list.join(", "));
+
     let disarm =
         (is_cause && !alarms.is_empty()).then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
-    let finding =
-        Finding::new("unequal-quotas", Severity::critical_if(is_cause), message).about(low().map(|it| it.0));
+    let members = || low().map(|(member, _)| member);
+    let finding = Finding::new("unequal-quotas", Severity::critical_if(is_cause), message).about(members());
     report.add(
         finding
             .figure(lowest as f64, "bytes")
-            .fix([Step::restart(low().map(|it| it.0), quota_flag(highest))])
+            .fix([Step::restart(members(), quota_flag(highest))])
             .fix(disarm),
     );
 }
@@ -117,12 +128,22 @@ fn full_in(answer: &Answer, quota: i64) -> Option<f64> {
     answer.last.metric("quorate_db_full_in_seconds").filter(|seconds| *seconds >= 0.0).or(measured)
 }
 
+/// The share of its quota that a member's database file takes.
+struct QuotaUse<'a> {
+    member: &'a Member,
+    answer: &'a Answer,
+    quota: i64,
+    share: f64,
+}
+
 pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
     let files = quotas(survey).filter_map(|(member, quota)| {
         let answer = member.answer.as_ref()?;
-        Some((member, answer, quota, answer.last.file_bytes()? as f64 / quota as f64))
+        Some(QuotaUse { member, answer, quota, share: answer.last.file_bytes()? as f64 / quota as f64 })
     });
-    let Some((member, answer, quota, share)) = files.max_by(|a, b| a.3.total_cmp(&b.3)) else { return };
+    let fullest = files.max_by(|a, b| a.share.total_cmp(&b.share));
+    let Some(QuotaUse { member, answer, quota, share }) = fullest else { return };
+
     let file = answer.last.file_bytes().unwrap_or(0);
     let used = answer.last.used_bytes().unwrap_or(0);
     let limit = if quota == i64::MAX {
@@ -132,18 +153,20 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
     };
     let mut message =
         format!("the database of {} has {} ({} in use), {limit}", member.label(), size(file), size(used));
+
     let is_raised = !survey.alarms("NOSPACE").is_empty();
     let seconds = full_in(answer, quota);
-    if let Some(seconds) = seconds.filter(|_| !is_raised) {
+    if !is_raised && let Some(seconds) = seconds {
         message += &format!("; at its present growth it is full in {}", span(seconds));
     }
+
     let finding = match seconds {
         _ if is_raised => {
             let message = format!("the alarm NOSPACE is raised, so the cluster refuses writes; {message}");
             Finding::new("alarm-nospace", Severity::Critical, message).figure(share * 100.0, "percent")
         }
-        _ if share >= QUOTA_SHARES[0] => {
-            Finding::new("quota-near", Severity::critical_if(share >= QUOTA_SHARES[1]), message)
+        _ if share >= QUOTA_WARNING_SHARE => {
+            Finding::new("quota-near", Severity::critical_if(share >= QUOTA_CRITICAL_SHARE), message)
                 .figure(share * 100.0, "percent")
         }
         Some(seconds) if seconds < FORECAST_SECONDS && share >= FORECAST_SHARE_MIN => {
@@ -151,15 +174,19 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         }
         _ => return,
     };
+
     if report.findings.iter().any(|it| it.id == "unequal-quotas" && it.severity == Severity::Critical) {
-        return report.add(finding.about([member]).fix([Step::note("Equal quotas end this.")]));
+        report.add(finding.about([member]).fix([Step::note("Equal quotas end this.")]));
+        return;
     }
+
     let disarm = is_raised.then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
     let usage = Step::offer(
         "To see which keys take the space:",
         &shell.line("quorate usage", &survey.endpoints(), &[]),
     );
     let steps = if is_raised && share < FORECAST_SHARE_MIN {
+        // There is room again, and only the alarm is left.
         Vec::new()
     } else if member.is_learner && used < file / 2 {
         vec![Step::note(
@@ -190,6 +217,7 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
     if survey.members.iter().any(|member| member.answer.as_ref().is_none_or(|answer| answer.is_shared)) {
         defragment = defragment.only("With the own URL of each member in --endpoints:");
     }
+
     let used = reading.used_bytes().unwrap_or(0);
     let compacted = reading.metric("etcd_debugging_mvcc_compact_revision").filter(|revision| *revision > 0.0);
     let part = |name: &str| {
@@ -202,6 +230,7 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
         Some(revision) => reading.revision().is_some_and(|now| now as f64 > revision),
         None => old_versions(reading).is_none_or(|count| count > 0.0),
     };
+
     let larger = quota.max(used).saturating_mul(2);
     if used < reading.file_bytes().unwrap_or(0) / 2 {
         vec![defragment]
@@ -222,12 +251,16 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
 
 pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
     // The leader compacts. If it does not answer, a follower has the same history.
-    let Some(leader) = survey.leader().or(survey.answering().next().map(|it| it.0)) else { return };
+    let Some(leader) = survey.leader().or(survey.answering().next().map(|(member, _)| member)) else {
+        return;
+    };
     let (Some(reading), Some(uptime)) = (leader.reading(), leader.uptime(survey.now)) else { return };
     let (Some(old), Some(keys)) = (old_versions(reading), reading.metric("etcd_debugging_mvcc_keys_total"))
     else {
         return;
     };
+
+    // A retention of zero, in any unit, turns the automatic compaction off.
     let is_automatic = leader
         .flag("auto-compaction-retention")
         .is_some_and(|value| value.contains(|c| ('1'..='9').contains(&c)));
@@ -242,15 +275,20 @@ pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
         }
         None => 0.0,
     };
+
     let is_large = reading
         .used_bytes()
         .zip(reading.quota_bytes())
-        .is_some_and(|(used, quota)| quota > 0 && used as f64 >= HISTORY_MIN.1 * quota as f64);
-    let is_missing =
-        if idle > COMPACTION_SECONDS_MAX { is_large || old >= HISTORY_MIN.0 } else { is_never && is_large };
+        .is_some_and(|(used, quota)| quota > 0 && used as f64 >= LARGE_DATABASE_SHARE * quota as f64);
+    let is_missing = if idle > COMPACTION_SECONDS_MAX {
+        is_large || old >= OLD_VERSIONS_MIN
+    } else {
+        is_never && is_large
+    };
     if is_automatic || !is_missing || old <= keys {
         return;
     }
+
     let when = if is_never {
         "has never been compacted".into()
     } else {

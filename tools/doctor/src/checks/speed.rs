@@ -15,8 +15,8 @@ use crate::{
 };
 
 const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
-/// Syncs are slow if more than this share of them takes longer than this many seconds. Both are bounds of buckets.
-const SLOW_SYNCS: [(f64, f64); 2] = [(0.01, 0.512), (0.5, 0.064)];
+const TAIL_LIMIT: SyncLimit = SyncLimit { share: 0.01, bound: 0.512 };
+const MEDIAN_LIMIT: SyncLimit = SyncLimit { share: 0.5, bound: 0.064 };
 /// The least number of slow syncs for a finding.
 const SYNCS_MIN: f64 = 10.0;
 /// The least number of round trips for a finding. A member measures two every 30 s.
@@ -30,17 +30,34 @@ const CHANGES_MAX: f64 = 3.0;
 /// The longest election timeout that a member accepts, in milliseconds.
 const ELECTION_MS_MAX: f64 = 50_000.0;
 
-/// Returns the share of slow syncs, the bound that they exceed, and the seconds in which they happened.
-fn slow_syncs(member: &Member, answer: &Answer, now: i64) -> Option<(f64, f64, f64)> {
+/// Syncs are slow if more than `share` of them take over `bound` seconds, which is the bound of a histogram's bucket.
+struct SyncLimit {
+    share: f64,
+    bound: f64,
+}
+
+/// In the last `seconds`, this `share` of the syncs took over `bound` seconds.
+struct SlowSyncs {
+    share: f64,
+    bound: f64,
+    seconds: f64,
+}
+
+/// Judges the syncs between the readings, or else all since the member's start.
+fn slow_syncs(member: &Member, answer: &Answer, now: i64) -> Option<SlowSyncs> {
     let [first, last] =
         [&answer.first, &answer.last].map(|it| Some(it.metrics.as_ref().ok()?.histogram(SYNCS, |_| true)));
     let judge = |syncs: &Histogram, seconds: f64| {
-        SLOW_SYNCS.into_iter().find_map(|(share, bound)| {
+        [TAIL_LIMIT, MEDIAN_LIMIT].into_iter().find_map(|SyncLimit { share, bound }| {
             let slow = syncs.count_above(bound);
-            (slow >= SYNCS_MIN && slow > share * syncs.count())
-                .then(|| (slow / syncs.count(), bound, seconds))
+            (slow >= SYNCS_MIN && slow > share * syncs.count()).then(|| SlowSyncs {
+                share: slow / syncs.count(),
+                bound,
+                seconds,
+            })
         })
     };
+
     let last = last?;
     first
         .and_then(|first| judge(&last.since(&first), answer.interval.as_secs_f64()))
@@ -51,8 +68,11 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
     let is_fit = |(member, answer): &(&Member, &Answer)| {
         !member.is_learner && answer.last.has_leader() && slow_syncs(member, answer, survey.now).is_none()
     };
+
     for (member, answer) in survey.answering() {
-        let Some((share, bound, seconds)) = slow_syncs(member, answer, survey.now) else { continue };
+        let Some(SlowSyncs { share, bound, seconds }) = slow_syncs(member, answer, survey.now) else {
+            continue;
+        };
         let name = member.label();
         let percent = share * 100.0;
         let message = format!(
@@ -60,7 +80,10 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
             span(seconds),
             bound * 1000.0
         );
-        let successor = survey.answering().find(is_fit).filter(|_| member.is_leader() && !answer.is_shared);
+
+        // `move-leader` must reach the leader, and a shared endpoint may lead to any member.
+        let can_hand_over = member.is_leader() && !answer.is_shared;
+        let successor = if can_hand_over { survey.answering().find(is_fit) } else { None };
         let hand_over = successor
             .map(|(it, _)| shell.run(&format!("etcdctl move-leader {}", hex(it.id)), &[&answer.endpoint]));
         let advice = Step::note(
@@ -68,9 +91,10 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
         );
         let finding =
             Finding::new("slow-sync", Severity::Warning, message).about([member]).figure(percent, "percent");
+
         let [seconds, count] =
             ["sum", "count"].map(|part| answer.growth(&format!("{SYNCS}_{part}"), |_| true));
-        let is_fast = seconds.zip(count).is_some_and(|(seconds, count)| seconds < count * SLOW_SYNCS[1].1);
+        let is_fast = seconds.zip(count).is_some_and(|(seconds, count)| seconds < count * MEDIAN_LIMIT.bound);
         report.add_if(!is_fast, finding.fix(hand_over).fix([advice, Step::restart([member], Vec::new())]));
     }
 }
@@ -96,15 +120,25 @@ fn round_trip_floor(from: &Member, to: &Member) -> Option<f64> {
     Some(if trips.count() >= ROUND_TRIPS_MIN { trips.median_floor() * 1000.0 } else { 0.0 })
 }
 
+/// Two members whose round trips mostly exceed `floor`. That and the `heartbeat` interval are in milliseconds.
+struct SlowLink<'a> {
+    from: &'a Member,
+    to: &'a Member,
+    floor: f64,
+    heartbeat: f64,
+}
+
 pub fn round_trips(survey: &Survey, _: &Shell, report: &mut Report) {
     let pairs = survey.members.iter().flat_map(|from| survey.members.iter().map(move |to| (from, to)));
     let slow = pairs.filter(|(_, to)| survey.is_running(to) == Some(true)).filter_map(|(from, to)| {
         // The samples are smoothed, so one pause of a peer raises many. A slow network shows in both directions.
         let floor = round_trip_floor(from, to)?.min(round_trip_floor(to, from).unwrap_or(f64::INFINITY));
         let heartbeat = milliseconds(from, "heartbeat-interval", 100.0);
-        (floor >= heartbeat).then_some((from, to, floor, heartbeat))
+        (floor >= heartbeat).then_some(SlowLink { from, to, floor, heartbeat })
     });
-    let Some((from, to, floor, heartbeat)) = slow.max_by(|a, b| a.2.total_cmp(&b.2)) else { return };
+    let slowest = slow.max_by(|a, b| a.floor.total_cmp(&b.floor));
+    let Some(SlowLink { from, to, floor, heartbeat }) = slowest else { return };
+
     let message = format!(
         "most round trips between {} and {} take over {floor:.0} ms, and the heartbeat interval appears to be {heartbeat} ms",
         from.label(),
@@ -115,7 +149,11 @@ pub fn round_trips(survey: &Survey, _: &Shell, report: &mut Report) {
         Step::note("If the network cannot be faster:"),
         timeouts(survey, (floor * 2.0 / 50.0).ceil() * 500.0),
     ];
-    let is_fast = |member: &Member| matches!(&member.answer, Some(Answer { passage: Some(Ok(took)), .. }) if took.as_secs_f64() * 1000.0 < floor);
+
+    let is_fast = |member: &Member| match &member.answer {
+        Some(Answer { passage: Some(Ok(took)), .. }) => took.as_secs_f64() * 1000.0 < floor,
+        _ => false,
+    };
     report.add_if(
         !(is_fast(from) && is_fast(to)),
         Finding::new("slow-peer", Severity::Warning, message)
@@ -137,6 +175,7 @@ pub fn lag(survey: &Survey, _: &Shell, report: &mut Report) {
     let Some(committed) = survey.answering().filter_map(|(_, answer)| answer.first.committed()).max() else {
         return;
     };
+
     for member in survey.members.iter().filter(|member| survey.is_running(member) == Some(true)) {
         let (entries, is_stuck) = match &member.answer {
             Some(Answer { first, last, interval, .. }) if !interval.is_zero() => {
@@ -148,9 +187,11 @@ pub fn lag(survey: &Survey, _: &Shell, report: &mut Report) {
             }
             _ => (backlog(survey, member).filter(|entries| *entries >= BACKLOG_ENTRIES), false),
         };
-        let Some(entries) = entries.filter(|_| !report.names(&["member-returning"], member)) else {
+        let Some(entries) = entries else { continue };
+        if report.names(&["member-returning"], member) {
             continue;
-        };
+        }
+
         let outlook = if is_stuck { ", and applies none" } else { "" };
         let message = format!("{} is {} entries behind{outlook}", member.label(), grouped(entries));
         let advice = Step::note(
@@ -162,19 +203,29 @@ pub fn lag(survey: &Survey, _: &Shell, report: &mut Report) {
     }
 }
 
+/// The changes of leader that a member has seen in its `uptime`, which is in seconds.
+struct LeaderChanges<'a> {
+    member: &'a Member,
+    changes: f64,
+    uptime: f64,
+}
+
 pub fn leader_changes(survey: &Survey, _: &Shell, report: &mut Report) {
     let frequent = survey.answering().filter_map(|(member, answer)| {
         // The first leader that a member sees is no change.
         let changes = answer.last.metric("etcd_server_leader_changes_seen_total")? - 1.0;
         let uptime = member.uptime(survey.now)?;
-        (changes > CHANGES_MAX.max(uptime / 3600.0)).then_some((member, changes, uptime))
+        (changes > CHANGES_MAX.max(uptime / 3600.0)).then_some(LeaderChanges { member, changes, uptime })
     });
-    let Some((member, changes, uptime)) = frequent.max_by(|a, b| a.1.total_cmp(&b.1)) else { return };
+    let most = frequent.max_by(|a, b| a.changes.total_cmp(&b.changes));
+    let Some(LeaderChanges { member, changes, uptime }) = most else { return };
+
     let message = format!("{} has seen {changes} changes of leader in {}", member.label(), span(uptime));
     let advice = Step::note(
         "Unless you have caused them, look for pauses of the disks, CPUs or network. To outlast such pauses:",
     );
     let longer = timeouts(survey, 3.0 * milliseconds(member, "election-timeout", 1000.0));
+
     let goes_on = survey
         .answering()
         .any(|(_, it)| it.growth("etcd_server_leader_changes_seen_total", |_| true) > Some(0.0));

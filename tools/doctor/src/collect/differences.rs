@@ -40,6 +40,7 @@ pub async fn find(
         let reason = "the endpoint leads to several members; give their own URLs in --endpoints";
         return Some(KeyComparison { stopped: Some(reason.into()), ..KeyComparison::default() });
     };
+
     let mut comparison = KeyComparison { members, ..KeyComparison::default() };
     let work = async {
         choose_revisions(&mut comparison, survey, &probes, options).await?;
@@ -52,6 +53,7 @@ pub async fn find(
         }
         merge(&mut comparison, &members, options.hash_bytes_max).await
     };
+
     let outcome = timeout(options.compare_timeout, work).await;
     comparison.stopped = outcome.map_or_else(|_| Some(format!("the time is up; {HINT}")), Result::err);
     Some(comparison)
@@ -68,6 +70,7 @@ async fn choose_revisions(
     let positions: Option<Vec<Position>> =
         join_all(probes.iter().map(|probe| probe.position(call))).await.into_iter().collect();
     let positions = positions.ok_or("a member does not give its status")?;
+
     comparison.revisions = positions.iter().map(|it| it.revision).collect();
     if survey.revision_sides().is_empty() {
         comparison.revisions.fill(positions.iter().map(|it| it.revision).min().unwrap_or(0));
@@ -104,10 +107,12 @@ async fn merge(comparison: &mut KeyComparison, members: &[Cluster], bytes_max: u
         keys::Error::Client(error) => CallError(error).to_string(),
         error => error.to_string(),
     };
+
     loop {
         for reader in readers.iter_mut().filter(|reader| reader.page.is_empty()) {
             reader.page = reader.pages.next(PAGE_KEYS_MAX).await.map_err(reason)?.into();
         }
+
         let Some(key) = readers.iter().filter_map(|it| Some(it.page.front()?.key.clone())).min() else {
             return Ok(());
         };

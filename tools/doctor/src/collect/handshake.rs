@@ -70,12 +70,14 @@ pub async fn all(member: &Member, config: &Config, call: CallOptions) -> Vec<Han
         Security::IfConfigured => !is_peer && !url.starts_with("unix://") && config.tls.is_some(),
         security => security == Security::Required,
     };
+
     let one = async |(url, is_peer): (&String, bool)| {
         let mut settings = Settings { insecure_skip_verify: true, ..settings(config) };
-        if let Some(identity) = settings.identity.as_mut().filter(|_| is_peer) {
+        if is_peer && let Some(identity) = &mut settings.identity {
             // A client's certificate would make the member log a rejection.
             *identity = Identity::new(identity.keyring.clone(), Port::Peer, Usage::Client { user: None });
         }
+
         let attempt = shake(Endpoint::parse(url), settings);
         let outcome = match call.deadline {
             Some(deadline) => tokio::time::timeout_at(deadline, attempt).await.ok(),
@@ -84,6 +86,7 @@ pub async fn all(member: &Member, config: &Config, call: CallOptions) -> Vec<Han
         let outcome = outcome.unwrap_or_else(|| Err(Unfinished("no answer in time".into())));
         Handshake { url: url.clone(), is_peer, outcome }
     };
+
     join_all(urls.filter(uses_tls).map(one)).await
 }
 
@@ -93,6 +96,7 @@ async fn shake(endpoint: Endpoint, settings: Settings) -> Result<Presented, Hand
     let watchful =
         Arc::new(Watchful { inner: config.client_auth_cert_resolver.clone(), is_asked: false.into() });
     Arc::make_mut(&mut config).client_auth_cert_resolver = watchful.clone();
+
     let name = connector.name_of(endpoint.host()).map_err(Unfinished)?;
     let mut session = ClientConnection::new(config, name).map_err(|error| Unfinished(error.to_string()))?;
     let outcome = match &endpoint.address {
@@ -101,6 +105,7 @@ async fn shake(endpoint: Endpoint, settings: Settings) -> Result<Presented, Hand
             drive(&mut session, tokio::net::UnixStream::connect(path).await.map_err(broken)?).await
         }
     };
+
     // In TLS 1.2, a server that refuses the caller's certificate fails the handshake after it has shown its own.
     match tls::Summary::of(session.peer_certificates().unwrap_or_default(), endpoint.host()) {
         Some(chain) => Ok(Presented {
@@ -130,10 +135,12 @@ async fn drive(
         if !session.is_handshaking() {
             return Ok(());
         }
+
         let length = stream.read(&mut buffer).await.map_err(broken)?;
         if length == 0 {
             return Err(Unfinished("the port closed the connection".into()));
         }
+
         let mut received = &buffer[..length];
         while !received.is_empty() && session.is_handshaking() {
             session.read_tls(&mut received).map_err(broken)?;

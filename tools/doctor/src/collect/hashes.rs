@@ -39,6 +39,7 @@ pub async fn gather(
             format!("reading {size} would slow the members down; `quorate doctor --compare` does it");
         return vec![Err(reason); answered.len()];
     }
+
     let call = CallOptions::with_timeout(options.compare_timeout);
     let attempt = |revision| join_all(answered.iter().map(move |(probe, _)| probe.hash(revision, call)));
     let compacted = readings()
@@ -48,12 +49,15 @@ pub async fn gather(
     if agree(&hashes, |hash| *hash) {
         return hashes;
     }
+
     for _ in 0..REPEATS_MAX {
         let compacted = hashes.iter().flatten().map(|hash| hash.compact_revision).fold(compacted, i64::max);
         let round = CallOptions::with_timeout(options.timeout / 3);
         let statuses = join_all(answered.iter().map(|(probe, _)| probe.status(round))).await;
         let revisions = statuses.into_iter().filter_map(|status| Some(status.ok()?.header?.revision));
         let again = attempt(common_revision(revisions, compacted)).await;
+
+        // An attempt in which fewer members answer could hide a difference.
         if again.iter().flatten().count() < hashes.iter().flatten().count() {
             break;
         }

@@ -50,15 +50,15 @@ impl Observer {
         let config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
         let login = if has_password(&config) { Login::Anonymous } else { config.login.clone() };
         let probes = Probes::new(Config { login, ..config.clone() });
-        let (last, thorough) = Default::default();
         Observer {
             config,
             options,
             probes,
-            last,
+            last: Survey::default(),
             answered: Vec::new(),
-            thorough,
+            thorough: Survey::default(),
             is_outdated: false,
+
             last_login: None,
         }
     }
@@ -86,34 +86,41 @@ impl Observer {
         if logs_in {
             self.log_in(&known, &mut blank).await?;
         }
+
         let mut survey = blank.clone();
         let mut answered =
             discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
+
         let may_log_in =
             has_password(&self.config) && self.last_login.is_none_or(|at| at.elapsed() > COSTLY_PAUSE);
         let needs_token = !logs_in && may_log_in && (lacks_token(&survey) || lacks_token(&self.last));
         if needs_token {
             self.log_in(&known, &mut blank).await?;
         }
+
         // If all time out, this process may have been the slow one, and the other rounds have nothing to do.
         let hangs =
             answered.is_empty() && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging);
-        if hangs || needs_token && blank.login_error.is_none() {
+        let has_new_token = needs_token && blank.login_error.is_none();
+        if hangs || has_new_token {
             survey = blank;
             answered =
                 discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
         }
+
         let is_refused = |(_, answer): (&Member, &Answer)| {
             answer.first.status.as_ref().is_err_and(|it| it.0.is_unknown_token())
         };
         if !answered.is_empty() && !has_password(&self.config) && survey.answering().all(is_refused) {
             return Err(LoginRefused(client::Error::of(EtcdError::InvalidToken)));
         }
+
         self.is_outdated |= survey.answering().any(|(member, _)| self.earlier(member).is_none());
         let is_rested =
             jiff::Timestamp::now().as_second() - self.thorough.now > COSTLY_PAUSE.as_secs() as i64;
         let is_due = self.is_outdated && (is_rested || self.thorough.answering().next().is_none());
         let is_thorough = depth == Depth::Thorough || is_due;
+
         proof::gather(&mut survey, &answered, self.options).await;
         if is_thorough {
             complete(&mut survey, &mut answered, &self.probes.config, self.options).await;
@@ -122,12 +129,14 @@ impl Observer {
             survey.keys.clone_from(&self.thorough.keys);
             self.continue_last(&mut survey, &answered).await;
         }
+
         survey.now = jiff::Timestamp::now().as_second();
         if is_thorough {
             self.thorough = survey.clone();
             self.is_outdated = false;
         }
         survey.own_certificates = handshake::own_certificates(&self.config, survey.now);
+
         self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
         self.last = survey.clone();
         self.answered = answered;
@@ -145,6 +154,7 @@ impl Observer {
             // Its refusal gives the reason.
             voters.extend(witness(survey, &self.answered));
         }
+
         let call = CallOptions { require_leader: true, ..CallOptions::with_timeout(self.options.timeout) };
         survey.roles_error = roles::gather(&voters, call, &mut survey.roles).await.err().map(CallError);
     }
@@ -177,7 +187,8 @@ impl Observer {
     fn earlier(&self, member: &Member) -> Option<&Answer> {
         let (_, answer) = self.last.answering().find(|(known, _)| known.id == member.id)?;
         let [then, now] = [&answer.last, member.reading()?].map(|it| it.metric("process_start_time_seconds"));
-        (then.unwrap_or(0.0) - now.unwrap_or(0.0)).abs().le(&1.0).then_some(answer)
+        let is_same_process = (then.unwrap_or(0.0) - now.unwrap_or(0.0)).abs() <= 1.0;
+        is_same_process.then_some(answer)
     }
 
     /// Adds the notes and whether a call needs a user. The rest comes from earlier surveys.
@@ -186,15 +197,18 @@ impl Observer {
             let call = CallOptions::with_timeout(self.options.timeout / 3);
             let has_notes = survey.members.iter().any(|member| member.is_quorate() == Some(true));
             let notes = async { if has_notes { witness.notes(call).await } else { None } };
+
             // Go etcd logs a warning for each call whose certificate it ignores.
             let is_logged = survey.members.iter().any(|member| member.is_quorate() == Some(false))
                 && self.config.tls.as_ref().is_some_and(|tls| tls.connector.settings().has_certificate());
             let needs_user =
                 async { if is_logged { None } else { witness.needs_user(&self.probes.config, call).await } };
+
             let (notes, needs_user) = tokio::join!(notes, needs_user);
             add_notes(survey, notes.unwrap_or_default());
             survey.needs_user = needs_user.or(self.last.needs_user);
         }
+
         let time = |all: &[(Probe, Instant)], id: u64| {
             all.iter().find(|(probe, _)| probe.member == Some(id)).map(|(_, at)| *at)
         };
@@ -202,6 +216,7 @@ impl Observer {
             let mut all = self.thorough.members.iter().chain(&self.thorough.silent);
             let checked = all.find(|it| (it.id, &it.name) == (member.id, &member.name));
             member.handshakes = checked.map(|it| it.handshakes.clone()).unwrap_or_default();
+
             let earlier = self.earlier(member);
             let Some(answer) = &mut member.answer else { continue };
             let hash = checked.and_then(|it| Some(it.answer.as_ref()?.hash.clone()));

@@ -106,6 +106,7 @@ impl Probes {
             if probes.iter().any(|probe| probe.endpoint == *endpoint) {
                 continue;
             }
+
             let open = self.open.borrow().iter().find(|probe| probe.endpoint == *endpoint).cloned();
             if let Some(probe) = open {
                 probes.push(Probe { member: None, pages: endpoint.clone(), ..probe });
@@ -170,6 +171,7 @@ impl Probe {
         ask: impl Fn() -> F,
     ) -> Result<T, Error> {
         let Some(wanted) = wanted else { return answer };
+
         let mut last = None;
         let mut repeats = 0;
         for attempt in 0..TRIES_MAX {
@@ -179,16 +181,19 @@ impl Probe {
                 Err(Error::Plain(_)) if self.is_shared.get() => {}
                 _ => return answer,
             }
+
             let found = answer.as_ref().ok().and_then(&sender);
             repeats = if found == last { repeats + 1 } else { 1 };
             last = found;
             if repeats == REPEATS_MAX {
                 break;
             }
+
             // Probes that asked in step could each keep missing their member's turn.
             tokio::time::sleep(Duration::from_millis(wanted.rotate_right(2 * attempt) % 4)).await;
             answer = ask().await;
         }
+
         answer.and(Err(Error::Plain("the endpoint leads to several members".into())))
     }
 
@@ -229,7 +234,7 @@ impl Probe {
         parse(path, &self.page(path, call).await?)
     }
 
-    /// Runs a call. A call waits for a connection until its deadline, so `failed`, an HTTP request beside it, ends the
+    /// Runs a call. A call waits for a connection until its deadline, so `has_failed`, an HTTP request beside it, ends the
     /// wait at a closed port.
     async fn unless_closed<T>(
         &self,
@@ -241,6 +246,7 @@ impl Probe {
                 std::future::pending::<()>().await;
             }
         };
+
         tokio::select! {
             response = call => response.map_err(CallError),
             () = closed => Err(CallError(Error::Plain("the port is closed".into()))),
@@ -259,13 +265,16 @@ impl Probe {
             },
             self.variables(call),
         );
+
         let is_late = matches!(page, Err(Error::DeadlineExceeded));
+        // Behind a balancer, the three responses may be from different members.
         let sender = status.as_ref().ok().and_then(|it| Some(it.header.as_ref()?.member_id));
         let id = sender.or(self.member).or(page.as_ref().ok().and_then(Metrics::member_id));
         let metrics = self.insist(id, page, Metrics::member_id, || self.metrics(call)).await.map_err(reason);
         let variables =
             self.insist(id, variables, |it| it.member_id, || self.variables(call)).await.map_err(reason);
         let reading = Reading { status, metrics, variables };
+
         if reading.id().is_none() {
             let mut reason = reading.metrics.err().unwrap_or_default();
             let lacks_tls =
@@ -287,6 +296,7 @@ impl Probe {
         let page = self.page(path, call).await?;
         let clock_lead = clock_lead(&page, asked).unwrap_or(0);
         let page: VariablesPage = parse(path, &page)?;
+
         let backlogs = page.raft.iter().flat_map(|raft| {
             raft.progress.iter().filter_map(|(id, progress)| {
                 Some((u64::from_str_radix(id, 16).ok()?, raft.commit.saturating_sub(progress.matched)))
@@ -309,6 +319,7 @@ impl Probe {
             tokio::time::sleep(LIST_PATIENCE).await;
             self.page("/version", call).await.is_err()
         };
+
         let error = match self.unless_closed(listed, has_failed).await {
             Ok(response) if response.members.iter().all(|member| member.id == 0) => {
                 return Err(CallError(Error::Plain(
@@ -333,6 +344,7 @@ impl Probe {
             Err(error) if call.require_leader => return Err(error),
             Err(error) => error,
         };
+
         let page: Survivor = self.json(messages::log::PATH, call).await.map_err(|_| error)?;
         let member = |it: Peer| Member {
             id: it.id,
@@ -355,6 +367,7 @@ impl Probe {
     pub async fn rival_members(&self, call: CallOptions) -> Vec<String> {
         let sides: Vec<messages::rivals::Side> =
             self.json(messages::rivals::PATH, call).await.unwrap_or_default();
+        // The first side is the member's own cluster.
         sides.into_iter().skip(1).flat_map(|side| side.names).collect()
     }
 
@@ -369,6 +382,7 @@ impl Probe {
             count_only: true,
             ..Default::default()
         };
+
         match Client::connect(config).await.ok()?.call(&method::RANGE, call, request).await {
             Ok(_) => Some(false),
             Err(error) => (error.lacks_user() || error.is_denied()).then_some(true),
@@ -394,6 +408,7 @@ impl Probe {
             Err(error) if error.is(EtcdError::Compacted) => (ask(0).await, 0),
             response => (response, revision),
         };
+
         let response = response.map_err(reason)?;
         let revision =
             if revision == 0 { response.header.map_or(0, |header| header.revision) } else { revision };

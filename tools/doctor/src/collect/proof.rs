@@ -19,23 +19,27 @@ pub async fn gather(survey: &mut Survey, answered: &[(Probe, Instant)], options:
         survey.members.iter().any(|member| member.answer.is_none() || member.moved_to().is_some());
     let probe_of = |id| answered.iter().map(|(probe, _)| probe).find(|probe| probe.member == Some(id));
     let second_attempt = Instant::now() + options.observe.min(options.timeout / 3);
+
     let test = async |member: &mut Member| {
         if !member.peer_urls.is_empty() && needs_ports {
             member.accepts_peers =
                 Some(join_all(member.peer_urls.iter().map(|url| accepts(url))).await.contains(&Some(true)));
         }
+
         let port = |url: &str| url.rsplit(':').next().map(str::to_owned);
         let is_only_http = member
             .flag("listen-client-http-urls")
             .zip(probe_of(member.id))
             .is_some_and(|(urls, probe)| urls.split(',').any(|url| port(url) == port(&probe.endpoint)));
-        let (Some(probe), Some(answer), false) = (probe_of(member.id), &mut member.answer, member.is_learner)
-        else {
+        // A learner refuses the request.
+        if member.is_learner {
             return;
-        };
+        }
+        let (Some(probe), Some(answer)) = (probe_of(member.id), &mut member.answer) else { return };
         if answer.last.status.is_err() && is_only_http {
             return;
         }
+
         answer.passage = Some(match probe.pass_log(round()).await {
             // An election may lose one request.
             Err(error) if !error.is_about_login() => {
@@ -46,6 +50,8 @@ pub async fn gather(survey: &mut Survey, answered: &[(Probe, Instant)], options:
         });
     };
     join_all(survey.members.iter_mut().map(test)).await;
+
+    // The check for a member with a log of its own needs positions from after the requests.
     let locate = async |member: &mut Member| {
         if let (Some(probe), Some(answer)) = (probe_of(member.id), &mut member.answer)
             && answer.last.status.is_ok()

@@ -39,10 +39,14 @@ pub async fn spread(first: &Probe, probes: &Probes, round: impl Fn() -> CallOpti
         probe.is_shared.set(true);
         (member != first.member).then(|| probe.meaning(member))
     };
+
     let mut others: Vec<Probe> = join_all((0..SPREAD).map(meet)).await.into_iter().flatten().collect();
     others.sort_by_key(|probe| probe.member);
     others.dedup_by_key(|probe| probe.member);
-    first.is_shared.set(first.is_shared.get() || !others.is_empty());
+
+    if !others.is_empty() {
+        first.is_shared.set(true);
+    }
     visit(&others, round()).await.into_iter().filter(|visit| visit.reading.is_ok()).collect()
 }
 
@@ -52,6 +56,7 @@ pub fn join_ports(visits: &mut [(Visit, bool)]) {
         let Visit { probe, reading: Ok(Reading { metrics: Err(_), .. }), .. } = &visits[at].0 else {
             continue;
         };
+
         let other = visits.iter().find_map(|(other, _)| {
             let reading =
                 other.reading.as_ref().ok().filter(|it| it.metrics.is_ok() && it.id() == probe.member)?;

@@ -22,12 +22,16 @@ pub fn check(survey: &Survey, shell: &Shell, report: &mut Report) {
             format!("{reason}; a role that can differ beside Go etcd may go unnoticed"),
         );
     }
+
     let may_have_go = survey.members.iter().any(|member| member.is_quorate() != Some(true));
     for role in &survey.roles {
         let count = role.copies.iter().map(Vec::len).max().unwrap_or(0);
         let differs = role.copies.iter().any(|copy| *copy != role.copies[0]);
-        let key = role.copies.iter().find_map(|copy| shared_key(copy));
-        let Some(key) = key.filter(|_| differs || count > STABLE_PERMISSIONS_MAX) else { continue };
+        if !differs && count <= STABLE_PERMISSIONS_MAX {
+            continue;
+        }
+        let Some(key) = role.copies.iter().find_map(|copy| shared_key(copy)) else { continue };
+
         let message = format!(
             "the role {} has {count} permissions, of which several start at the key {}; {}",
             name(&role.name),
@@ -38,6 +42,7 @@ pub fn check(survey: &Survey, shell: &Shell, report: &mut Report) {
                 "after a grant, Go and Quorate members may accept different writes"
             }
         );
+
         let on_role =
             |verb| shell.run(&format!("etcdctl role {verb} {}", argument(&role.name)), &survey.endpoints());
         let steps = [
@@ -48,6 +53,7 @@ pub fn check(survey: &Survey, shell: &Shell, report: &mut Report) {
             ),
             on_role("delete"),
         ];
+
         let finding = Finding::new("migrate-role", Severity::Warning, message);
         report.add_if(may_have_go || differs, finding.figure(count as f64, "permissions").fix(steps));
     }

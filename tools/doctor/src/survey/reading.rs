@@ -133,6 +133,7 @@ impl Reading {
                 .filter_map(|one| one.id("server_id"))
                 .collect();
         };
+
         let id = |text: &String| {
             text.split_whitespace().find_map(|word| word.strip_prefix("memberID:")?.parse().ok()).unwrap_or(0)
         };

@@ -39,6 +39,7 @@ impl Survey {
                 None => sides.push(vec![(member, position)]),
             }
         }
+
         sides.sort_by_key(|side| std::cmp::Reverse(side.len()));
         sides.into_iter().map(|side| side.into_iter().map(|(member, _)| member).collect()).collect()
     }
