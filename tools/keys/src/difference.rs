@@ -47,6 +47,7 @@ pub fn difference(old: Option<&Value>, new: Option<&Value>) -> Vec<Line> {
         [old, new].map(|value| value.map(|value| value.lines_up_to(LINES_MAX)).unwrap_or_default());
     let operations =
         capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(Instant::now() + SEARCH_TIME));
+
     let mut lines = Vec::new();
     for group in group_diff_ops(operations, CONTEXT_LINES) {
         if !lines.is_empty() {

@@ -56,6 +56,7 @@ impl Edit {
             value,
             ..KeyValue::default()
         });
+
         let values = [&present, &next].map(|row| row.as_ref().map(|row| Value::stored(row, reveal)));
         let has_hidden_values = values.iter().flatten().any(Value::is_hidden);
         let mut lines = difference(values[0].as_ref(), values[1].as_ref());
@@ -63,16 +64,24 @@ impl Edit {
             let [old, new] = [&present, &next].map(|row| row.as_ref().map(in_hexadecimal));
             lines = difference(old.as_ref(), new.as_ref());
         }
+
+        // A final newline adds no line, so the difference would not show it.
         match [&present, &next].map(|row| row.as_ref().is_some_and(|row| row.value.ends_with(b"\n"))) {
             _ if has_hidden_values || next.is_none() => {}
             [false, true] => lines.extend([Line::Gap, Line::Added("(a final newline)".into())]),
             [true, false] => lines.extend([Line::Gap, Line::Removed("(a final newline)".into())]),
             _ => {}
         }
+
         let parse = |row: &KeyValue| serde_json::from_slice::<serde::de::IgnoredAny>(&row.value);
         let was_json = present.as_ref().is_some_and(|row| {
             matches!(row.value.trim_ascii_start(), [b'{' | b'[', ..]) && parse(row).is_ok()
         });
+        let json_error = match &next {
+            Some(row) if was_json => parse(row).err().map(|error| error.to_string()),
+            _ => None,
+        };
+
         Ok(Preview {
             cluster_id,
             is_kubernetes: values
@@ -80,10 +89,7 @@ impl Edit {
                 .flatten()
                 .any(|it| !matches!(it, Value::Text { .. } | Value::Binary { .. })),
             has_lease: present.as_ref().is_some_and(|row| row.lease != 0),
-            json_error: next
-                .as_ref()
-                .filter(|_| was_json)
-                .and_then(|row| Some(parse(row).err()?.to_string())),
+            json_error,
             mod_revision: present.as_ref().map_or(0, |row| row.mod_revision),
             is_unchanged: present.map(|row| row.value) == self.value,
             difference: lines,
@@ -107,11 +113,13 @@ impl Edit {
         let key = Bytes::from(self.key.clone());
         let request = match self.value.clone() {
             Some(value) => {
+                // A member refuses `ignore_lease` for a key that does not exist.
                 let ignore_lease = self.mod_revision != 0;
                 Request::RequestPut(PutRequest { key, value, ignore_lease, ..PutRequest::default() })
             }
             None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() }),
         };
+
         let compare = vec![guard(&self.key, self.mod_revision)];
         let success = vec![RequestOp { request: Some(request) }];
         let response = cluster.txn(TxnRequest { compare, success, failure: Vec::new() }).await?;

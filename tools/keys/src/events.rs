@@ -61,19 +61,19 @@ impl Events<'_> {
         cluster: &Cluster,
         mut take: impl FnMut(Event) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let key = self.key.to_vec().into();
-        let start_revision = self.first_revision;
         let create = WatchCreateRequest {
-            key,
+            key: self.key.to_vec().into(),
             range_end: self.range_end.clone().into(),
-            start_revision,
+            start_revision: self.first_revision,
             fragment: true,
             ..WatchCreateRequest::default()
         };
+
         let call = CallOptions { require_leader: true, ..CallOptions::default() };
         let open = cluster.client.duplex(&method::WATCH, call, request(RequestUnion::CreateRequest(create)));
         let (sender, mut receiver) =
             timeout(cluster.timeout, open).await.map_err(|_| client::Error::DeadlineExceeded)??;
+
         let pause = if self.end == End::UnorderedProgress { UNORDERED_PAUSE } else { POLL_INTERVAL };
         let mut heard = Instant::now();
         let mut is_created = false;
@@ -89,6 +89,7 @@ impl Events<'_> {
                 }
                 continue;
             };
+
             let response = response?.ok_or(client::Error::UnexpectedEof)?;
             if response.compact_revision != 0 {
                 return Err(Error::Compacted(response.compact_revision));
@@ -96,11 +97,13 @@ impl Events<'_> {
             if response.canceled {
                 return Err(Error::WatchEnded(client::Error::Plain(response.cancel_reason)));
             }
+
             let mut reached = 0;
             if response.created || !response.events.is_empty() {
                 heard = Instant::now();
                 is_created = true;
             } else {
+                // This is a progress notification.
                 reached = response.header.unwrap_or_default().revision;
             }
             for event in response.events {
@@ -109,6 +112,7 @@ impl Events<'_> {
                     take(event)?;
                 }
             }
+
             // The events of one revision may continue in the next fragment.
             if reached > self.last_revision || reached == self.last_revision && !response.fragment {
                 return Ok(());

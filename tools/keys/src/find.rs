@@ -68,7 +68,10 @@ pub async fn find(
 ) -> Result<Found, Error> {
     let open = if search.values.is_some() { Pages::with_values } else { Pages::keys_only };
     let mut pages = open(cluster, Span::prefix(search.prefix), search.revision);
-    search.after.iter().for_each(|key| pages.skip(&Span::key(key)));
+    if let Some(key) = &search.after {
+        pages.skip(&Span::key(key));
+    }
+
     let mut found = Found::default();
     let mut bytes = 0;
     loop {
@@ -77,21 +80,22 @@ pub async fn find(
         let took = begun.elapsed();
         let total = pages.total.unwrap_or(0);
         found.revision = pages.revision;
+
         for row in &page {
             found.searched_keys += 1;
             if search.matches(row) {
                 bytes += row.key.len();
                 found.keys.push(Raw(row.key.to_vec()));
             }
-            if found.keys.len() >= search.found_max
-                || bytes >= FOUND_BYTES_MAX
-                || found.searched_keys >= search.searched_max
-            {
+
+            let has_found_enough = found.keys.len() >= search.found_max || bytes >= FOUND_BYTES_MAX;
+            if has_found_enough || found.searched_keys >= search.searched_max {
                 found.remaining_keys = total.saturating_sub(found.searched_keys);
                 found.continue_after = (found.remaining_keys > 0).then(|| Raw(row.key.to_vec()));
                 return Ok(found);
             }
         }
+
         if page.is_empty() {
             return Ok(found);
         }

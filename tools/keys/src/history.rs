@@ -106,7 +106,7 @@ pub async fn history(
             }
             Err(error) if error.is_unknown_token() && attempts < ATTEMPTS_MAX => {}
             outcome => {
-                let (newest, revision, end) = outcome?;
+                let Attempt { newest, revision, end } = outcome?;
                 let omitted = newest.omitted;
                 let may_be_incomplete = end == End::UnorderedProgress;
                 let revival = newest.life.ended.clone();
@@ -140,13 +140,13 @@ pub async fn versions(
     let mut compact_revision = 0;
     while let Some(row) = next.take() {
         newest.bytes += row.value.len();
-        if newest.events.len() >= extent.changes_max
-            || !newest.events.is_empty() && newest.bytes > extent.bytes_max
-        {
+        let is_too_large = !newest.events.is_empty() && newest.bytes > extent.bytes_max;
+        if newest.events.len() >= extent.changes_max || is_too_large {
             newest.omitted = row.version.unsigned_abs();
             newest.before = Some(row);
             break;
         }
+
         if row.version > 1 {
             match cluster.get(key, row.mod_revision - 1).await {
                 Err(Error::Compacted(_)) => compact_revision = row.mod_revision,
@@ -155,6 +155,7 @@ pub async fn versions(
         }
         newest.events.push_front(Event { kv: Some(row), ..Event::default() });
     }
+
     let omitted = newest.omitted;
     Ok(History {
         revision,
@@ -170,14 +171,21 @@ fn value_bytes(event: &Event) -> usize {
     event.kv.as_ref().map_or(0, |row| row.value.len())
 }
 
-/// Reads the state at `compact_revision`, and the events after it. Also returns the current revision.
+struct Attempt {
+    newest: Newest,
+    /// The revision at which the key was read.
+    revision: i64,
+    end: End,
+}
+
+/// Reads the state at `compact_revision`, and the events after it.
 async fn attempt(
     cluster: &Cluster,
     key: &[u8],
     compact_revision: i64,
     extent: Extent,
     on_progress: OnProgress<'_>,
-) -> Result<(Newest, i64, End), Error> {
+) -> Result<Attempt, Error> {
     let (current, revision) = cluster.get(key, extent.until_revision).await?;
     let mut newest = Newest::default();
     if compact_revision > 0
@@ -185,6 +193,7 @@ async fn attempt(
     {
         newest.push(Event { kv: Some(row), ..Event::default() }, extent);
     }
+
     let (last_revision, end) = match current {
         Some(row) => (row.mod_revision, End::Event),
         None => (revision, End::of_version(&cluster.status().await.unwrap_or_default().version)),
@@ -198,25 +207,32 @@ async fn attempt(
             .read(cluster, take)
             .await?;
     }
-    Ok((newest, revision, end))
+
+    Ok(Attempt { newest, revision, end })
 }
 
 impl Newest {
+    fn exceeds(&self, extent: Extent) -> bool {
+        let is_too_large = self.events.len() > 1 && self.bytes > extent.bytes_max;
+        self.events.len() > extent.changes_max || is_too_large
+    }
+
     fn push(&mut self, mut event: Event, extent: Extent) {
         if let Some(row) = &mut event.kv {
             // A part of a response would keep the whole in memory.
             row.key = row.key.to_vec().into();
             row.value = row.value.to_vec().into();
         }
+
         self.life.add(&event);
         self.bytes += value_bytes(&event);
         self.events.push_back(event);
-        while (self.events.len() > extent.changes_max
-            || self.events.len() > 1 && self.bytes > extent.bytes_max)
+
+        while self.exceeds(extent)
             && let Some(oldest) = self.events.pop_front()
         {
-            self.omitted = self.omitted + 1;
-            self.bytes = self.bytes - value_bytes(&oldest);
+            self.omitted += 1;
+            self.bytes -= value_bytes(&oldest);
             if oldest.r#type() == EventType::Put {
                 self.before = oldest.kv;
             }
@@ -229,16 +245,16 @@ impl Newest {
             let is_deletion = event.r#type() == EventType::Delete;
             let row = event.kv.unwrap_or_default();
             let revision = row.mod_revision;
-            let kind = ChangeKind::Deleted;
             if is_deletion {
                 return Change {
                     revision,
-                    kind,
+                    kind: ChangeKind::Deleted,
                     version: None,
                     is_value_unchanged: false,
                     difference: Vec::new(),
                 };
             }
+
             let value = Value::stored(&row, reveal);
             let before = before.replace((value.clone(), row.value.clone()));
             Change {

@@ -62,12 +62,13 @@ pub async fn list(
     let (prefix, revision) = complete(cluster, prefix, options.revision).await?;
     let mut pages = Pages::keys_only(cluster, Span::prefix(&prefix), revision);
     if let Some(after) = &options.after {
-        let folder = folder_of(after, &prefix).filter(|_| after.starts_with(&prefix));
+        let folder = if after.starts_with(&prefix) { folder_of(after, &prefix) } else { None };
         pages.skip(&folder.map_or_else(|| Span::key(after), Span::prefix));
     }
     if let Some(from) = &options.from {
         pages.skip(&Span { start: Vec::new(), end: Some(from.clone()) });
     }
+
     let limit = options.limit.unwrap_or(usize::MAX);
     let mut bytes_left = options.bytes_max.unwrap_or(usize::MAX);
     let mut entries = Vec::new();
@@ -76,11 +77,13 @@ pub async fn list(
     let mut page = pages.next(page_keys).await?;
     let revision = pages.revision;
     let total = pages.total.unwrap_or(0);
+
     while !page.is_empty() {
         let mut found = group(&page, &prefix);
         let is_dense = found.len() > 1 && page.len() < found.len() * KEYS_PER_ENTRY_MAX;
         page_keys =
             if is_dense { page_keys * 4 } else { page_keys / 4 }.clamp(PAGE_KEYS_FIRST, PAGE_KEYS_MAX);
+
         found.truncate(limit - entries.len());
         found.retain(|entry| {
             let has_room = bytes_left > 0;
@@ -88,6 +91,7 @@ pub async fn list(
             has_room
         });
         let is_full = entries.len() + found.len() == limit || bytes_left == 0;
+
         // The last folder may continue after the page.
         let open = found.last_mut().filter(|entry| entry.is_folder);
         let open = open.map(|folder| (Span::prefix(&folder.name.0), folder));
@@ -102,10 +106,12 @@ pub async fn list(
         };
         let next = async { if is_full { Ok(Vec::new()) } else { pages.next(page_keys).await } };
         ((), page) = tokio::try_join!(recount, next)?;
+
         listed += found.iter().map(|entry| entry.keys).sum::<u64>();
         entries.append(&mut found);
         report(on_progress, listed, total)?;
     }
+
     Ok(Listing { prefix: Raw(prefix), revision, entries, remaining_keys: total.saturating_sub(listed) })
 }
 
@@ -117,6 +123,7 @@ async fn complete(cluster: &Cluster, prefix: &[u8], revision: i64) -> Result<(Ve
         let first = Span::key(&Span::prefix(prefix).start);
         return Ok((prefix.to_vec(), fix(count(cluster, &first, revision).await?.current_revision)));
     }
+
     let folder = [prefix, &[SEPARATOR]].concat();
     let inside = count(cluster, &Span::prefix(&folder), revision).await?;
     let revision = fix(inside.current_revision);

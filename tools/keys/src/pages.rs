@@ -57,11 +57,13 @@ impl<'a> Pages<'a> {
                 }
                 page => page?,
             };
+
             if self.revision == 0 {
                 self.revision = page.header.unwrap_or_default().revision;
             }
             // The first window is the whole span.
             self.total.get_or_insert(page.count as u64);
+
             let ends = page.kvs.first().zip(page.kvs.last());
             let ends = ends.map(|(first, last)| (&first.key[..], &last.key[..]));
             self.windows.advance(&Page {
@@ -70,6 +72,7 @@ impl<'a> Pages<'a> {
                 limit: limit as u64,
                 has_more: page.more,
             });
+
             if !page.kvs.is_empty() {
                 let bytes: usize = page.kvs.iter().map(|row| row.key.len() + row.value.len()).sum();
                 self.fitting = (PAGE_BYTES * page.kvs.len() / bytes.max(1)).clamp(1, self.fitting * 4);

@@ -41,10 +41,13 @@ impl Life {
         let Some(row) = &event.kv else { return };
         let object = Identity::of(&row.value).unwrap_or_default();
         if event.r#type() == EventType::Delete || object.is_terminating {
-            let ended = self.living.take().map(|it| Revival { revision: row.mod_revision - 1, ..it });
-            self.ended = ended.or(self.ended.take());
+            if let Some(living) = self.living.take() {
+                self.ended = Some(Revival { revision: row.mod_revision - 1, ..living });
+            }
             return;
         }
+
+        // The API server's prefix is `levels` above the key, as in `/registry/namespaces/NAME`.
         let root = |levels: usize| {
             Some([row.key.rsplitn(levels + 1, |byte| *byte == b'/').nth(levels)?, b"/"].concat())
         };
@@ -56,6 +59,7 @@ impl Life {
             }
             _ => None,
         };
+
         self.living = Some(Revival { revision: 0, has_lease, contents });
         self.ended = None;
     }

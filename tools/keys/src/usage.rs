@@ -97,7 +97,7 @@ impl Question<'_> {
     }
 
     fn answer(self, revision: i64, source: Source, largest: Largest) -> Usage {
-        let known = |number| Some(number).filter(|_| source != Source::Listing);
+        let known = |number| if source == Source::Listing { None } else { Some(number) };
         let size = |sums: Sums| Size {
             keys: sums.keys,
             live_bytes: sums.live_bytes,
@@ -109,6 +109,7 @@ impl Question<'_> {
             .into_iter()
             .map(|(name, sums)| Group { name: Raw(name), size: size(sums) })
             .collect();
+
         Usage {
             prefix: Raw(self.prefix.into()),
             revision,
@@ -181,7 +182,10 @@ pub async fn of_listing(
         if page.is_empty() {
             return Ok(question.answer(pages.revision, Source::Listing, tally.finish(question.limit)));
         }
-        page.iter().for_each(|row| tally.add(&row.key, Sums::of(row.key.len() + row.value.len(), true)));
+
+        for row in &page {
+            tally.add(&row.key, Sums::of(row.key.len() + row.value.len(), true));
+        }
         done += page.len() as u64;
         report(on_progress, done, pages.total.unwrap_or(0))?;
     }

@@ -61,7 +61,8 @@ impl Value {
                 if !reveal.managed_fields {
                     object.remove_managed_fields();
                 }
-                // JSON is YAML too.
+
+                // If parsing would alter a number, the stored JSON is shown, which is YAML too.
                 let plain = kube::unframe(&row.value).unwrap_or_default();
                 let exact = str::from_utf8(&plain)
                     .ok()
@@ -103,7 +104,10 @@ impl Value {
             }
             Value::Hidden => return vec!["(hidden)".to_owned()],
         };
-        let lines = bytes.strip_suffix(b"\n").unwrap_or(bytes).splitn(count, |byte| *byte == b'\n');
-        lines.filter(|_| !bytes.is_empty()).map(line).collect()
+
+        if bytes.is_empty() {
+            return Vec::new();
+        }
+        bytes.strip_suffix(b"\n").unwrap_or(bytes).splitn(count, |byte| *byte == b'\n').map(line).collect()
     }
 }

@@ -95,8 +95,10 @@ impl Windows {
                 self.bits = self.bits.div_ceil(8).min(window.start.len()).saturating_sub(bytes) * 8;
             }
             self.empty_windows += 1;
-            return self.move_to(window.end);
+            self.move_to(window.end);
+            return;
         };
+
         self.bits = self.bits.min(window.start.len() * 8);
         let keys_max = KEYS_MAX + PAGES_MAX * page.limit;
         if page.count > keys_max {
@@ -110,6 +112,7 @@ impl Windows {
         } else if page.count < page.limit {
             self.bits = self.bits.saturating_sub(2);
         }
+
         self.empty_windows = 0;
         self.bits_before_gap = self.bits;
         self.last = Some(last.to_vec());
@@ -162,7 +165,7 @@ mod tests {
                 limit: limit as u64,
                 has_more: next < end,
             });
-            if let Some((_, last)) = page.filter(|_| skips) {
+            if skips && let Some((_, last)) = page {
                 let folder = Span::prefix(&last[..=5 + last[5..].iter().position(|c| *c == b'/').unwrap()]);
                 next = index(&folder.range_end());
                 windows.skip(&folder);

@@ -49,7 +49,7 @@ pub struct Question<'a> {
     pub prefix: &'a [u8],
     pub revisions: RangeInclusive<i64>,
     pub only_deletions: bool,
-    /// Only the newest so many writes are listed.
+    /// The most writes to list; the newest are kept.
     pub limit: usize,
 }
 
@@ -75,15 +75,15 @@ impl Writes {
         if question.only_deletions && !is_deletion {
             return;
         }
-        let created = (row.version == 1).into();
-        let changed = (row.version > 1).into();
+
         let write = Write {
             revision: row.mod_revision,
-            created,
-            changed,
+            created: (row.version == 1).into(),
+            changed: (row.version > 1).into(),
             deleted: is_deletion.into(),
             key: Raw(row.key.to_vec()),
         };
+
         match &mut self.total {
             Some(total) => total.add(&write),
             None => self.total = Some(write.clone()),
@@ -92,6 +92,7 @@ impl Writes {
             Some(last) if last.revision == write.revision => last.add(&write),
             _ => self.writes.push_back(write),
         }
+
         if self.writes.len() > question.limit {
             self.writes.pop_front();
             self.omitted += 1;
@@ -111,6 +112,7 @@ pub async fn writes(
     let span = Span::prefix(question.prefix);
     let last_revision = count(cluster, &span, 0).await?.current_revision.min(*question.revisions.end());
     let end = End::of_version(&cluster.status().await.unwrap_or_default().version);
+
     let mut compact_revision = 0;
     let mut attempts = 0;
     loop {
@@ -124,6 +126,7 @@ pub async fn writes(
         if first_revision > last_revision {
             return Ok(found);
         }
+
         let take = |event| {
             found.add(event, question);
             report(on_progress, found.total.as_ref().map_or(0, Write::keys), 0)
@@ -146,6 +149,10 @@ pub(crate) async fn keys_written_after(
 ) -> Result<HashSet<Vec<u8>>, Error> {
     let last_revision = count(cluster, span, 0).await?.current_revision;
     let end = End::of_version(&cluster.status().await.unwrap_or_default().version);
+    if revision >= last_revision {
+        return Ok(HashSet::new());
+    }
+
     let events = Events {
         key: &span.start,
         range_end: span.range_end(),
@@ -153,8 +160,9 @@ pub(crate) async fn keys_written_after(
         last_revision,
         end,
     };
+
     let mut keys = HashSet::new();
-    for attempt in (1..=ATTEMPTS_MAX).filter(|_| revision < last_revision) {
+    for attempt in 1..=ATTEMPTS_MAX {
         let take = |event: Event| {
             keys.extend(event.kv.map(|row| row.key.to_vec()));
             Ok(())

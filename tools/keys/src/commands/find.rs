@@ -66,11 +66,14 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
             found_max: limit(flags)?.unwrap_or(usize::MAX),
             searched_max: Some(flags.uint(KEYS_MAX.name)).filter(|most| *most > 0).unwrap_or(u64::MAX),
         };
+
         let cluster = connect(&session, flags).await?;
         let found = find(&cluster, &search, &mut progress("searching", || false)).await.map_err(of_prefix)?;
+
         if wants_json {
             return write_line(&json(&found));
         }
+
         found.keys.iter().try_for_each(|key| write_line(&name(key)))?;
         if let Some(last) = &found.continue_after {
             let next =

@@ -61,9 +61,11 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let flags = &run.flags;
         let wants_json = session.wants_json()?;
         let extent = Extent { changes_max: limit(flags)?.unwrap_or(usize::MAX), ..Extent::ALL };
+
         let cluster = connect(&session, flags).await?;
         let history =
             history(&cluster, key, extent, reveal(flags), &mut progress("reading changes", || false)).await?;
+
         let prefix = if key.ends_with(b"/") { key.clone() } else { [key, &b"/"[..]].concat() };
         let only_deletions = flags.bool(DELETED.name);
         let is_folder = key.ends_with(b"/") || only_deletions;
@@ -81,17 +83,20 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
                 found => Some(found?).filter(|it| is_folder || it.total.is_some()),
             };
         }
+
         if wants_json {
             return write_line(&json(&Keyed { key: Raw(key.clone()), result: Answer { history, folder } }));
         }
+
         let shell = Shell::of_caller(flags);
         let palette = Palette::of_stdout();
         if folder.is_none() || !history.changes.is_empty() {
             write_out(draw(key, &history, &shell, palette).as_bytes())?;
         }
-        folder
-            .iter()
-            .try_for_each(|folder| write_out(draw_folder(&prefix, folder, &shell, palette).as_bytes()))
+        if let Some(folder) = &folder {
+            write_out(draw_folder(&prefix, folder, &shell, palette).as_bytes())?;
+        }
+        Ok(())
     })
 }
 
@@ -104,6 +109,7 @@ fn draw_folder(prefix: &[u8], folder: &Writes, shell: &Shell, palette: Palette) 
     let (Some(total), Some(last)) = (&folder.total, folder.writes.back()) else {
         return format!("There is no such write under {}{since}.\n{doubt}", name(prefix));
     };
+
     let row = |write: &Write, revision: String, keys: String| {
         let [created, changed, deleted] = [write.created, write.changed, write.deleted]
             .map(|it| if it == 0 { "-".into() } else { grouped(it) });
@@ -118,6 +124,7 @@ fn draw_folder(prefix: &[u8], folder: &Writes, shell: &Shell, palette: Palette) 
         ["REVISION", "CREATED", "CHANGED", "DELETED"].map(|text| (text, Align::Right));
     let mut text = Columns { headings: [revision, created, changed, deleted, ("KEYS", Align::Left)], rows }
         .draw(palette);
+
     if folder.omitted > 0 {
         text += &format!("Not shown: {}; --limit 0 prints all.\n", counted(folder.omitted, "older revision"));
     }
@@ -132,6 +139,7 @@ fn draw_revival(key: &[u8], revival: &Revival, shell: &Shell) -> String {
     let Revival { revision, has_lease, contents } = revival;
     let undo =
         |flags: &str, key: &[u8]| undo_command(shell, &format!("--to-revision {revision}{flags}"), key);
+
     match contents {
         Some(Contents::Namespace { prefix, name }) => {
             format!(
@@ -162,10 +170,12 @@ fn draw(key: &[u8], history: &History, shell: &Shell, palette: Palette) -> Strin
     if history.omitted > 0 {
         text += &format!("Not shown: {}; --limit 0 prints all.\n", counted(history.omitted, "older change"));
     }
+
     text.extend(history.changes.iter().map(|change| draw_change(change, palette)));
     if history.changes.iter().filter_map(|change| change.version.as_ref()).any(|put| put.value.is_hidden()) {
         text += &format!("{HIDDEN_NOTE}\n");
     }
+
     match history.changes.last() {
         None if history.compact_revision > 0 => {
             text += &format!("The key {} has not existed since.\n", name(key))

@@ -47,6 +47,7 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
             revision,
             ..ListOptions::default()
         };
+
         let cluster = connect(&session, flags).await?;
         let listing = list(&cluster, prefix, &options, &mut progress("listing", || false)).await;
         let listing = listing.map_err(of_prefix)?;
@@ -63,11 +64,13 @@ fn print(listing: &Listing, options: &ListOptions) -> Outcome {
         }
         return Ok(());
     };
+
     let row =
         |entry: &Entry| [if entry.is_folder { grouped(entry.keys) } else { "-".into() }, name(&entry.name)];
     let headings = [("KEYS", Align::Right), ("NAME", Align::Left)];
     let columns = Columns { headings, rows: listing.entries.iter().map(row).collect() };
     write_out(columns.draw(Palette::of_stdout()).as_bytes())?;
+
     if listing.remaining_keys > 0 {
         let next = key_argument(&last.name.0).map(|last| format!("--after {last}, or ")).unwrap_or_default();
         complain!(

@@ -92,6 +92,7 @@ impl From<Error> for Failure {
         if error.reported().is_some_and(|cause| cause.is(client::EtcdError::NotForLearner)) {
             return Failure::new(exit::ERROR, format!("{error}; give a voter in --endpoints"));
         }
+
         let code = match error {
             Error::EmptyKey => exit::BAD_ARGS,
             Error::Interrupted => exit::INTERRUPTED,

@@ -40,17 +40,21 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let flags = &run.flags;
         let wants_json = session.wants_json()?;
         let revision = not_negative(flags, REV.name)?;
+
         let cluster = connect(&session, flags).await?;
         let mut version = show(&cluster, key, revision, reveal(flags)).await.map_err(explain)?;
         if wants_json {
             return write_line(&json(&Keyed { key: Raw(key.clone()), result: version }));
         }
-        if let (Value::Text { text }, true) = (&mut version.value, wants_yaml)
+
+        if wants_yaml
+            && let Value::Text { text } = &mut version.value
             && let Ok(parsed @ (Json::Object(_) | Json::Array(_))) = serde_json::from_str(text)
             && !kube::alters_numbers(text)
         {
             *text = kube::yaml(&parsed);
         }
+
         let text: String = version.value.lines().into_iter().map(|line| line + "\n").collect();
         write_out(text.as_bytes())?;
         if version.value.is_hidden() {

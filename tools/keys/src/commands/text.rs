@@ -23,6 +23,7 @@ pub fn draw_difference(lines: &[Line], palette: Palette) -> String {
                 counted(text[cut..].chars().count() as u64, "character")
             );
         }
+
         let text = match line {
             Line::Removed(_) => palette.paint(Colour::Red, &text),
             Line::Added(_) => palette.paint(Colour::Green, &text),
@@ -30,6 +31,7 @@ pub fn draw_difference(lines: &[Line], palette: Palette) -> String {
         };
         drawn += &format!("    {text}\n");
     }
+
     if lines.len() > LINES_MAX {
         drawn += &format!("    … ({} more)\n", counted((lines.len() - LINES_MAX) as u64, "line"));
     }

@@ -176,6 +176,7 @@ fn taken_back(flags: &Flags) -> Result<Option<RangeInclusive<i64>>, Failure> {
             flag.name
         )));
     }
+
     let text = flags.string(REVISION.name);
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match (first.parse(), last.parse()) {
@@ -196,10 +197,12 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
         (false, true) => return Err(bad_args("--all-keys needs an empty PREFIX, written as \"\"")),
         _ => {}
     }
+
     let backup_flags = [TO_TIME, IDENTITY, INSTANCE, CHAIN, WORK_DIR, OTHER_HISTORY].map(|flag| flag.name);
     if let Some(name) = backup_flags.iter().find(|name| flags.changed(name) && !flags.changed(FROM.name)) {
         return Err(bad_args(format!("--{name} needs a backup; name it with --from")));
     }
+
     let since = not_negative(flags, UNCHANGED_SINCE.name)?;
     match backup::target(flags)? {
         Target::Latest if !flags.changed(REVISION.name) && snapshot_path(flags).is_none() => Err(bad_args(
@@ -235,6 +238,7 @@ impl Run<'_> {
             error: None,
         };
         self.print(&report.draw_plan(undo, Palette::of_stdout()))?;
+
         let is_foreign = report.is_other_cluster || report.plan.is_other_history;
         let is_refused = is_foreign && !flags.bool(OTHER_HISTORY.name);
         let mut outcome = Ok(());
@@ -262,9 +266,11 @@ impl Run<'_> {
                 }
                 None => Ok(()),
             };
+
             report.applied = Some(applied);
             self.print(&report.draw_applied(undo, &Shell::of_caller(flags)))?;
         }
+
         if self.wants_json {
             report.error = outcome.as_ref().err().and_then(|failure| failure.message.clone());
             write_line(&json(&report))?;
@@ -296,7 +302,7 @@ impl Run<'_> {
     fn explain_stop(&self, error: Error) -> Failure {
         let can_continue = !matches!(error, Error::Compacted(_)) && !error.is_denied();
         let mut failure = self.explain(error);
-        if let Some(message) = failure.message.as_mut().filter(|_| can_continue) {
+        if can_continue && let Some(message) = &mut failure.message {
             *message += "; the undo is unfinished, and continues if you run the command again";
         }
         failure

@@ -58,6 +58,7 @@ impl Report {
         let within = undo.namespace.map(|it| format!(" in the namespace {}", name(it))).unwrap_or_default();
         let mut text = format!("Plan for {keys}{within}, from revision {revision} back to {to_revision}.\n");
         text += &self.draw_backup(palette);
+
         for (action, count, heading) in counts.headings() {
             let hint = match action {
                 Action::Keep => " (--delete-new deletes new keys)",
@@ -77,6 +78,7 @@ impl Report {
             );
             text += &draw_rest(count, listed.len());
         }
+
         text += &format!("\nUnchanged: {}.\n", counted(counts.unchanged, "key"));
         for warning in &self.plan.warnings {
             text += &(palette.paint(Colour::Yellow, &format!("Warning: {}", warning.message)) + "\n");
@@ -95,6 +97,7 @@ impl Report {
             ),
             None => (String::new(), "with other members"),
         };
+
         let warning = if self.is_other_cluster {
             format!(
                 "Warning: the backup is of another cluster, {cluster_id}. A restored cluster has a new ID too."
@@ -113,6 +116,7 @@ impl Report {
         if counts.writes() == 0 {
             return "There is nothing to write.\n".to_owned();
         }
+
         let mut flags = "add --apply".to_owned();
         if to_revision <= revision && !undo.keeps_later {
             flags += &format!(" --if-unchanged-since {revision}");
@@ -123,6 +127,7 @@ impl Report {
         if has_time {
             flags += &format!(", and replace --to-time with --to-revision {to_revision}");
         }
+
         format!("Nothing was written. To write this plan, {flags}\n")
     }
 
@@ -133,6 +138,7 @@ impl Report {
         if applied.already_written > 0 {
             text += &format!("Found {} already written.\n", counted(applied.already_written, "key"));
         }
+
         if applied.skipped > 0 {
             text += &format!("Skipped {}:\n", counted(applied.skipped, "key"));
         }
@@ -148,11 +154,18 @@ fn draw_way_back(applied: &Applied, undo: Undo<'_>, shell: &Shell) -> String {
     let command = |&(first, last): &(i64, i64)| {
         let mut flags =
             if first == last { format!("--revision {first}") } else { format!("--revision {first}-{last}") };
-        flags.extend(undo.namespace.map(|it| format!(" --namespace={}", terminal::argument(it))));
-        flags.extend(undo.touches_leased.then_some(" --with-leases"));
-        flags.extend(undo.is_exact.then_some(" --exact"));
+        if let Some(namespace) = undo.namespace {
+            flags += &format!(" --namespace={}", terminal::argument(namespace));
+        }
+        if undo.touches_leased {
+            flags += " --with-leases";
+        }
+        if undo.is_exact {
+            flags += " --exact";
+        }
         undo_command(shell, &flags, undo.prefix)
     };
+
     match runs {
         [] => String::new(),
         [run] => format!("To take this undo back: {}\n", command(run)),

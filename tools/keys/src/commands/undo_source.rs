@@ -41,6 +41,7 @@ pub fn open(
     let mut scratch = Scratch::new(&follow::flags::work_dir(flags)?).map_err(backup::Error::from)?;
     // A copy takes long, so a cluster that is down or refuses the user must be noticed before it.
     let cluster_id = Handle::current().block_on(count(cluster, span, 0))?.cluster_id;
+
     if let Some(path) = snapshot_path(flags) {
         if let Some(flag) = [TO_TIME, IDENTITY, INSTANCE, CHAIN].iter().find(|flag| flags.changed(flag.name))
         {
@@ -52,10 +53,12 @@ pub fn open(
             target,
         );
     }
+
     let source = Source::open(flags.string(FROM.name), flags)?;
     let database_bytes = Handle::current().block_on(cluster.status()).map_or(0, |status| status.db_size);
     scratch.limit_space(database_bytes as u64).map_err(backup::Error::from)?;
     let replayed = source.replay(target, flags.string(CHAIN.name), true, scratch, interrupt)?;
+
     let backup = Some(Backup::new(&replayed));
     let Replayed { replica, chain, .. } = replayed;
     Ok(Opened {
@@ -76,6 +79,7 @@ fn open_snapshot(cluster: &Cluster, replica: Replica, target: Target) -> Result<
             format!("the snapshot has the revisions {first} to {last}, and not {revision}"),
         ));
     }
+
     // A snapshot has no cluster ID, but its members. A proxy lists itself with the ID 0.
     let list = cluster.client.call(&method::MEMBER_LIST, cluster.call(), MemberListRequest::default());
     let members = Handle::current().block_on(list).map_err(crate::error::Error::from)?.members;

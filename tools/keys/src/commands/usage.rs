@@ -65,6 +65,7 @@ fn question<'a>(args: &'a [Arg], flags: &Flags) -> Result<Question<'a>, Failure>
     if flags.changed(SNAPSHOT.name) && (flags.bool(LIVE_ONLY.name) || flags.changed(WORK_DIR.name)) {
         return Err(bad_args("--snapshot has no use for --live-only and --work-dir"));
     }
+
     let prefix = args.first().map_or(&[][..], Vec::as_slice);
     let usual_depth = if matches!(prefix, b"" | b"/") { 2 } else { 1 };
     let depth = if flags.changed(DEPTH.name) { flags.int(DEPTH.name) } else { usual_depth };
@@ -84,6 +85,7 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
     if flags.changed(SNAPSHOT.name) {
         return Ok(usage::of_snapshot(Path::new(flags.string(SNAPSHOT.name)), question, &mut on_bytes)?);
     }
+
     let cluster = connect(session, flags).await?;
     if !flags.bool(LIVE_ONLY.name) {
         match usage::of_cluster(&cluster, question, &mut Download::new(work_dir(flags)?), &mut on_bytes).await
@@ -96,11 +98,13 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
             Err(error) => return Err(error.into()),
         }
     }
+
     let list = async |prefix| {
         usage::of_listing(&cluster, Question { prefix, ..question }, &mut progress("listing", || false)).await
     };
     let folder = [question.prefix, b"/"].concat();
     let listed = match list(question.prefix).await {
+        // The user's permission may cover only the folder of that name.
         Err(error) if error.is_denied() && !question.prefix.ends_with(b"/") => list(&folder).await,
         listed => listed,
     };
@@ -117,6 +121,7 @@ fn print(usage: &Usage, flags: &Flags) -> Outcome {
     let mut rows: Vec<_> = usage.groups.iter().map(|group| row(group.size, name(&group.name))).collect();
     rows.extend(usage.others().map(|others| row(others, "(all others)".into())));
     rows.push(row(usage.total, format!("(total at revision {})", usage.revision)));
+
     let [keys, live, history, versions] =
         ["KEYS", "LIVE", "HISTORY", "OLD VERSIONS"].map(|text| (text, Align::Right));
     write_out(
@@ -124,6 +129,7 @@ fn print(usage: &Usage, flags: &Flags) -> Outcome {
             .draw(Palette::of_stdout())
             .as_bytes(),
     )?;
+
     if !usage.exact {
         complain!("There are too many groups to track, so a row may be too small. The total is exact.");
     }

@@ -110,17 +110,16 @@ pub async fn apply(
     limit: Option<usize>,
     on_progress: OnProgress<'_>,
 ) -> Applied {
-    let listed_max = limit.unwrap_or(usize::MAX);
-    let applied = Applied::default();
     let mut writer = Writer {
         cluster,
         keys_max: BATCH_KEYS,
         bytes_max: BATCH_BYTES,
-        listed_max,
+        listed_max: limit.unwrap_or(usize::MAX),
         batch: Vec::new(),
         batch_bytes: 0,
-        applied,
+        applied: Applied::default(),
     };
+
     let error = writer.run(undo, plan, on_progress).await.err();
     Applied { error, ..writer.applied }
 }
@@ -132,6 +131,7 @@ impl Writer<'_> {
         let total = plan.counts.writes() + plan.counts.lease_ended + plan.counts.terminating;
         let mut show =
             |it: &Applied| report(on_progress, it.written + it.already_written + it.skipped, total);
+
         while let ControlFlow::Continue(mismatch) = comparison.step().await? {
             show(&self.applied)?;
             let Some(mut mismatch) = mismatch else { continue };
@@ -148,12 +148,14 @@ impl Writer<'_> {
             }
         }
         self.flush().await?;
-        for (at, wave) in arrange(held).chunk_by(|a, b| a.0.wave == b.0.wave).enumerate() {
+
+        // The order of Kubernetes' objects depends on their owners, so they are written only once all are known.
+        for (at, wave) in arrange(held).chunk_by(|(a, _), (b, _)| a.wave == b.wave).enumerate() {
             if at > 0 {
                 tokio::time::sleep(WAVE_PAUSE).await;
             }
-            for family in wave.chunk_by(|a, b| a.0.family == b.0.family).flat_map(|it| it.chunks(BATCH_KEYS))
-            {
+            let families = wave.chunk_by(|(a, _), (b, _)| a.family == b.family);
+            for family in families.flat_map(|it| it.chunks(BATCH_KEYS)) {
                 show(&self.applied)?;
                 let written = self.applied.written;
                 if let Err(error) = self.write_family(family, undo.past).await {
@@ -176,6 +178,7 @@ impl Writer<'_> {
             writes.push(Write { key: key.clone(), mod_revision: *mod_revision, past, is_repeat: false });
         }
         self.write(writes.clone()).await?;
+
         for write in writes.into_iter().skip(1) {
             let (present, _) = self.cluster.get(&write.key, 0).await?;
             if let Some(row) = present.filter(|row| is_equivalent(Some(row), write.past.as_ref())) {
@@ -208,6 +211,7 @@ impl Writer<'_> {
             if batch.is_empty() {
                 continue;
             }
+
             match self.attempt(&mut batch).await {
                 Ok(()) => attempts = 0,
                 Err(error) if is_transient(&error) && attempts + 1 < ATTEMPTS_MAX => {
@@ -256,22 +260,27 @@ impl Writer<'_> {
                 _ => self.applied.revisions.push((revision, revision)),
             }
             for write in batch.drain(..) {
-                match write.is_repeat {
-                    true => self.applied.written_twice += 1,
-                    false => self.applied.written += 1,
+                if write.is_repeat {
+                    self.applied.written_twice += 1;
+                } else {
+                    self.applied.written += 1;
                 }
             }
             return Ok(());
         }
+
+        // The response does not say which comparison has failed, so all keys are read.
         let success = batch.iter().map(Write::read).collect();
         let found = self.cluster.txn(TxnRequest { success, ..TxnRequest::default() }).await?.responses;
         if found.len() != batch.len() {
             return Err(client::Error::UnexpectedEof);
         }
+
         for (write, found) in std::mem::take(batch).into_iter().zip(found) {
             let Some(Response::ResponseRange(found)) = found.response else {
                 return Err(client::Error::UnexpectedEof);
             };
+
             let row = found.kvs.first();
             if row.map_or(0, |row| row.mod_revision) == write.mod_revision {
                 batch.push(write);

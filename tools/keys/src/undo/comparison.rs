@@ -67,8 +67,8 @@ pub struct Comparison<'a> {
     undo: Undo<'a>,
     past: Rows<'a>,
     present: Rows<'a>,
-    /// The next row of the past and of the present.
-    heads: (Option<KeyValue>, Option<KeyValue>),
+    next_past: Option<KeyValue>,
+    next_present: Option<KeyValue>,
     /// The keys that [`Undo::keeps_later`] protects.
     written_later: HashSet<Vec<u8>>,
     /// True once a key is the prefix itself, or lies in the folder of that name.
@@ -87,13 +87,15 @@ impl<'a> Comparison<'a> {
     pub async fn begin(cluster: &'a Cluster, undo: Undo<'a>, revision: i64) -> Result<Comparison<'a>, Error> {
         let mut past = Rows::new(cluster, undo.span(), undo.past);
         let mut present = Rows::new(cluster, undo.span(), Past::Revision(revision));
-        let heads = (past.next().await?, present.next().await?);
-        let leases = HashMap::new();
+        let next_past = past.next().await?;
+        let next_present = present.next().await?;
+
         let written_later = if undo.keeps_later {
             keys_written_after(cluster, &undo.span(), revision).await?
         } else {
             HashSet::new()
         };
+
         Ok(Comparison {
             written_later,
             has_own_key: false,
@@ -101,8 +103,9 @@ impl<'a> Comparison<'a> {
             undo,
             past,
             present,
-            heads,
-            leases,
+            next_past,
+            next_present,
+            leases: HashMap::new(),
             compared: 0,
             unchanged: 0,
             has_diverged: false,
@@ -111,37 +114,41 @@ impl<'a> Comparison<'a> {
 
     /// Compares one key, and returns it if it differs. Breaks after the last key.
     pub async fn step(&mut self) -> Result<ControlFlow<(), Option<Mismatch>>, Error> {
-        let order = match &self.heads {
+        let order = match (&self.next_past, &self.next_present) {
             (None, None) => return Ok(ControlFlow::Break(())),
             (Some(past), Some(present)) => past.key.cmp(&present.key),
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
         };
+
         let mut past = None;
         let mut present = None;
         if order.is_le() {
-            past = std::mem::replace(&mut self.heads.0, self.past.next().await?);
+            past = std::mem::replace(&mut self.next_past, self.past.next().await?);
         }
         if order.is_ge() {
-            present = std::mem::replace(&mut self.heads.1, self.present.next().await?);
+            present = std::mem::replace(&mut self.next_present, self.present.next().await?);
         }
         self.compared += 1;
+
         // In one history, a key that was last written before the past revision is the same in both states.
         let is_old = present.as_ref().is_some_and(|row| row.mod_revision <= self.undo.past.revision());
         // Likewise, a key that was created before it existed then.
         let created = |row: &Option<KeyValue>| row.as_ref().map(|row| row.create_revision);
         let existed = created(&present).is_some_and(|revision| revision <= self.undo.past.revision());
         self.has_diverged |= is_old && past != present || existed && created(&past) != created(&present);
+
         let row = past.as_ref().or(present.as_ref()).expect("one state exists");
         self.has_own_key |= row.key.get(self.undo.prefix.len()).is_none_or(|next| *next == b'/');
         if self.undo.namespace.is_some_and(|name| !kube::is_in_namespace(&row.key, &row.value, name)) {
             return Ok(ControlFlow::Continue(None));
         }
+
         let Some(action) = self.action(past.as_ref(), present.as_ref()).await? else {
             self.unchanged += 1;
             return Ok(ControlFlow::Continue(None));
         };
-        let object = action.writes().then(|| Identity::of(&row.value)).flatten();
+        let object = if action.writes() { Identity::of(&row.value) } else { None };
         let mut mismatch = Mismatch { action, past, present, object };
         if action.writes() {
             mismatch.action = self.objection(&mismatch).unwrap_or(action);
@@ -154,6 +161,7 @@ impl<'a> Comparison<'a> {
         let Mismatch { past, present, object, .. } = mismatch;
         let is_leased = past.iter().chain(present).any(|row| row.lease != 0)
             || object.as_ref().is_some_and(|it| it.kind == Kind::Lease);
+
         if self.written_later.contains(&mismatch.row().key[..]) {
             Some(Action::WrittenLater)
         } else if past.is_some() && object.as_ref().is_some_and(|it| it.is_terminating) {
@@ -174,6 +182,7 @@ impl<'a> Comparison<'a> {
         if is_equivalent(Some(past), present) {
             return Ok(None);
         }
+
         if self.has_lease(past.lease).await? {
             return Ok(Some(if present.is_some() { Action::ChangeBack } else { Action::Restore }));
         }
@@ -182,9 +191,14 @@ impl<'a> Comparison<'a> {
     }
 
     async fn has_lease(&mut self, id: i64) -> Result<bool, Error> {
-        if let Some(exists) = if id == 0 { Some(&true) } else { self.leases.get(&id) } {
+        // The ID 0 stands for no lease, which cannot end.
+        if id == 0 {
+            return Ok(true);
+        }
+        if let Some(exists) = self.leases.get(&id) {
             return Ok(*exists);
         }
+
         if self.leases.len() == LEASES_MAX {
             self.leases.clear();
         }

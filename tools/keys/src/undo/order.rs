@@ -44,6 +44,8 @@ pub fn arrange(all: Vec<Held>) -> Vec<(Turn, Held)> {
         Turn { wave, family, is_dependent: false }
     };
     let mut turns: Vec<Turn> = all.iter().enumerate().map(alone).collect();
+
+    // Each pass settles one more level of dependents.
     for _ in 0..DEPTH_MAX {
         let next = |(at, held): (usize, &Held)| {
             let last_owner =
@@ -58,6 +60,7 @@ pub fn arrange(all: Vec<Held>) -> Vec<(Turn, Held)> {
         };
         turns = all.iter().enumerate().map(next).collect();
     }
+
     let mut arranged: Vec<(Turn, Held)> = turns.into_iter().zip(all).collect();
     arranged.sort_by_key(|(turn, _)| *turn);
     arranged

@@ -102,7 +102,8 @@ impl Counts {
             ),
             (Action::WrittenLater, self.written_later, "Keep", "written again later"),
         ];
-        let occurring = all.into_iter().filter(|row| row.1 > 0);
+
+        let occurring = all.into_iter().filter(|(_, count, ..)| *count > 0);
         occurring.map(|(action, count, verb, reason)| {
             (action, count, format!("{verb} {}, {reason}", counted(count, "key")))
         })
@@ -139,22 +140,26 @@ pub async fn plan(
     let present = count(cluster, &undo.span(), revision).await?;
     let revision = if revision == 0 { present.current_revision } else { revision };
     let mut comparison = Comparison::begin(cluster, undo, revision).await?;
+
     let mut counts = Counts::default();
     let mut steps = Vec::new();
     let mut mismatches = 0;
     let mut signs = Signs::default();
     let mut fingerprint = DefaultHasher::new();
     present.cluster_id.hash(&mut fingerprint);
+
     while let ControlFlow::Continue(mismatch) = comparison.step().await? {
         report(on_progress, comparison.compared, 0)?;
         let Some(mismatch) = mismatch else {
             continue;
         };
+
         mismatches += usize::from(mismatch.action != Action::Keep);
         if counts.add(mismatch.action) <= detail.limit.map_or(u64::MAX, |limit| limit as u64) {
             let has_difference = detail.has_differences.unwrap_or(mismatches <= FEW_KEYS);
             steps.push(step(&mismatch, has_difference.then_some(detail.reveal)));
         }
+
         let revisions =
             [&mismatch.past, &mismatch.present].map(|row| row.as_ref().map(|row| row.mod_revision));
         (&mismatch.row().key, revisions).hash(&mut fingerprint);
@@ -162,14 +167,17 @@ pub async fn plan(
             signs.add(undo, mismatch);
         }
     }
+
     counts.unchanged = comparison.unchanged;
+    // The first steps got their differences before the number of keys was known.
     if detail.has_differences.is_none() && mismatches > FEW_KEYS {
-        steps.iter_mut().for_each(|step| {
+        for step in &mut steps {
             step.difference = None;
             step.has_hidden_values = false;
-        });
+        }
     }
     steps.sort_by_key(|step| step.action);
+
     let to_revision = undo.past.revision();
     Ok(Plan {
         prefix: Raw(undo.prefix.to_vec()),
@@ -185,10 +193,13 @@ pub async fn plan(
 
 /// Includes the difference if `reveal` is given, unless the key stays as it is.
 fn step(mismatch: &Mismatch, reveal: Option<Reveal>) -> Step {
-    let values =
-        reveal.filter(|_| mismatch.action.writes() || mismatch.action == Action::LeaseEnded).map(|reveal| {
-            [&mismatch.present, &mismatch.past].map(|row| row.as_ref().map(|row| Value::stored(row, reveal)))
-        });
+    let is_shown = mismatch.action.writes() || mismatch.action == Action::LeaseEnded;
+    let rows = [&mismatch.present, &mismatch.past];
+    let values = match reveal {
+        Some(reveal) if is_shown => Some(rows.map(|row| row.as_ref().map(|row| Value::stored(row, reveal)))),
+        _ => None,
+    };
+
     Step {
         key: Raw(mismatch.row().key.to_vec()),
         action: mismatch.action,

@@ -57,16 +57,22 @@ impl Signs {
         if is_open && key.get(undo.prefix.len()).is_some_and(|next| *next != b'/') {
             self.sibling.get_or_insert_with(|| key.to_vec());
         }
-        let Some(object) = mismatch.object.filter(|_| mismatch.past.is_some()) else { return };
+
+        // A key without a past is deleted, so it needs no owner and no encryption key.
+        if mismatch.past.is_none() {
+            return;
+        }
+        let Some(object) = mismatch.object else { return };
         if let Kind::Encrypted { provider, key_name } = object.kind
             && self.ciphers.len() < CIPHERS_MAX
         {
             self.ciphers.entry((provider, key_name)).or_insert_with(|| key.to_vec());
         }
+
         self.written_uids.insert(object.uid);
-        self.owners.extend(
-            Some(object.owners).filter(|owners| !owners.is_empty() && mismatch.action == Action::Restore),
-        );
+        if mismatch.action == Action::Restore && !object.owners.is_empty() {
+            self.owners.push(object.owners);
+        }
     }
 
     pub async fn into_warnings(
@@ -76,7 +82,7 @@ impl Signs {
         has_own_key: bool,
     ) -> Result<Vec<Warning>, Error> {
         let mut warnings = Vec::new();
-        if let Some(key) = self.sibling.filter(|_| has_own_key) {
+        if has_own_key && let Some(key) = self.sibling {
             let message = format!(
                 "{} also selects {}. End it with a slash to select only that folder.",
                 name(prefix),
@@ -84,6 +90,7 @@ impl Signs {
             );
             warnings.push(Warning { id: "sibling", message });
         }
+
         let orphans = self
             .owners
             .iter()
@@ -96,6 +103,7 @@ impl Signs {
             );
             warnings.push(Warning { id: "owner", message });
         }
+
         for ((provider, key_name), key) in self.ciphers {
             let message = format!(
                 "{} is encrypted with the key {} of {}, which no present value was seen to use. If the API server has lost that key, \
@@ -108,6 +116,7 @@ impl Signs {
                 warnings.push(Warning { id: "encryption-key", message });
             }
         }
+
         Ok(warnings)
     }
 }
@@ -117,6 +126,7 @@ async fn is_in_use(cluster: &Cluster, key: &[u8], cipher: &Kind) -> Result<bool,
     let levels: Vec<&[u8]> = key.split_inclusive(|byte| *byte == b'/').collect();
     // As in `/registry/secrets/`, or deeper under a longer prefix.
     let resource = levels[..levels.len().saturating_sub(2).max(3).min(levels.len())].concat();
+
     let mut pages = Pages::with_values(cluster, Span::prefix(&resource), 0);
     for _ in 0..PAGES_MAX {
         let page = match pages.next(PAGE_KEYS_MAX).await {

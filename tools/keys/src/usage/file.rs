@@ -37,33 +37,42 @@ const REPORT_ROWS: u64 = 1024;
 pub fn of_snapshot(path: &Path, question: Question<'_>, on_progress: OnProgress<'_>) -> Result<Usage, Error> {
     let unreadable = |source| Error::Snapshot { path: path.into(), source };
     let database = bolt::Store::read(&RealDisk, path, CACHE_BYTES).map_err(unreadable)?;
+
     let mut tally = question.tally();
     let mut revision = 1;
     let mut read_bytes = 0;
     // The number of each key's newest row, by a 64-bit hash of the key.
     let mut newest = HashMap::new();
     let hasher = RandomState::new();
+
+    // The rows are in the order of their revisions. So the first pass finds the live ones, and the second sums.
     for is_first_pass in [true, false] {
         let mut rows = Rows::new(&database).map_err(unreadable)?;
         let mut number = 0;
         while let Some((at, row)) = rows.next().map_err(unreadable)? {
             let KeyValueRef { key, value, .. } = KeyValueRef::decode(&row).map_err(unreadable)?;
             revision = revision.max(at.main);
-            number = number + 1;
-            read_bytes = read_bytes + row.len() as u64;
+            number += 1;
+            read_bytes += row.len() as u64;
             if number % REPORT_ROWS == 0 {
                 report(on_progress, read_bytes / 2, database.size_in_use())?;
             }
-            match hasher.hash_one(key) {
-                _ if !tally.covers(key) => {}
-                hash if !is_first_pass => {
-                    tally.add(key, Sums::of(key.len() + value.len(), newest.get(&hash) == Some(&number)))
-                }
-                hash if at.tombstone => _ = newest.remove(&hash),
-                hash => _ = newest.insert(hash, number),
+
+            if !tally.covers(key) {
+                continue;
+            }
+            let hash = hasher.hash_one(key);
+            if !is_first_pass {
+                let is_live = newest.get(&hash) == Some(&number);
+                tally.add(key, Sums::of(key.len() + value.len(), is_live));
+            } else if at.tombstone {
+                newest.remove(&hash);
+            } else {
+                newest.insert(hash, number);
             }
         }
     }
+
     Ok(question.answer(revision, Source::Snapshot, tally.finish(question.limit)))
 }
 
@@ -100,6 +109,7 @@ async fn attempt(cluster: &Cluster, work_dir: &Path, on_progress: OnProgress<'_>
     let open =
         ServerStream::open(&cluster.client, &method::SNAPSHOT, CallOptions::default(), SnapshotRequest {});
     let mut stream = timeout(cluster.timeout, open).await.unwrap_or(Err(client::Error::DeadlineExceeded))?;
+
     let mut copy = Scratch::new(work_dir)?;
     let mut done = 0;
     while let Some(piece) =

@@ -57,6 +57,7 @@ async fn ask_one(
     let literal = quote(question.prefix);
     let first =
         format!("prefix={}&depth={depth}&limit={limit}", utf8_percent_encode(&literal, NON_ALPHANUMERIC));
+
     let mut query = first.clone();
     let mut pause = POLL_PAUSE_MIN;
     let mut attempts = 1;
@@ -65,6 +66,7 @@ async fn ask_one(
         let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;
         let page = http::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await;
+
         let is_miss = matches!(page, Ok(http::Page { status: 404 | 410, .. }) | Err(client::Error::Plain(_)));
         misses = if is_miss && query != first { misses + 1 } else { 0 };
         let page = match page {
@@ -72,6 +74,7 @@ async fn ask_one(
             Err(_) if !has_begun => return Ok(Answer::Unknown),
             page => page?,
         };
+
         match (page.status, serde_json::from_str(&page.body), serde_json::from_str(&page.body)) {
             (200, Ok(Done { revision, groups, total, exact }), _) => {
                 let groups =
@@ -88,7 +91,7 @@ async fn ask_one(
             (409 | 410 | 429, ..) if attempts < ATTEMPTS => {
                 sleep(ATTEMPT_PAUSE).await;
                 query = first.clone();
-                attempts = attempts + 1;
+                attempts += 1;
             }
             _ if has_begun => return Err(Error::Walk(client::Error::Plain(page.body.trim().into()))),
             (400, ..) if question.prefix.len() > PREFIX_BYTES_MAX => return Ok(Answer::Refused),
