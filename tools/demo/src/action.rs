@@ -82,12 +82,14 @@ fn print(text: &str) {
 pub async fn play(action: &Action, number: u64, hosts: &mut Hosts, board: &Board) -> bool {
     board.report.replace(Report { title: action.label, watch: action.watch, ..Report::default() });
     print(&format!("{}. {}", action.label, action.watch));
+
     let verdict = Play { hosts, board }.measure(action, &format!("/demo/{number}-{}/", action.word)).await;
     print(&match &verdict {
         Ok(text) => format!("Nothing is lost. {text}"),
         Err(error) => format!("This went wrong: {error}"),
     });
     print("");
+
     let is_well = verdict.is_ok();
     board.finish(verdict.map_err(|error| error.to_string()));
     is_well
@@ -107,6 +109,7 @@ impl Play<'_> {
     async fn measure(&mut self, action: &Action, prefix: &str) -> Result<String> {
         self.hosts.heal().await?;
         let cluster = Remote::connect(self.hosts.endpoints()).await?;
+
         let strike = async {
             sleep(MARGIN).await;
             let outcome = match action.fault {
@@ -120,6 +123,7 @@ impl Play<'_> {
             outcome
         };
         let (outcome, tally) = traffic::measure(&cluster, prefix, strike).await;
+
         let figures = vec![
             ("Acknowledged writes", grouped(tally.acknowledged.len() as u64)),
             ("Failed calls", grouped(tally.failed as u64)),
@@ -129,6 +133,8 @@ impl Play<'_> {
             &figures.iter().map(|(label, value)| format!("{label}: {value}.")).collect::<Vec<_>>().join(" "),
         );
         self.board.report.borrow_mut().figures = figures;
+
+        // The figures are shown even if the action has failed.
         outcome?;
         if tally.acknowledged.is_empty() {
             return Err(Error::NoWrites);
@@ -161,6 +167,7 @@ impl Play<'_> {
         self.tell(format!("Killed the leader {} with SIGKILL.", self.hosts.name(old)));
         let new = self.hosts.leader().await?;
         self.tell(format!("{} leads now.", self.hosts.name(new)));
+
         sleep(LINGER).await;
         self.hosts.heal().await?;
         self.tell(format!("Started {} again, and it has caught up.", self.hosts.name(old)));
@@ -172,6 +179,7 @@ impl Play<'_> {
         self.hosts.signal(n, Signal::STOP)?;
         self.tell(format!("Paused {} with SIGSTOP, for {} s.", self.hosts.name(n), PAUSE.as_secs()));
         sleep(PAUSE).await;
+
         self.hosts.signal(n, Signal::CONT)?;
         self.hosts.heal().await?;
         self.tell(format!("Resumed {}, and it has caught up.", self.hosts.name(n)));
@@ -182,10 +190,12 @@ impl Play<'_> {
         let n = self.hosts.follower().await?;
         let last_repair = async |hosts: &Hosts| hosts.connect(n).await.ok()?.last_repair().await;
         let before = self.hosts.wait_until("the member answers", last_repair).await?;
+
         self.hosts.damage(n)?;
         let name = self.hosts.name(n);
         let begun = Instant::now();
         self.tell(format!("Wrote garbage all over the database file of {name}, while it runs."));
+
         let repair = async |hosts: &Hosts| last_repair(hosts).await.filter(|time| *time > before);
         self.hosts.wait_until("the member has repaired itself", repair).await?;
         self.hosts.heal().await?;
@@ -205,6 +215,7 @@ impl Play<'_> {
         self.tell(format!(
             "Killed {lost} and deleted its disk. The empty host {new} starts with the same settings."
         ));
+
         self.hosts.heal().await?;
         self.tell(format!(
             "The cluster has replaced {lost} by {new}, within {:.1} s.",
@@ -218,6 +229,7 @@ impl Play<'_> {
             traffic::write_samples(cluster).await?;
             self.tell(format!("Wrote the sample keys again, since {SHOP} was empty."));
         }
+
         let (revision, keys) = cluster.delete(SHOP).await?;
         let count = counted(keys.len() as u64, "key");
         self.tell(format!("Deleted {SHOP} with {count}, at revision {revision}."));
@@ -226,6 +238,7 @@ impl Play<'_> {
             DELETED.as_secs()
         ));
         sleep(DELETED).await;
+
         let undo = format!("undo --revision {revision} --apply");
         self.hosts.run_tool(&undo).await?;
         self.read_back(SHOP, &keys).await?;

@@ -53,10 +53,12 @@ impl Children {
         let log = self.dir.join(format!("{name}.log"));
         let open =
             || File::options().create(true).append(true).open(&log).map_err(cannot(format!("write {log:?}")));
+
         let mut command = Command::new(&self.program);
         command.arg0("quorate").args(line.split_whitespace()).env_clear().current_dir(&self.dir);
         command.process_group(self.guard.id().cast_signed());
         command.stdin(Stdio::null()).stdout(open()?).stderr(open()?);
+
         let process = command.spawn().map_err(cannot(format!("start {:?}", self.program)))?;
         Ok(Child { process, name: name.to_owned(), log })
     }

@@ -55,6 +55,7 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let mut terminate = listen(SignalKind::terminate())?;
         let mut hangup = listen(SignalKind::hangup())?;
         let mut quit = listen(SignalKind::quit())?;
+
         let port = Port::open(&run.flags).await?;
         // Dropping the future ends the hosts.
         tokio::select! {
@@ -73,6 +74,7 @@ async fn serve(port: Port) -> Outcome {
     let cluster = Remote::connect(hosts.endpoints()).await?;
     traffic::write_samples(&cluster).await?;
     spawn_local(traffic::load(cluster));
+
     let board = Rc::new(Board::new(ACTIONS.iter().map(|action| action.label).collect()));
     let config = remote::config(hosts.endpoints());
     let dir = hosts.dir().to_string_lossy();
@@ -84,8 +86,10 @@ async fn serve(port: Port) -> Outcome {
         terminal::line(&*dir),
         menu()
     ))?;
+
     let (sender, mut words) = mpsc::channel(1);
     thread::Builder::new().spawn(move || read_words(&sender)).map_err(cannot("start a thread"))?;
+
     let mut is_well = true;
     for number in 1.. {
         let position = tokio::select! {
@@ -94,6 +98,7 @@ async fn serve(port: Port) -> Outcome {
         };
         is_well &= play(&ACTIONS[position], number, &mut hosts, &board).await;
     }
+
     if is_well { Ok(()) } else { Err(Error::ActionFailed.into()) }
 }
 
@@ -121,9 +126,11 @@ fn read_words(words: &mpsc::Sender<String>) {
     while tcgetpgrp(io::stdin()).is_ok_and(|foreground| foreground != getpgrp()) {
         thread::sleep(Duration::from_millis(200));
     }
+
     let mut lines = io::stdin().lock().split(b'\n').map_while(Result::ok);
     let _ended =
         lines.try_for_each(|line| words.blocking_send(String::from_utf8_lossy(&line).trim().to_lowercase()));
+
     // Ctrl-D ends the demo. The end of a file does not, so that the console can be used alone.
     if io::stdin().is_terminal() {
         let _ended = words.blocking_send(QUIT.to_owned());

@@ -65,11 +65,13 @@ impl Hosts {
             .tempdir();
         let dir =
             dir.map_err(cannot(format!("make a directory in {:?}, which TMPDIR selects", env::temp_dir())))?;
+
         let urls = free_urls(2 * SIZE).map_err(cannot("find free ports on 127.0.0.1"))?;
         let (client_urls, peer_urls) = urls.split_at(SIZE);
         fs::write(dir.path().join("peers"), peer_urls.join("\n"))
             .and_then(|()| fs::create_dir(dir.path().join(BACKUP)))
             .map_err(cannot(format!("write to {:?}", dir.path())))?;
+
         let host = |n: usize| Host {
             name: format!("m{}", n + 1),
             client_url: client_urls[n].clone(),
@@ -83,6 +85,7 @@ impl Hosts {
             dir,
             named: SIZE,
         };
+
         hosts.heal().await?;
         Ok(hosts)
     }
@@ -118,6 +121,7 @@ impl Hosts {
                 *member = Some(self.children.start(name, &line)?);
             }
         }
+
         for n in 0..SIZE {
             let serves = async |hosts: &Hosts| match hosts.connect(n).await.ok()?.check_serves().await {
                 Err(Error::Call(error)) if error.lacks_user() => Some(Err(Error::Authentication)),
@@ -125,6 +129,7 @@ impl Hosts {
             };
             self.wait_until("all members serve", serves).await??;
         }
+
         for Host { name, client_url, writer, .. } in &mut self.hosts {
             if is_down(writer) {
                 let line = format!(
@@ -185,7 +190,10 @@ impl Hosts {
     }
 
     pub fn signal(&mut self, n: usize, signal: Signal) -> Result<()> {
-        self.hosts[n].member.iter_mut().try_for_each(|member| member.signal(signal))
+        match &mut self.hosts[n].member {
+            Some(member) => member.signal(signal),
+            None => Ok(()),
+        }
     }
 
     /// Destroys a host. [`Hosts::heal`] starts a new one on its ports, so the user's endpoints stay valid.
@@ -194,9 +202,11 @@ impl Hosts {
         for child in [host.member.take(), host.writer.take()].into_iter().flatten() {
             child.kill().await;
         }
+
         let data = self.dir.path().join(&host.name);
         self.named += 1;
         host.name = format!("m{}", self.named);
+
         let remove = move || fs::remove_dir_all(&data).map_err(cannot(format!("remove {data:?}")));
         spawn_blocking(remove).await.map_err(cannot("remove a host"))?
     }

@@ -53,8 +53,10 @@ pub async fn measure<T>(cluster: &Remote, prefix: &str, work: impl Future<Output
     let mut calls = JoinSet::new();
     let mut ticks = interval(MEASURED_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
     let outcome = loop {
         tokio::select! { outcome = &mut work => break outcome, _ = ticks.tick() => () }
+
         let cluster = cluster.clone();
         let key = format!("{prefix}{:05}", calls.len());
         let value = format!("write {}", calls.len());
@@ -64,11 +66,16 @@ pub async fn measure<T>(cluster: &Remote, prefix: &str, work: impl Future<Output
             (begun.elapsed(), result.map(|()| (key.into(), value.into())))
         });
     };
+
     let mut tally = Tally::default();
     for (took, result) in calls.join_all().await {
         tally.slowest = tally.slowest.max(took);
-        tally.failed += usize::from(result.is_err());
-        tally.acknowledged.extend(result);
+        match result {
+            Ok((key, value)) => {
+                tally.acknowledged.insert(key, value);
+            }
+            Err(_) => tally.failed += 1,
+        }
     }
     (outcome, tally)
 }
