@@ -14,14 +14,17 @@ const DEPTH_MAX: usize = 128;
 
 pub(crate) fn decode(value: &[u8]) -> Option<Value> {
     let mut rest = value.strip_prefix(MAGIC)?;
-    item(&mut rest, 0).filter(|_| rest.is_empty())
+    let value = item(&mut rest, 0)?;
+    rest.is_empty().then_some(value)
 }
 
 fn item(rest: &mut &[u8], depth: usize) -> Option<Value> {
     if depth > DEPTH_MAX {
         return None;
     }
-    let (major, minor, argument) = head(rest)?;
+
+    let Head { major, minor, argument } = head(rest)?;
+    // The major types are: 0 and 1 integers, 2 and 3 strings, 4 arrays, 5 maps, 6 tags, 7 constants and floats.
     Some(match (major, minor) {
         (0, _) => argument.into(),
         (1, _) => (-1 - i64::try_from(argument).ok()?).into(),
@@ -29,7 +32,7 @@ fn item(rest: &mut &[u8], depth: usize) -> Option<Value> {
         (4, _) => (0..argument).map(|_| item(rest, depth + 1)).collect::<Option<Vec<_>>>()?.into(),
         (5, _) => (0..argument).map(|_| entry(rest, depth + 1)).collect::<Option<Map<_, _>>>()?.into(),
         (6, _) if argument == TAG_BASE64 => {
-            let (2, _, length) = head(rest)? else { return None };
+            let Head { major: 2, argument: length, .. } = head(rest)? else { return None };
             BASE64_STANDARD.encode(take(rest, length)?).into()
         }
         (7, 20 | 21) => (minor == 21).into(),
@@ -46,8 +49,15 @@ fn entry(rest: &mut &[u8], depth: usize) -> Option<(String, Value)> {
     Some((key, item(rest, depth)?))
 }
 
-/// Returns an item's major type, the other five bits of its first byte, and its argument.
-fn head(rest: &mut &[u8]) -> Option<(u8, u8, u64)> {
+/// The start of an item.
+struct Head {
+    major: u8,
+    /// The other five bits of the first byte.
+    minor: u8,
+    argument: u64,
+}
+
+fn head(rest: &mut &[u8]) -> Option<Head> {
     let first = rest.split_off_first()?;
     let major = first >> 5;
     let minor = first & 0x1f;
@@ -58,7 +68,7 @@ fn head(rest: &mut &[u8]) -> Option<(u8, u8, u64)> {
         }
         _ => return None,
     };
-    Some((major, minor, argument))
+    Some(Head { major, minor, argument })
 }
 
 fn take<'a>(rest: &mut &'a [u8], length: u64) -> Option<&'a [u8]> {

@@ -10,6 +10,7 @@ pub(crate) fn apply(form: Form, fields: &[Field], mut object: Map<String, Value>
     if object.keys().any(|name| fields.iter().all(|field| field.name != name)) {
         return object.into();
     }
+
     let int = |name| object.get(name).and_then(Value::as_i64).unwrap_or(0);
     let value = match form {
         Form::Time | Form::MicroTime if object.is_empty() => Some(Value::Null),

@@ -26,6 +26,7 @@ pub fn unframe(value: &[u8]) -> Option<Cow<'_, [u8]>> {
     if crc32c::crc32c_append(crc32c::crc32c(&value[..=MAGIC.len()]), body) != u32::from_le_bytes(*checksum) {
         return None;
     }
+
     match *algorithm {
         STORED => Some(body.into()),
         DEFLATE => inflate(body).map(Cow::Owned),
@@ -37,7 +38,9 @@ fn inflate(body: &[u8]) -> Option<Vec<u8>> {
     let last = body.iter().take(LENGTH_BYTES_MAX).position(|byte| *byte < 0x80)?;
     let (varint, mut stream) = body.split_at(last + 1);
     let length = varint.iter().rfold(0, |length, byte| length << 7 | u64::from(byte & 0x7f));
+
     let mut value = Vec::new();
+    // One byte more reveals a stream that is longer than its stated length.
     DeflateDecoder::new(&mut stream).take(length + 1).read_to_end(&mut value).ok()?;
     (value.len() as u64 == length && stream.is_empty()).then_some(value)
 }

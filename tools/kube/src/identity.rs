@@ -48,6 +48,7 @@ impl Identity {
                 });
             }
         };
+
         let metadata = &object["metadata"];
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let name = text(&metadata["name"]);
@@ -63,6 +64,7 @@ impl Identity {
             ("coordination.k8s.io", "Lease", _) => Kind::Lease,
             _ => Kind::Other,
         };
+
         Some(Identity {
             kind,
             uid: text(&metadata["uid"]),

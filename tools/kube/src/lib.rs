@@ -91,14 +91,17 @@ pub fn decode(value: &[u8], secrets: Secrets) -> Option<Stored> {
     if let Some(rest) = value.strip_prefix(b"k8s:enc:") {
         return encrypted(rest);
     }
+
     let value = &*unframe(value)?;
     if value.len() > VALUE_BYTES_MAX {
         return None;
     }
+
     let mut json = match value.strip_prefix(b"k8s\0") {
         Some(envelope) => protobuf::decode(envelope)?,
         None => cbor::decode(value).or_else(|| serde_json::from_slice(value).ok())?,
     };
+
     let fields = json.as_object_mut()?;
     let api_version = fields.get("apiVersion")?.as_str()?;
     let kind = fields.get("kind")?.as_str()?;

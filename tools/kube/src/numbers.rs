@@ -10,6 +10,7 @@ pub fn alters_numbers(text: &str) -> bool {
         is_escaped = c == '\\' && !is_escaped;
         is_quoted || !c.is_ascii_alphanumeric() && !"+-.".contains(c)
     };
+
     let mut numbers =
         text.split(is_apart).filter(|word| word.starts_with(|c: char| c == '-' || c.is_ascii_digit()));
     text.trim_start().starts_with(['{', '['])

@@ -35,11 +35,13 @@ pub(crate) fn decode(envelope: &[u8]) -> Option<Value> {
     let text = |number| str::from_utf8(wire::bytes_of(&type_meta, number)?).ok();
     let api_version = text(1)?;
     let kind = text(2)?;
+
     let fields = table::message((api_version, kind)).map_or(&[METADATA][..], |message| &message.fields);
     let mut decoder = Decoder::default();
     let mut object = decoder.message(wire::bytes_of(&envelope, 2)?, fields)?;
     object.insert("apiVersion".into(), api_version.into());
     object.insert("kind".into(), kind.into());
+
     (decoder.messages <= MESSAGES_MAX).then(|| object.into())
 }
 
@@ -56,6 +58,7 @@ impl Decoder {
             return None;
         }
         let stored = wire::fields(bytes)?;
+
         self.messages += 1;
         self.depth += 1;
         let mut object = Object::new();
@@ -67,6 +70,7 @@ impl Decoder {
             }
         }
         self.depth -= 1;
+
         for field in fields.iter().filter(|field| field.presence == Presence::NullIfAbsent) {
             object.entry(field.name).or_insert(Value::Null);
         }
@@ -138,6 +142,7 @@ impl Decoder {
             Wire::Fixed32(number) => return number.into(),
             Wire::Bytes(bytes) => bytes,
         };
+
         let text = str::from_utf8(bytes).ok();
         let line = text.filter(|text| !text.contains(char::is_control)).map(Value::from);
         line.or_else(|| self.message(bytes, &[]).map(Value::from))

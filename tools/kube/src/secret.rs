@@ -35,6 +35,7 @@ pub(crate) fn hide(secret: &mut Map<String, Value>) -> bool {
             (_, value) => hidden.push((value, false)),
         }
     }
+
     let has_hidden = !hidden.is_empty();
     for (value, is_base64) in hidden {
         *value = note(value, is_base64).into();

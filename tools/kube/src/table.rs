@@ -81,6 +81,7 @@ fn parse(table: &'static str) -> HashMap<Name<'static>, Message> {
             section = line.trim_matches(['[', ']']);
             continue;
         }
+
         let (head, fields) = line.split_once(' ').unwrap_or((line, ""));
         let (name, form) = head.split_once('=').map_or((head, None), |(name, text)| (name, Some(form(text))));
         let fields =
@@ -109,6 +110,7 @@ fn field(text: &'static str, section: &'static str) -> Option<Field> {
         Some('!') => Presence::NullIfAbsent,
         _ => Presence::AsStored,
     };
+
     let (shape, element) = match type_name.split_at_checked(2) {
         Some(("[]", element)) => (Shape::List, element),
         Some(("{}", element)) => (Shape::Map, element),
@@ -123,6 +125,7 @@ fn field(text: &'static str, section: &'static str) -> Option<Field> {
         "json" => Element::Json,
         name => Element::Message(name.rsplit_once('.').unwrap_or((section, name))),
     };
+
     Some(Field {
         number: number.parse().ok()?,
         name: name.trim_end_matches(['?', '!']),

@@ -27,6 +27,7 @@ pub(crate) fn fields(mut bytes: &[u8]) -> Option<Vec<(u64, Wire<'_>)>> {
             5 => Wire::Fixed32(u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?)),
             _ => return None,
         };
+
         if !(1..=NUMBER_MAX).contains(&(tag >> 3)) {
             return None;
         }
@@ -37,7 +38,7 @@ pub(crate) fn fields(mut bytes: &[u8]) -> Option<Vec<(u64, Wire<'_>)>> {
 
 /// Returns the content of the last field with this number, if that is a string, bytes or a message.
 pub(crate) fn bytes_of<'a>(fields: &[(u64, Wire<'a>)], number: u64) -> Option<&'a [u8]> {
-    match fields.iter().rfind(|field| field.0 == number)? {
+    match fields.iter().rfind(|(found, _)| *found == number)? {
         (_, Wire::Bytes(bytes)) => Some(bytes),
         _ => None,
     }

@@ -63,8 +63,10 @@ fn entry(out: &mut String, key: &str, value: &Value, indent: usize) {
     let key = scalar(key);
     if key.len() > IMPLICIT_KEY_BYTES_MAX {
         let _ = write!(out, "? {key}\n{:indent$}: ", "");
-        return block(out, value, indent + 2);
+        block(out, value, indent + 2);
+        return;
     }
+
     // As with kubectl, the dashes of a list stand in the column of its key.
     let inner = if value.is_array() { indent } else { indent + 2 };
     if is_block(value, inner) {
@@ -127,6 +129,7 @@ fn literal(out: &mut String, text: &str, indent: usize) {
         _ => "+",
     };
     let _ = writeln!(out, "|{indentation}{chomping}");
+
     for line in text.split_terminator('\n') {
         pad(out, if line.is_empty() { 0 } else { indent });
         let _ = writeln!(out, "{line}");
