@@ -67,6 +67,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
                 if round == 1 && load.members.is_empty() {
                     return Err(failure(&load));
                 }
+
                 if wants_json {
                     write_line(&json(&load))?;
                 } else if fills_screen {
@@ -75,6 +76,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
                     let start = if round > 1 { "\n" } else { "" };
                     write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
                 }
+
                 if round == count {
                     break;
                 }
@@ -82,7 +84,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             }
             Ok(())
         };
-        let keys = fills_screen.then(SingleKeys::begin).flatten();
+
+        let keys = if fills_screen { SingleKeys::begin() } else { None };
         tokio::select! {
             outcome = rounds => outcome,
             outcome = quit(), if keys.is_some() => outcome,
@@ -92,12 +95,13 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
 
 /// Shortens all tables alike, so that each stays in sight.
 fn draw_fitting(mut load: Load, limit: usize) -> String {
-    let Some(size) = screen::size() else { return draw(&load, Palette::of_stdout()) };
+    let Some(size @ (rows, _)) = screen::size() else { return draw(&load, Palette::of_stdout()) };
+
     let mut text = String::new();
-    for limit in (1..=limit.min(size.0)).rev() {
+    for limit in (1..=limit.min(rows)).rev() {
         load.cut(limit);
         text = draw(&load, Palette::of_stdout());
-        if text.lines().count() < size.0 {
+        if text.lines().count() < rows {
             break;
         }
     }
@@ -109,6 +113,7 @@ async fn quit() -> Outcome {
     let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
+
     let key = tokio::task::spawn_blocking(|| {
         std::io::stdin().lock().bytes().map_while(Result::ok).any(|key| key == b'q')
     });

@@ -79,7 +79,9 @@ impl Load {
         let mut total = Rates::default();
         let mut slowest = Vec::new();
         for (member, report) in &reports {
-            report.methods.iter().for_each(|row| total.add(row.counts, report));
+            for row in &report.methods {
+                total.add(row.counts, report);
+            }
             slowest.extend(report.slowest.iter().cloned().map(|slow| SlowCall {
                 took_ms: slow.took_ms,
                 age_ms: slow.age_ms,
@@ -90,6 +92,7 @@ impl Load {
             }));
         }
         slowest.sort_by_key(|slow| Reverse(slow.took_ms));
+
         Load {
             members: reports.iter().map(|(member, _)| member.clone()).collect(),
             unseen,
@@ -130,6 +133,7 @@ fn merge<'a, F: 'a, N: Ord>(
             sums.entry(row.name.as_ref().map(&convert)).or_default().add(row.counts, report);
         }
     }
+
     let mut rows: Vec<_> = sums.into_iter().map(|(name, rates)| Named { name, rates }).collect();
     rows.sort_by_key(|row| (row.name.is_none(), Reverse(row.rates.load())));
     rows

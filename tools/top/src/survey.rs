@@ -17,6 +17,7 @@ pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load
     // This call also renews a token that has expired. Without its answer, only the endpoints are asked.
     let listed = client.call(&method::MEMBER_LIST, call(), MemberListRequest { linearizable: false }).await;
     let members = listed.map(|list| list.members).unwrap_or_default();
+
     let mut reports = Vec::<Report>::new();
     let mut unseen = Vec::new();
     let answers = join_all(client.endpoints().iter().map(|endpoint| fetch(client, endpoint, call()))).await;
@@ -27,9 +28,11 @@ pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load
             Err(reason) => unseen.push(Unseen { member: endpoint.clone(), reason }),
         }
     }
+
     let missing: Vec<&Member> =
         members.iter().filter(|member| reports.iter().all(|report| report.member_id != member.id)).collect();
     let answers = join_all(missing.iter().map(|member| fetch_member(client, config, member, call()))).await;
+
     // The members explain more than the endpoints, unless none has answered.
     if !members.is_empty() && (!reports.is_empty() || answers.iter().any(Result::is_ok)) {
         unseen.clear();
@@ -44,6 +47,7 @@ pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load
             Err(_) => {}
         }
     }
+
     Load::sum(reports.into_iter().map(|report| (label(&members, report.member_id), report)).collect(), unseen)
 }
 

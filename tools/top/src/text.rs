@@ -28,10 +28,12 @@ pub fn draw(load: &Load, palette: Palette) -> String {
         );
         text += "\n";
     }
+
     let prefix = |prefix: &Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
     text += &table("CLIENT", &load.clients, client, palette);
     text += &table("PREFIX", &load.prefixes, prefix, palette);
     text += &table("METHOD", &load.methods, |method| name(method), palette);
+
     if !load.slowest.is_empty() {
         let headings = [
             ("SLOWEST", Right),
