@@ -36,6 +36,7 @@ impl Api {
             Ok(address) => format!("https://{}", SocketAddr::new(address, port)),
             Err(_) => format!("https://{host}:{port}"),
         };
+
         let ca_file = Some(Path::new(ACCOUNT_DIR).join("ca.crt"));
         let connector =
             tls::Connector::new(tls::Settings { ca_file, ..tls::Settings::default() }, &["http/1.1"])
@@ -47,6 +48,7 @@ impl Api {
             .timeout(REQUEST_TIMEOUT)
             .build()
             .map_err(|error| with_causes(&error))?;
+
         Ok(Api { client, origin, namespace: read_account("namespace")? })
     }
 
@@ -82,6 +84,7 @@ fn send(request: RequestBuilder) -> Result<Value, String> {
     let (status, body) = Handle::current().block_on(exchange).map_err(|error| {
         format!("{}; network policies must let this pod reach the API server", with_causes(&error))
     })?;
+
     let object: Value = serde_json::from_slice(&body).map_err(|error| format!("{status}: {error}"))?;
     if status.is_success() {
         Ok(object)

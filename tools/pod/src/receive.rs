@@ -17,6 +17,7 @@ pub fn run(output: &str) -> Outcome {
         let cause = format!("--output {output:?} must name a file that does not exist");
         return Err(Failure::new(exit::BAD_ARGS, cause));
     }
+
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let received = Scratch::new(dir).map_err(failed)?;
     let mut input = io::stdin().lock();
@@ -25,6 +26,7 @@ pub fn run(output: &str) -> Outcome {
         let length = piece.len();
         input.consume(length);
     }
+
     let revision = match Replica::open_file(&received.path(), Scratch::new(dir).map_err(failed)?) {
         Ok(replica) => replica.revision(),
         Err(follow::Error::File { reason, .. }) => {
@@ -32,6 +34,7 @@ pub fn run(output: &str) -> Outcome {
         }
         Err(error) => return Err(failed(error)),
     };
+
     received.publish(path).map_err(|error| failed(os_error(&error)))?;
     write_line(&format!("Stored revision {revision} in {}.", argument(output)))
 }

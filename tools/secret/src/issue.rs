@@ -37,15 +37,19 @@ pub fn run(flags: &Flags) -> Outcome {
         refuse_foreign(&authorities, &authorities)?;
         refuse_foreign(&certificate, &certificate)?;
         refuse_foreign(&key, &certificate)?;
+
         let request = Request { usage: &usage, unix_seconds, days };
         let issued = secrets.signer().authority(*port).issue(request).map_err(exit::with(exit::ERROR))?;
         let trusted: String =
             secrets.trusted().map(|it| encode("CERTIFICATE", it.authority(*port).certificate())).collect();
+
         staged.push(Staged::write(&authorities, &trusted, PUBLIC)?);
         staged.push(Staged::write(&certificate, &encode("CERTIFICATE", &issued.certificate), PUBLIC)?);
         staged.push(Staged::write(&key, &encode("PRIVATE KEY", &issued.key), PRIVATE)?);
         last_day = issued.last_day.to_string();
     }
+
+    // No file is replaced until all are written, so that a full disk cannot part a certificate from its key.
     staged.into_iter().try_for_each(Staged::publish)?;
     write_line(&format!(
         "Issued from the secret {}. The certificate expires on {last_day}, and does not renew itself: run this command again \
@@ -82,9 +86,11 @@ fn refuse_foreign(path: &Path, certificates: &Path) -> Outcome {
         Summary::of(&[block.contents()], "")
             .is_some_and(|it| fingerprint_in(&it.issuer.common_name).is_some())
     };
-    if path.symlink_metadata().is_err() || !blocks.is_empty() && blocks.iter().all(is_ours) {
+    let is_from_secret = || !blocks.is_empty() && blocks.iter().all(is_ours);
+    if path.symlink_metadata().is_err() || is_from_secret() {
         return Ok(());
     }
+
     let text = format!(
         "{} exists, and is not from a secret; move it away, or choose another --output",
         path.display()
@@ -106,6 +112,7 @@ fn instructions(usage: &Usage, directory: &Path) -> String {
              --peer-trusted-ca-file {peer_ca} --peer-cert-file {peer_certificate} --peer-key-file {peer_key} --peer-client-cert-auth"
         );
     };
+
     let rights = match user {
         Some(user) => format!("it acts as the user {}", argument(user)),
         None => "it must also log in".to_owned(),

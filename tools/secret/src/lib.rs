@@ -73,6 +73,7 @@ pub fn run(run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
     if ["", "-"].contains(&output) {
         return Err(Failure::new(exit::BAD_ARGS, "--output needs a path"));
     }
+
     match run.path.command().action {
         Some(Action::New) => create(output),
         Some(Action::Issue) => issue::run(&run.flags),
@@ -87,8 +88,10 @@ fn create(output: &str) -> Outcome {
         let text = format!("{shown} exists, and a cluster may depend on it; choose another --output");
         return Err(Failure::new(exit::BAD_ARGS, text));
     }
+
     let text = tls::secret::generate().map_err(exit::with(exit::ERROR))? + "\n";
     Staged::write(path, &text, staged::PRIVATE)?.publish()?;
+
     let secrets = Keyring::open(path).map_err(exit::with(exit::ERROR))?.secrets();
     write_line(&format!(
         "Wrote a secret with the fingerprint {} to {shown}. It grants root's access, so keep it private.\n\

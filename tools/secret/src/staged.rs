@@ -31,9 +31,11 @@ impl Staged {
             }
             file.as_file()
                 .set_permissions(Permissions::from_mode(old.as_ref().map_or(mode, MetadataExt::mode)))?;
+
             file.as_file().write_all(text.as_bytes())?;
             file.as_file().sync_all().map(|()| file)
         };
+
         Ok(Staged { file: stage().map_err(unwritten(path))?, path: path.to_owned(), replaces: old.is_some() })
     }
 

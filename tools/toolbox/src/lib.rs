@@ -27,9 +27,11 @@ pub fn main() -> ExitCode {
         cobra::finish(complete(&tools, &argv));
         return ExitCode::SUCCESS;
     }
+
     if args.is_empty() {
         signpost::announce_member();
     }
+
     let is_known = |word: &[u8]| tool::find(&tools, word).is_some() || overview::has_command(word);
     let tool = match route::route(args, is_known) {
         Route::Member => return daemon::main(),
@@ -41,6 +43,7 @@ pub fn main() -> ExitCode {
             tool::find(&tools, &argv[1])
         }
     };
+
     cobra::finish(run(tool, &tools, &argv));
     ExitCode::SUCCESS
 }

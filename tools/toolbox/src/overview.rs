@@ -106,6 +106,8 @@ fn program(tools: &[Tool]) -> Program<Action> {
         strict: true,
         ..Command::NONE
     };
+
+    // cobra's trees live as long as the process.
     let root = Box::leak(Box::new(root));
     Program { root, groups: &[TOOLS, OTHER], flags_hint: Some(OPTIONS_HINT), repeats_usage_errors: false }
 }

@@ -46,7 +46,11 @@ fn without_values(args: &[Arg]) -> impl Iterator<Item = usize> {
 
 /// True if `arg` is a flag whose value is the next argument. As in cobra, an unknown long flag is assumed to be one.
 fn takes_value(arg: &[u8]) -> bool {
-    let Some(name) = arg.strip_prefix(b"-").filter(|_| !arg.contains(&b'=')) else { return false };
+    let Some(name) = arg.strip_prefix(b"-") else { return false };
+    if arg.contains(&b'=') {
+        return false;
+    }
+
     // A member's flags may have one dash or two.
     let name = name.strip_prefix(b"-").unwrap_or(name);
     if let Some(row) = config::flags::table::flags().find(|row| row.name.as_bytes() == name) {

@@ -29,6 +29,7 @@ pub fn check(args: &[Arg], mut is_known: bool) -> Outcome {
         of_etcdctl = of_etcdctl.and_then(|member| member.child(word));
         is_known = ctl::quorate::MEMBER.child(word).is_some();
     }
+
     let advice = match command.as_str() {
         "get" => r#""etcdctl get", or "quorate ls" and "quorate show""#.to_owned(),
         "status" | "health" => format!(r#""quorate doctor", or "etcdctl endpoint {command}""#),
