@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// The oldest and the newest release of Go etcd whose data Quorate takes over. Quorate itself reports the newest.
-const OLDEST_RELEASE: Release = Release(3, 4);
-const NEWEST_RELEASE: Release = Release(3, 7);
+const OLDEST_RELEASE: Release = Release { major: 3, minor: 4 };
+const NEWEST_RELEASE: Release = Release { major: 3, minor: 7 };
 /// These warnings mean that the cluster cannot spare a member now.
 const BLOCKERS: [&str; 9] = [
     "writes-unknown",

@@ -249,21 +249,24 @@ pub struct Backup {
     pub prospect: Result<backup::Prospect, String>,
 }
 
-/// A major and a minor version.
+/// A version of etcd, without its patch number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Release(pub u32, pub u32);
+pub struct Release {
+    pub major: u32,
+    pub minor: u32,
+}
 
 impl Release {
     #[must_use]
     pub fn parse(version: &str) -> Option<Release> {
         let mut parts = version.split('.').map(str::parse);
-        Some(Release(parts.next()?.ok()?, parts.next()?.ok()?))
+        Some(Release { major: parts.next()?.ok()?, minor: parts.next()?.ok()? })
     }
 }
 
 impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.0, self.1)
+        write!(f, "{}.{}", self.major, self.minor)
     }
 }
 

@@ -196,7 +196,7 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
             Step::note("That keeps the way back open. `quorate doctor --migrate` has the next step."),
         ]
     } else {
-        let next = Release(oldest.0, oldest.1.saturating_add(1));
+        let next = Release { minor: oldest.minor.saturating_add(1), ..oldest };
         vec![
             Step::note(format!("Install etcd {next} on {names}.")),
             Step::restart(older.iter().copied(), Vec::new()),
@@ -206,5 +206,5 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
 
     let message = format!("the version is {oldest} on {names}, and up to {newest} on the others");
     let finding = Finding::new("mixed-versions", Severity::Warning, message).about(older);
-    report.add(finding.figure(f64::from(newest.1.abs_diff(oldest.1)), "releases").fix(steps));
+    report.add(finding.figure(f64::from(newest.minor.abs_diff(oldest.minor)), "releases").fix(steps));
 }

@@ -38,7 +38,7 @@ pub fn section(series: &Charted, survey: &Survey) -> Markup {
         .members
         .iter()
         .filter_map(|member| member.release())
-        .any(|it| it < doctor::survey::Release(3, 7));
+        .any(|it| it < doctor::survey::Release { major: 3, minor: 7 });
 
     let calls = Chart {
         title: "Calls a second",
