@@ -23,7 +23,7 @@ use super::{
         SHOW_MANAGED, SHOW_SECRETS, bad_args, connect, limit, not_negative, of_prefix, progress, reveal,
     },
     undo_report::Report,
-    undo_source::{self, Opened, snapshot_path},
+    undo_source::{self, Opened, Origin, snapshot_path},
 };
 use crate::{
     cluster::Cluster,
@@ -108,48 +108,112 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             }
             run.flags.set(&TO_REVISION, &run.flags.text(REV.name)).map_err(bad_args)?;
         }
-        let flags = &run.flags;
         let wants_json = session.wants_json()?;
-        let mut prefix = prefix(&run.args, flags)?;
-        let taken_back = taken_back(flags)?;
-        let target = check(&prefix, flags)?;
-        let has_differences = flags.changed(DIFF.name).then(|| flags.bool(DIFF.name));
-        let detail = Detail { limit: limit(flags)?, has_differences, reveal: reveal(flags) };
-        let cluster = Handle::current().block_on(connect(&session, flags))?;
-        let mut is_exact = flags.bool(EXACT.name);
-        if let Some(revisions) = taken_back.clone().filter(|_| !is_exact) {
-            // Only the keys around those writes need to be compared.
-            let question = Question { prefix: &prefix, revisions, only_deletions: false, limit: 0 };
-            let mut on_progress = progress("reading changes", || interrupt.is_raised());
-            let found = Handle::current()
-                .block_on(writes(&cluster, &question, &mut on_progress))
-                .map_err(of_prefix)?;
-            if let Some(total) = found.total.filter(|_| !found.may_be_incomplete) {
-                is_exact = total.keys() == 1;
-                prefix = total.key.0;
-            }
-        }
-        let (past, since) = match &taken_back {
-            Some(revisions) => (revisions.start() - 1, *revisions.end()),
-            None => (flags.int(TO_REVISION.name), flags.int(UNCHANGED_SINCE.name)),
-        };
-        let mut undo = Undo {
-            prefix: &prefix,
-            is_exact,
-            past: Past::Revision(past),
-            deletes_new: flags.bool(DELETE_NEW.name) || taken_back.is_some(),
-            touches_leased: flags.bool(WITH_LEASES.name),
-            namespace: flags.changed(NAMESPACE.name).then(|| flags.string(NAMESPACE.name)),
-            keeps_later: taken_back.is_some(),
-        };
-        let open = || undo_source::open(&cluster, &undo.span(), target, flags, &interrupt);
-        let opened = flags.changed(FROM.name).then(open).transpose()?;
+        let mut args = Args::parse(&run)?;
+
+        let cluster = Handle::current().block_on(connect(&session, &run.flags))?;
+        narrow(&mut args, &cluster, &interrupt)?;
+
+        let mut undo = args.undo();
+        let open = |origin| undo_source::open(&cluster, &undo.span(), origin, &run.flags, &interrupt);
+        let opened = args.origin.as_ref().map(open).transpose()?;
         if let Some(Opened { replica, revision, .. }) = &opened {
             undo.past = Past::Backup { replica, revision: *revision };
         }
-        let run = Run { cluster: &cluster, undo, flags, detail, wants_json, interrupt: &interrupt };
-        Handle::current().block_on(run.plan_and_apply(since, opened.as_ref()))
+
+        let run = Run { cluster: &cluster, undo, args: &args, wants_json, interrupt: &interrupt };
+        Handle::current().block_on(run.plan_and_apply(opened.as_ref()))
     })
+}
+
+/// Narrows the prefix to the keys that the writes of `--revision` have touched. No others need to be compared.
+fn narrow(args: &mut Args<'_>, cluster: &Cluster, interrupt: &Interrupt) -> Outcome {
+    let Some(revisions) = args.taken_back.clone() else { return Ok(()) };
+    if args.is_exact {
+        return Ok(());
+    }
+
+    let question = Question { prefix: &args.prefix, revisions, only_deletions: false, limit: 0 };
+    let mut on_progress = progress("reading changes", || interrupt.is_raised());
+    let found =
+        Handle::current().block_on(writes(cluster, &question, &mut on_progress)).map_err(of_prefix)?;
+
+    if !found.may_be_incomplete
+        && let Some(total) = found.total
+    {
+        args.is_exact = total.keys() == 1;
+        args.prefix = total.key.0;
+    }
+    Ok(())
+}
+
+struct Args<'a> {
+    prefix: Vec<u8>,
+    is_exact: bool,
+    namespace: Option<&'a str>,
+    /// The writes that `--revision` names. It excludes the next three fields.
+    taken_back: Option<RangeInclusive<i64>>,
+    to_revision: i64,
+    unchanged_since: Option<i64>,
+    origin: Option<Origin<'a>>,
+    deletes_new: bool,
+    touches_leased: bool,
+    allows_other_history: bool,
+    applies: bool,
+    detail: Detail,
+    shell: Shell,
+}
+
+impl<'a> Args<'a> {
+    fn parse(run: &'a Invocation<()>) -> Result<Args<'a>, Failure> {
+        let flags = &run.flags;
+        let prefix = prefix(&run.args, flags)?;
+        let taken_back = taken_back(flags)?;
+        let target = check(&prefix, flags)?;
+        let has_differences = flags.changed(DIFF.name).then(|| flags.bool(DIFF.name));
+
+        Ok(Args {
+            prefix,
+            is_exact: flags.bool(EXACT.name),
+            namespace: flags.changed(NAMESPACE.name).then(|| flags.string(NAMESPACE.name)),
+            taken_back,
+            to_revision: flags.int(TO_REVISION.name),
+            unchanged_since: flags.changed(UNCHANGED_SINCE.name).then(|| flags.int(UNCHANGED_SINCE.name)),
+            origin: Origin::parse(flags, target),
+            deletes_new: flags.bool(DELETE_NEW.name),
+            touches_leased: flags.bool(WITH_LEASES.name),
+            allows_other_history: flags.bool(OTHER_HISTORY.name),
+            applies: flags.bool(APPLY.name),
+            detail: Detail { limit: limit(flags)?, has_differences, reveal: reveal(flags) },
+            shell: Shell::of_caller(flags),
+        })
+    }
+
+    /// Describes the undo as one from the cluster's own history.
+    fn undo(&self) -> Undo<'_> {
+        let past = match &self.taken_back {
+            Some(revisions) => revisions.start() - 1,
+            None => self.to_revision,
+        };
+
+        Undo {
+            prefix: &self.prefix,
+            is_exact: self.is_exact,
+            past: Past::Revision(past),
+            deletes_new: self.deletes_new || self.taken_back.is_some(),
+            touches_leased: self.touches_leased,
+            namespace: self.namespace,
+            keeps_later: self.taken_back.is_some(),
+        }
+    }
+
+    /// The revision with which the past is compared; 0 selects the current one.
+    fn compared_revision(&self) -> i64 {
+        match &self.taken_back {
+            Some(revisions) => *revisions.end(),
+            None => self.unchanged_since.unwrap_or(0),
+        }
+    }
 }
 
 fn prefix(args: &[Arg], flags: &Flags) -> Result<Vec<u8>, Failure> {
@@ -204,8 +268,9 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
     }
 
     let since = not_negative(flags, UNCHANGED_SINCE.name)?;
+    let has_snapshot = || snapshot_path(flags.string(FROM.name)).is_some();
     match backup::target(flags)? {
-        Target::Latest if !flags.changed(REVISION.name) && snapshot_path(flags).is_none() => Err(bad_args(
+        Target::Latest if !flags.changed(REVISION.name) && !has_snapshot() => Err(bad_args(
             "give --to-revision, --revision, --from with a snapshot file that exists, or --from with --to-time; \"quorate history KEY\" shows a key's revisions",
         )),
         Target::Revision(revision) if flags.changed(UNCHANGED_SINCE.name) && since < revision => {
@@ -218,18 +283,23 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
 struct Run<'a> {
     cluster: &'a Cluster,
     undo: Undo<'a>,
-    flags: &'a Flags,
-    detail: Detail,
+    args: &'a Args<'a>,
     wants_json: bool,
     interrupt: &'a Interrupt,
 }
 
 impl Run<'_> {
-    async fn plan_and_apply(&self, since: i64, opened: Option<&Opened>) -> Outcome {
-        let Run { cluster, undo, flags, detail, .. } = *self;
+    async fn plan_and_apply(&self, opened: Option<&Opened>) -> Outcome {
+        let Run { cluster, undo, args, .. } = *self;
         let is_interrupted = || self.interrupt.is_raised();
-        let planned =
-            plan(cluster, undo, since, detail, &mut progress("comparing keys", is_interrupted)).await;
+        let planned = plan(
+            cluster,
+            undo,
+            args.compared_revision(),
+            args.detail,
+            &mut progress("comparing keys", is_interrupted),
+        )
+        .await;
         let mut report = Report {
             plan: planned.map_err(|error| self.explain(error))?,
             is_other_cluster: opened.is_some_and(|it| it.is_other_cluster),
@@ -240,10 +310,11 @@ impl Run<'_> {
         self.print(&report.draw_plan(undo, Palette::of_stdout()))?;
 
         let is_foreign = report.is_other_cluster || report.plan.is_other_history;
-        let is_refused = is_foreign && !flags.bool(OTHER_HISTORY.name);
+        let is_refused = is_foreign && !args.allows_other_history;
         let mut outcome = Ok(());
-        if !flags.bool(APPLY.name) {
-            self.print(&report.draw_next_step(undo, flags.changed(TO_TIME.name), is_refused))?;
+        if !args.applies {
+            let has_time = matches!(args.origin, Some(Origin { target: Target::Time(_), .. }));
+            self.print(&report.draw_next_step(undo, has_time, is_refused))?;
         } else if is_refused {
             let advice =
                 "the backup is not of this cluster's history; to apply it, add --allow-other-history";
@@ -253,7 +324,7 @@ impl Run<'_> {
                 cluster,
                 undo,
                 &report.plan,
-                detail.limit,
+                args.detail.limit,
                 &mut progress("writing keys", is_interrupted),
             )
             .await;
@@ -268,7 +339,7 @@ impl Run<'_> {
             };
 
             report.applied = Some(applied);
-            self.print(&report.draw_applied(undo, &Shell::of_caller(flags)))?;
+            self.print(&report.draw_applied(undo, &args.shell))?;
         }
 
         if self.wants_json {
@@ -290,7 +361,7 @@ impl Run<'_> {
             (Error::Compacted(revision), Past::Revision(past)) if *revision == past => {
                 "only a backup still has it; name one with --from"
             }
-            (Error::Compacted(_), _) if self.flags.changed(UNCHANGED_SINCE.name) => {
+            (Error::Compacted(_), _) if self.args.unchanged_since.is_some() => {
                 "make a new plan, without --if-unchanged-since"
             }
             (Error::Compacted(_), _) => "run the command again",

@@ -26,15 +26,37 @@ pub struct Opened {
     pub backup: Option<Backup>,
 }
 
-pub fn snapshot_path(flags: &Flags) -> Option<&Path> {
-    Some(Path::new(flags.string(FROM.name))).filter(|path| path.is_file())
+/// The backup or the snapshot that `--from` names, and the state to take from it.
+pub struct Origin<'a> {
+    location: &'a str,
+    pub target: Target,
+    chain: &'a str,
+    /// The first given flag that needs a backup's store.
+    store_flag: Option<&'static str>,
 }
 
-/// Blocks until the copy is complete.
+impl<'a> Origin<'a> {
+    /// Returns `None` without `--from`.
+    pub fn parse(flags: &'a Flags, target: Target) -> Option<Origin<'a>> {
+        let store_flags = [TO_TIME, IDENTITY, INSTANCE, CHAIN].map(|flag| flag.name);
+        flags.changed(FROM.name).then(|| Origin {
+            location: flags.string(FROM.name),
+            target,
+            chain: flags.string(CHAIN.name),
+            store_flag: store_flags.into_iter().find(|name| flags.changed(name)),
+        })
+    }
+}
+
+pub fn snapshot_path(location: &str) -> Option<&Path> {
+    Some(Path::new(location)).filter(|path| path.is_file())
+}
+
+/// Blocks until the copy is complete. `flags` serve only the store's connection and the work directory.
 pub fn open(
     cluster: &Cluster,
     span: &Span,
-    target: Target,
+    origin: &Origin<'_>,
     flags: &Flags,
     interrupt: &Interrupt,
 ) -> Result<Opened, Failure> {
@@ -42,22 +64,21 @@ pub fn open(
     // A copy takes long, so a cluster that is down or refuses the user must be noticed before it.
     let cluster_id = Handle::current().block_on(count(cluster, span, 0))?.cluster_id;
 
-    if let Some(path) = snapshot_path(flags) {
-        if let Some(flag) = [TO_TIME, IDENTITY, INSTANCE, CHAIN].iter().find(|flag| flags.changed(flag.name))
-        {
-            return Err(bad_args(format!("--{} needs a backup's store, and {path:?} is a file", flag.name)));
+    if let Some(path) = snapshot_path(origin.location) {
+        if let Some(name) = origin.store_flag {
+            return Err(bad_args(format!("--{name} needs a backup's store, and {path:?} is a file")));
         }
         return open_snapshot(
             cluster,
             Replica::open_file(path, scratch).map_err(exit::with(exit::ERROR))?,
-            target,
+            origin.target,
         );
     }
 
-    let source = Source::open(flags.string(FROM.name), flags)?;
+    let source = Source::open(origin.location, flags)?;
     let database_bytes = Handle::current().block_on(cluster.status()).map_or(0, |status| status.db_size);
     scratch.limit_space(database_bytes as u64).map_err(backup::Error::from)?;
-    let replayed = source.replay(target, flags.string(CHAIN.name), true, scratch, interrupt)?;
+    let replayed = source.replay(origin.target, origin.chain, true, scratch, interrupt)?;
 
     let backup = Some(Backup::new(&replayed));
     let Replayed { replica, chain, .. } = replayed;
