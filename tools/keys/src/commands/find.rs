@@ -2,7 +2,7 @@
 
 use cobra::{
     complain,
-    exit::{Outcome, write_line},
+    exit::{Failure, Outcome, write_line},
     flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -43,31 +43,36 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+fn parse<'a>(run: &'a Invocation<()>, argv: &[Arg]) -> Result<Search<'a>, Failure> {
+    let flags = &run.flags;
+    let Some(word) = run.args.first().filter(|word| !word.is_empty() && run.args.len() <= 2) else {
+        return Err(bad_args("find takes a word, and at most one prefix"));
+    };
+    let reveal = Reveal { secrets: flags.bool(SHOW_SECRETS.name), ..Reveal::default() };
+    if reveal.secrets && !flags.bool(VALUES.name) {
+        return Err(bad_args("--show-secrets needs --values"));
+    }
+
+    Ok(Search {
+        word,
+        prefix: run.args.get(1).map_or(&[], Vec::as_slice),
+        after: after(flags, argv),
+        revision: not_negative(flags, REV.name)?,
+        values: flags.bool(VALUES.name).then_some(reveal),
+        found_max: limit(flags)?.unwrap_or(usize::MAX),
+        searched_max: Some(flags.uint(KEYS_MAX.name)).filter(|most| *most > 0).unwrap_or(u64::MAX),
+    })
+}
+
 /// # Errors
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
-        let flags = &run.flags;
         let wants_json = session.wants_json()?;
-        let Some(word) = run.args.first().filter(|word| !word.is_empty() && run.args.len() <= 2) else {
-            return Err(bad_args("find takes a word, and at most one prefix"));
-        };
-        let reveal = Reveal { secrets: flags.bool(SHOW_SECRETS.name), ..Reveal::default() };
-        if reveal.secrets && !flags.bool(VALUES.name) {
-            return Err(bad_args("--show-secrets needs --values"));
-        }
-        let search = Search {
-            word,
-            prefix: run.args.get(1).map_or(&[], Vec::as_slice),
-            after: after(flags, argv),
-            revision: not_negative(flags, REV.name)?,
-            values: flags.bool(VALUES.name).then_some(reveal),
-            found_max: limit(flags)?.unwrap_or(usize::MAX),
-            searched_max: Some(flags.uint(KEYS_MAX.name)).filter(|most| *most > 0).unwrap_or(u64::MAX),
-        };
+        let search = parse(&run, argv)?;
 
-        let cluster = connect(&session, flags).await?;
+        let cluster = connect(&session, &run.flags).await?;
         let found = find(&cluster, &search, &mut progress("searching", || false)).await.map_err(of_prefix)?;
 
         if wants_json {
@@ -80,7 +85,7 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
                 key_argument(&last.0).map_or("--limit 0 --keys-max 0".into(), |key| format!("--after {key}"));
             complain!("Not searched: {}. To go on, add {next}", counted(found.remaining_keys, "key"));
         } else if found.keys.is_empty() {
-            complain!("None of {} has {}.", counted(found.searched_keys, "key"), name(word));
+            complain!("None of {} has {}.", counted(found.searched_keys, "key"), name(search.word));
         }
         Ok(())
     })

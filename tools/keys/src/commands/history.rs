@@ -1,7 +1,7 @@
 //! `quorate history`.
 
 use cobra::{
-    exit::{Outcome, write_line, write_out},
+    exit::{Failure, Outcome, write_line, write_out},
     flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     history::{Change, ChangeKind, Extent, History, history},
     revival::{Contents, Revival},
+    value::Reveal,
     writes::{Question, Write, Writes, writes},
 };
 
@@ -52,22 +53,38 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+struct Args<'a> {
+    key: &'a [u8],
+    extent: Extent,
+    reveal: Reveal,
+    only_deletions: bool,
+}
+
+impl<'a> Args<'a> {
+    fn parse(run: &'a Invocation<()>) -> Result<Args<'a>, Failure> {
+        let flags = &run.flags;
+        Ok(Args {
+            key: &run.args[0],
+            extent: Extent { changes_max: limit(flags)?.unwrap_or(usize::MAX), ..Extent::ALL },
+            reveal: reveal(flags),
+            only_deletions: flags.bool(DELETED.name),
+        })
+    }
+}
+
 /// # Errors
 /// The key cannot be read or watched.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
-        let key = &run.args[0];
-        let flags = &run.flags;
         let wants_json = session.wants_json()?;
-        let extent = Extent { changes_max: limit(flags)?.unwrap_or(usize::MAX), ..Extent::ALL };
+        let Args { key, extent, reveal, only_deletions } = Args::parse(&run)?;
 
-        let cluster = connect(&session, flags).await?;
+        let cluster = connect(&session, &run.flags).await?;
         let history =
-            history(&cluster, key, extent, reveal(flags), &mut progress("reading changes", || false)).await?;
+            history(&cluster, key, extent, reveal, &mut progress("reading changes", || false)).await?;
 
-        let prefix = if key.ends_with(b"/") { key.clone() } else { [key, &b"/"[..]].concat() };
-        let only_deletions = flags.bool(DELETED.name);
+        let prefix = if key.ends_with(b"/") { key.to_vec() } else { [key, &b"/"[..]].concat() };
         let is_folder = key.ends_with(b"/") || only_deletions;
         let mut folder = None;
         if is_folder || history.changes.is_empty() {
@@ -85,10 +102,10 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         }
 
         if wants_json {
-            return write_line(&json(&Keyed { key: Raw(key.clone()), result: Answer { history, folder } }));
+            return write_line(&json(&Keyed { key: Raw(key.to_vec()), result: Answer { history, folder } }));
         }
 
-        let shell = Shell::of_caller(flags);
+        let shell = Shell::of_caller(&run.flags);
         let palette = Palette::of_stdout();
         if folder.is_none() || !history.changes.is_empty() {
             write_out(draw(key, &history, &shell, palette).as_bytes())?;

@@ -2,7 +2,7 @@
 
 use cobra::{
     complain,
-    exit::{Outcome, write_line, write_out},
+    exit::{Failure, Outcome, write_line, write_out},
     flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -29,16 +29,18 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
-/// # Errors
-/// The keys cannot be read.
-pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
-        let session = Session::open(&mut run)?;
-        let flags = &run.flags;
-        let wants_json = session.wants_json()?;
+struct Args<'a> {
+    prefix: &'a [u8],
+    options: ListOptions,
+}
+
+impl<'a> Args<'a> {
+    fn parse(run: &'a Invocation<()>, argv: &[Arg]) -> Result<Args<'a>, Failure> {
         if run.args.len() > 1 {
             return Err(bad_args(format!("ls takes at most one prefix, not {}", run.args.len())));
         }
+
+        let flags = &run.flags;
         let prefix = run.args.first().map_or(&[][..], Vec::as_slice);
         let revision = not_negative(flags, REV.name)?;
         let options = ListOptions {
@@ -47,8 +49,19 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
             revision,
             ..ListOptions::default()
         };
+        Ok(Args { prefix, options })
+    }
+}
 
-        let cluster = connect(&session, flags).await?;
+/// # Errors
+/// The keys cannot be read.
+pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let wants_json = session.wants_json()?;
+        let Args { prefix, options } = Args::parse(&run, argv)?;
+
+        let cluster = connect(&session, &run.flags).await?;
         let listing = list(&cluster, prefix, &options, &mut progress("listing", || false)).await;
         let listing = listing.map_err(of_prefix)?;
         if wants_json { write_line(&json(&listing)) } else { print(&listing, &options) }

@@ -13,7 +13,11 @@ use serde_json::Value as Json;
 use terminal::{Raw, json};
 
 use super::setup::{HIDDEN_NOTE, Keyed, REV, SHOW_MANAGED, SHOW_SECRETS, connect, not_negative, reveal};
-use crate::{error::Error, show::show, value::Value};
+use crate::{
+    error::Error,
+    show::show,
+    value::{Reveal, Value},
+};
 
 pub static COMMAND: Command<()> = Command {
     usage: "show KEY [options]",
@@ -27,24 +31,37 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+struct Args<'a> {
+    key: &'a [u8],
+    /// 0 selects the current revision.
+    revision: i64,
+    reveal: Reveal,
+}
+
+impl<'a> Args<'a> {
+    fn parse(run: &'a Invocation<()>) -> Result<Args<'a>, Failure> {
+        let revision = not_negative(&run.flags, REV.name)?;
+        Ok(Args { key: &run.args[0], revision, reveal: reveal(&run.flags) })
+    }
+}
+
 /// # Errors
 /// The key cannot be read.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
+        // The session knows only etcdctl's formats, and YAML is not among them.
         let wants_yaml = run.flags.string(WRITE_OUT.name) == "yaml";
         if wants_yaml {
             run.flags.set(&WRITE_OUT, "simple").expect("any text is a string");
         }
         let session = Session::open(&mut run)?;
-        let key = &run.args[0];
-        let flags = &run.flags;
         let wants_json = session.wants_json()?;
-        let revision = not_negative(flags, REV.name)?;
+        let Args { key, revision, reveal } = Args::parse(&run)?;
 
-        let cluster = connect(&session, flags).await?;
-        let mut version = show(&cluster, key, revision, reveal(flags)).await.map_err(explain)?;
+        let cluster = connect(&session, &run.flags).await?;
+        let mut version = show(&cluster, key, revision, reveal).await.map_err(explain)?;
         if wants_json {
-            return write_line(&json(&Keyed { key: Raw(key.clone()), result: version }));
+            return write_line(&json(&Keyed { key: Raw(key.to_vec()), result: version }));
         }
 
         if wants_yaml

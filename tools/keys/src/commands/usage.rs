@@ -45,6 +45,27 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+/// The data that the command line asks to measure.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Input<'a> {
+    Snapshot(&'a Path),
+    /// The cluster's keys, with their history if the user may see it.
+    Cluster,
+    LiveKeys,
+}
+
+impl<'a> Input<'a> {
+    fn parse(flags: &'a Flags) -> Input<'a> {
+        if flags.changed(SNAPSHOT.name) {
+            Input::Snapshot(Path::new(flags.string(SNAPSHOT.name)))
+        } else if flags.bool(LIVE_ONLY.name) {
+            Input::LiveKeys
+        } else {
+            Input::Cluster
+        }
+    }
+}
+
 /// # Errors
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
@@ -53,8 +74,10 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let flags = &run.flags;
         let wants_json = session.wants_json()?;
         let question = question(&run.args, flags)?;
-        let usage = ask(&session, flags, question).await?;
-        if wants_json { write_line(&json(&usage)) } else { print(&usage, flags) }
+        let input = Input::parse(flags);
+
+        let usage = ask(&session, flags, input, question).await?;
+        if wants_json { write_line(&json(&usage)) } else { print(&usage, input) }
     })
 }
 
@@ -76,18 +99,24 @@ fn question<'a>(args: &'a [Arg], flags: &Flags) -> Result<Question<'a>, Failure>
     }
 }
 
-async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result<Usage, Failure> {
+/// `flags` serve only the connection and the work directory.
+async fn ask(
+    session: &Session,
+    flags: &Flags,
+    input: Input<'_>,
+    question: Question<'_>,
+) -> Result<Usage, Failure> {
     let mut shown = Progress::bytes("reading the database", 0);
     let mut on_bytes = move |done, total| {
         shown.set(done, total);
         ControlFlow::Continue(())
     };
-    if flags.changed(SNAPSHOT.name) {
-        return Ok(usage::of_snapshot(Path::new(flags.string(SNAPSHOT.name)), question, &mut on_bytes)?);
+    if let Input::Snapshot(path) = input {
+        return Ok(usage::of_snapshot(path, question, &mut on_bytes)?);
     }
 
     let cluster = connect(session, flags).await?;
-    if !flags.bool(LIVE_ONLY.name) {
+    if input == Input::Cluster {
         match usage::of_cluster(&cluster, question, &mut Download::new(work_dir(flags)?), &mut on_bytes).await
         {
             Ok(None) => {}
@@ -111,7 +140,7 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
     listed.map_err(of_prefix)
 }
 
-fn print(usage: &Usage, flags: &Flags) -> Outcome {
+fn print(usage: &Usage, input: Input<'_>) -> Outcome {
     let row = |size: Size, label: String| {
         let unknown = || "-".to_owned();
         let history = size.history_bytes.map_or_else(unknown, si_size);
@@ -133,7 +162,7 @@ fn print(usage: &Usage, flags: &Flags) -> Outcome {
     if !usage.exact {
         complain!("There are too many groups to track, so a row may be too small. The total is exact.");
     }
-    if usage.source == Source::Listing && !flags.bool(LIVE_ONLY.name) {
+    if usage.source == Source::Listing && input != Input::LiveKeys {
         complain!("Only the role root sees the history, and not in a proxy's namespace.");
     }
     Ok(())
