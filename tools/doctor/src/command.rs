@@ -91,6 +91,71 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+/// The thing that the command line asks to check.
+enum Subject {
+    /// The settings of one member on this host.
+    Host(Process),
+    Cluster(Box<ClusterArgs>),
+}
+
+struct ClusterArgs {
+    options: Options,
+    store: Option<Store>,
+    compares: bool,
+    migrates: bool,
+    shell: Shell,
+}
+
+/// The store that `--backup` names.
+struct Store {
+    source: Source,
+    url: String,
+    uses_instance_credentials: bool,
+}
+
+impl Subject {
+    fn parse(run: &Invocation<()>) -> Result<Subject, Failure> {
+        Ok(match process(run)? {
+            Some(process) => Subject::Host(process),
+            None => Subject::Cluster(Box::new(ClusterArgs::parse(&run.flags)?)),
+        })
+    }
+}
+
+impl ClusterArgs {
+    fn parse(flags: &Flags) -> Result<ClusterArgs, Failure> {
+        let timeout = flags.duration("command-timeout").to_std();
+        if timeout.is_zero() {
+            return Err(Failure::new(exit::BAD_ARGS, "--command-timeout must be positive"));
+        }
+
+        let compares = flags.bool("compare");
+        let (compare_timeout, hash_bytes_max) = if compares {
+            (COMPARE_TIMEOUT.max(timeout / 3), u64::MAX)
+        } else {
+            (timeout / 3, flags.uint("hash-bytes-max"))
+        };
+        let options =
+            Options { timeout, compare_timeout, observe: flags.duration("observe").to_std(), hash_bytes_max };
+
+        let store = if flags.changed("backup") {
+            let url = flags.string("backup");
+            let source = Source::open(url, flags)?;
+            Some(Store { source, url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name) })
+        } else {
+            None
+        };
+
+        Ok(ClusterArgs {
+            options,
+            store,
+            compares,
+            migrates: flags.bool("migrate"),
+            shell: Shell::of_caller(flags),
+        })
+    }
+}
+
 /// # Errors
 /// The command line or the password is wrong, or there is a finding.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
@@ -101,9 +166,9 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
         let wants_json = session.wants_json()?;
-        let mut report = match process(&run)? {
-            Some(process) => check_host(&process, jiff::Timestamp::now().as_second()),
-            None => with_progress(examine(&session, &run.flags)).await?,
+        let mut report = match Subject::parse(&run)? {
+            Subject::Host(process) => check_host(&process, jiff::Timestamp::now().as_second()),
+            Subject::Cluster(args) => with_progress(examine(&session, *args)).await?,
         };
         report.accept(&accepted);
 
@@ -200,14 +265,13 @@ async fn with_progress<T>(work: impl Future<Output = T>) -> T {
     }
 }
 
-async fn read_backup(flags: &Flags, timeout: Duration) -> Result<Backup, Failure> {
-    let url = flags.string("backup");
-    let source = Source::open(url, flags)?;
+async fn read_backup(store: Store, timeout: Duration) -> Backup {
+    let Store { source, url, uses_instance_credentials } = store;
     let prospect = match ask_store(timeout, move || source.ping().map(|()| source)).await {
         Ok(source) => ask_store(timeout.saturating_mul(LISTING_TIMEOUTS), move || source.prospect()).await,
         Err(error) => Err(error),
     };
-    Ok(Backup { url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name), prospect })
+    Backup { url, uses_instance_credentials, prospect }
 }
 
 async fn ask_store<T: Send + 'static>(
@@ -221,31 +285,24 @@ async fn ask_store<T: Send + 'static>(
     }
 }
 
-async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
-    let timeout = flags.duration("command-timeout").to_std();
-    if timeout.is_zero() {
-        return Err(Failure::new(exit::BAD_ARGS, "--command-timeout must be positive"));
-    }
+async fn examine(session: &Session, args: ClusterArgs) -> Result<Report, Failure> {
     // The listing comes first, so that the backup of a busy cluster is not ahead of the survey.
-    let backup = if flags.changed("backup") { Some(read_backup(flags, timeout).await?) } else { None };
-    let (compare_timeout, hash_bytes_max) = if flags.bool("compare") {
-        (COMPARE_TIMEOUT.max(timeout / 3), u64::MAX)
-    } else {
-        (timeout / 3, flags.uint("hash-bytes-max"))
+    let backup = match args.store {
+        Some(store) => Some(read_backup(store, args.options.timeout).await),
+        None => None,
     };
-    let options =
-        Options { timeout, compare_timeout, observe: flags.duration("observe").to_std(), hash_bytes_max };
+
     let refused = |error: LoginRefused| Failure::new(exit::BAD_CONNECTION, terminal::line(error.to_string()));
-    let mut observer = Observer::new(&session.config, options);
+    let mut observer = Observer::new(&session.config, args.options);
     let mut survey = observer.survey(Depth::Thorough).await.map_err(refused)?;
-    if flags.bool("migrate") {
+    if args.migrates {
         observer.add_roles(&mut survey).await;
     }
     survey.backup = backup;
-    let shell = Shell::of_caller(flags);
+
     let mut report =
-        if flags.bool("migrate") { plan_migration(&survey, &shell) } else { diagnose(&survey, &shell) };
-    if flags.bool("compare") {
+        if args.migrates { plan_migration(&survey, &args.shell) } else { diagnose(&survey, &args.shell) };
+    if args.compares {
         require_hashes(&survey, &mut report);
     }
     Ok(report)
