@@ -4,7 +4,7 @@ use std::{io::Read as _, time::Duration};
 
 use cobra::{
     exit::{self, Failure, Outcome, write_line, write_out},
-    flag::{Flag, Kind},
+    flag::{Flag, Flags, Kind},
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
@@ -39,16 +39,25 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
-/// # Errors
-/// No member shows its counters at the start.
-pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
-        let mut session = Session::open(&mut run)?;
-        if !run.flags.bool("debug") {
-            session.config.logger = ctl::SILENT_LOGGER;
-        }
-        let flags = &run.flags;
-        let wants_json = session.wants_json()?;
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Output {
+    Json,
+    /// Each print replaces the last, and fits the terminal.
+    Screen,
+    Text,
+}
+
+struct Args {
+    output: Output,
+    /// The number of prints; 0 for no end.
+    count: i64,
+    interval: Duration,
+    limit: usize,
+    timeout: Duration,
+}
+
+impl Args {
+    fn parse(flags: &Flags, wants_json: bool) -> Result<Args, Failure> {
         let is_live = terminal::is_capable() && !wants_json;
         let count = if flags.changed("count") { flags.int("count") } else { i64::from(!is_live) };
         let interval = flags.duration("interval").to_std();
@@ -57,9 +66,30 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             let rule = "--count must be at least 0, --limit at least 1, and --interval at least 100ms";
             return Err(Failure::new(exit::BAD_ARGS, rule));
         }
+
+        let output = if wants_json {
+            Output::Json
+        } else if is_live && count != 1 {
+            Output::Screen
+        } else {
+            Output::Text
+        };
+        Ok(Args { output, count, interval, limit, timeout: flags.duration("command-timeout").to_std() })
+    }
+}
+
+/// # Errors
+/// No member shows its counters at the start.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let mut session = Session::open(&mut run)?;
+        if !run.flags.bool("debug") {
+            session.config.logger = ctl::SILENT_LOGGER;
+        }
+        let Args { output, count, interval, limit, timeout } =
+            Args::parse(&run.flags, session.wants_json()?)?;
+
         let client = session.client().await?;
-        let timeout = flags.duration("command-timeout").to_std();
-        let fills_screen = is_live && count != 1;
         let rounds = async {
             for round in 1.. {
                 let mut load = survey(&client, &session.config, timeout).await;
@@ -68,13 +98,15 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
                     return Err(failure(&load));
                 }
 
-                if wants_json {
-                    write_line(&json(&load))?;
-                } else if fills_screen {
-                    write_out(format!("{CLEAR}{}", draw_fitting(load, limit)).as_bytes())?;
-                } else {
-                    let start = if round > 1 { "\n" } else { "" };
-                    write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
+                match output {
+                    Output::Json => write_line(&json(&load))?,
+                    Output::Screen => {
+                        write_out(format!("{CLEAR}{}", draw_fitting(load, limit)).as_bytes())?;
+                    }
+                    Output::Text => {
+                        let start = if round > 1 { "\n" } else { "" };
+                        write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
+                    }
                 }
 
                 if round == count {
@@ -85,7 +117,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             Ok(())
         };
 
-        let keys = if fills_screen { SingleKeys::begin() } else { None };
+        let keys = if output == Output::Screen { SingleKeys::begin() } else { None };
         tokio::select! {
             outcome = rounds => outcome,
             outcome = quit(), if keys.is_some() => outcome,
