@@ -15,23 +15,41 @@ use crate::api::Api;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const STILL_ALLOWED: &str = "Founding is still allowed";
 
-pub fn end(flags: &Flags) -> Outcome {
+pub struct Args<'a> {
+    stateful_set: &'a str,
+    config_map: &'a str,
+    /// The number of ready pods that shows a running cluster.
+    ready_min: u64,
+    deployment: Option<&'a str>,
+}
+
+impl<'a> Args<'a> {
+    pub fn parse(flags: &'a Flags) -> Args<'a> {
+        Args {
+            stateful_set: flags.string("stateful-set"),
+            config_map: flags.string("config-map"),
+            ready_min: flags.uint("ready"),
+            deployment: Some(flags.string("deployment")).filter(|name| !name.is_empty()),
+        }
+    }
+}
+
+pub fn end(args: &Args<'_>) -> Outcome {
     let api = Api::of_pod().map_err(exit::with(exit::ERROR))?;
     retry(STILL_ALLOWED, || {
-        let set = api.stateful_set(flags.string("stateful-set"))?;
+        let set = api.stateful_set(args.stateful_set)?;
         match set["status"]["readyReplicas"].as_u64().unwrap_or(0) {
-            ready if ready >= flags.uint("ready") => Ok(()),
+            ready if ready >= args.ready_min => Ok(()),
             ready => Err(format!("{ready} pods are ready")),
         }
     });
 
     let patch = json!({ "data": { "ETCD_QUORATE_FOUNDING": "false" } });
-    retry(STILL_ALLOWED, || api.patch_config_map(flags.string("config-map"), &patch));
+    retry(STILL_ALLOWED, || api.patch_config_map(args.config_map, &patch));
     write_line("The cluster runs. Empty pods no longer found another.")?;
 
     // This step comes last, because it deletes this pod, and tells a waiting Helm that the record exists.
-    let deployment = flags.string("deployment");
-    if !deployment.is_empty() {
+    if let Some(deployment) = args.deployment {
         retry("The Deployment still runs", || api.scale_to_zero(deployment));
     }
     Ok(())

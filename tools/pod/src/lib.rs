@@ -60,7 +60,7 @@ pub fn run(run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
     let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
     // Neither command leaves anything behind, so a signal ends it at once.
     follow::run_blocking(Duration::ZERO, move |_| match action {
-        Action::EndFounding => founding::end(&run.flags),
+        Action::EndFounding => founding::end(&founding::Args::parse(&run.flags)),
         Action::Receive => receive::run(run.flags.string("output")),
     })
 }
