@@ -19,14 +19,33 @@ const DAYS_MAX: u16 = 36_500;
 const FILES: [(Port, [&str; 3]); 2] =
     [(Port::Client, ["ca.crt", "tls.crt", "tls.key"]), (Port::Peer, ["peer-ca.crt", "peer.crt", "peer.key"])];
 
-pub fn run(flags: &Flags) -> Outcome {
-    let usage = usage(flags).map_err(exit::with(exit::BAD_ARGS))?;
-    let days = u16::try_from(flags.int("days")).ok().filter(|days| (1..=DAYS_MAX).contains(days));
-    let days =
-        days.ok_or_else(|| Failure::new(exit::BAD_ARGS, format!("--days must be from 1 to {DAYS_MAX}")))?;
-    let keyring = Keyring::open(flags.string("secret-file").as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+pub struct Args<'a> {
+    usage: Usage,
+    days: u16,
+    secret_file: &'a Path,
+    directory: &'a Path,
+}
+
+impl<'a> Args<'a> {
+    pub fn parse(flags: &'a Flags) -> Result<Args<'a>, Failure> {
+        let usage = usage(flags).map_err(exit::with(exit::BAD_ARGS))?;
+        let days = u16::try_from(flags.int("days")).ok().filter(|days| (1..=DAYS_MAX).contains(days));
+        let days =
+            days.ok_or_else(|| Failure::new(exit::BAD_ARGS, format!("--days must be from 1 to {DAYS_MAX}")))?;
+
+        Ok(Args {
+            usage,
+            days,
+            secret_file: Path::new(flags.string("secret-file")),
+            directory: Path::new(flags.string("output")),
+        })
+    }
+}
+
+pub fn run(args: Args<'_>) -> Outcome {
+    let Args { usage, days, secret_file, directory } = args;
+    let keyring = Keyring::open(secret_file).map_err(exit::with(exit::BAD_ARGS))?;
     let secrets = keyring.secrets();
-    let directory = Path::new(flags.string("output"));
     let unix_seconds = UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs() as i64);
 
     fs::create_dir_all(directory).map_err(unwritten(directory))?;

@@ -76,7 +76,7 @@ pub fn run(run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
 
     match run.path.command().action {
         Some(Action::New) => create(output),
-        Some(Action::Issue) => issue::run(&run.flags),
+        Some(Action::Issue) => issue::run(issue::Args::parse(&run.flags)?),
         None => unreachable!("only runnable commands are run"),
     }
 }
