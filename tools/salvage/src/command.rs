@@ -39,11 +39,13 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     if output.file_name().is_none() || output.symlink_metadata().is_ok() {
         return Err(Failure::new(exit::BAD_ARGS, "--output must name a file that does not exist yet"));
     }
+
     let unwritten = |error: &dyn Display| {
         Failure::new(exit::ERROR, format!("{} was not written: {error}", output.display()))
     };
     let dir = output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let scratch = Scratch::new(dir).map_err(|error| unwritten(&error))?;
+
     let pages = Pages::open(&RealDisk, input).map_err(exit::with(exit::ERROR))?;
     let finds = Finds::collect(&pages).map_err(exit::with(exit::ERROR))?;
     let rows = Rows::choose(&finds);
@@ -53,6 +55,7 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             format!("{} has no intact page with keys of etcd", input.display()),
         ));
     }
+
     let oldest = rows.compacted.unwrap_or(0).max(1);
     let newest = rows.revision();
     let revision = if run.flags.changed("revision") { run.flags.int("revision") } else { newest };
@@ -62,11 +65,13 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             format!("--revision must be from {oldest} to {newest} for this file"),
         ));
     }
+
     // Publishing syncs the file.
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
     let report = Committer::open(Arc::new(RealDisk), &scratch.path(), options)
         .and_then(|mut target| rebuild::write(&pages, &finds, &rows, revision, &mut target))
         .map_err(|error| unwritten(&error))?;
+
     // This also shows that a member can open the result.
     let snapshot = Replica::open_database(scratch)
         .and_then(Replica::into_snapshot)

@@ -30,8 +30,14 @@ pub struct Root {
     /// True if it is the very page for which the meta page was written.
     is_of_meta: bool,
     index: u64,
-    /// The revisions of the last compactions that were scheduled and finished, or 0.
-    pub compactions: (i64, i64),
+    pub compactions: Compactions,
+}
+
+/// The revisions of the last compactions, or 0. A later commit has a greater or equal value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Compactions {
+    pub scheduled: i64,
+    pub finished: i64,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +72,7 @@ impl Node {
                 children: (0..page.count()).map(|index| page.child(index).1).collect(),
             });
         }
+
         // A restore that raises the revision writes a row without a key.
         let is_sound = |(index, row): (usize, &RowKey)| {
             KeyValueRef::decode(&value(page, index))
@@ -86,6 +93,7 @@ impl Root {
             BucketRoot::Inline(rows) => rows,
             BucketRoot::Page(id) => pages.get(id).ok()??,
         };
+
         let mark = |name| get(&rows, name).and_then(|mark| RowKey::decode(&mark)).map_or(0, |mark| mark.main);
         let is_of_meta = |meta: bolt::loose::Meta| {
             meta.root == id && page.written_by().is_some_and(|txid| txid <= meta.txid)
@@ -95,7 +103,10 @@ impl Root {
             page: page.clone(),
             is_of_meta: pages.meta.is_some_and(is_of_meta),
             index: u64::from_be_bytes(get(&rows, meta::CONSISTENT_INDEX)?[..].try_into().ok()?),
-            compactions: (mark(meta::SCHEDULED_COMPACT), mark(meta::FINISHED_COMPACT)),
+            compactions: Compactions {
+                scheduled: mark(meta::SCHEDULED_COMPACT),
+                finished: mark(meta::FINISHED_COMPACT),
+            },
         })
     }
 
@@ -126,11 +137,13 @@ impl Finds {
         // The IDs that the last page spans, and whether its checksum covers them.
         let mut last = 0..0;
         let mut is_checked = false;
+
         for id in pages.ids() {
             progress.add(1);
             if is_checked && last.contains(&id) {
                 continue;
             }
+
             let Some(page) = pages.get(id)? else { continue };
             if last.contains(&id) {
                 // This page has overwritten a value of the last one.
@@ -138,10 +151,12 @@ impl Finds {
             }
             last = id..id + pages.span(&page);
             is_checked = page.has_checksum();
+
             finds.roots.extend(Root::of(id, &page, pages));
             let written = page.written_by();
             finds.nodes.extend(Node::of(&rows_in(page), written).map(|node| (id, node)));
         }
+
         let latest = finds.roots.iter().map(|root| root.compactions).max();
         finds.roots.retain(|root| Some(root.compactions) == latest);
         let named = pages.meta.map(|meta| meta.root);

@@ -13,7 +13,7 @@ use mvcc::KeyValueRef;
 
 use crate::{
     finds::{Finds, rows_in, value},
-    report::Report,
+    report::{Report, TableSummary},
     rows::{Place, Rows},
     tables::{self, Condition},
 };
@@ -35,8 +35,10 @@ pub fn write(
     for mark in [meta::SCHEDULED_COMPACT, meta::FINISHED_COMPACT] {
         meta::put_compaction_mark(&mut buffer, mark, revision);
     }
+
     // Pages from several moments of a compaction may have a key, and lack its deletion.
-    let is_compacting = finds.roots.first().is_some_and(|root| root.compactions.0 > root.compactions.1);
+    let is_compacting =
+        finds.roots.first().is_some_and(|root| root.compactions.scheduled > root.compactions.finished);
     let mut reader = RowReader { pages, finds, leaf: None };
     let mut bytes = 0;
     let live = live_rows(rows, revision, &mut reader)?;
@@ -44,16 +46,17 @@ pub fn write(
         let place = rows.places[&row];
         let value = reader.read(row, place)?;
         let kv = KeyValueRef::decode(&value)?;
+
         report.keys += 1;
         report.unchecked_keys += u64::from(finds.nodes[&place.page].written.is_none());
-        if (!place.is_attached || is_compacting)
-            && rows.compacted.is_none_or(|compacted| row.main < compacted)
-        {
+        let may_be_compacted = rows.compacted.is_none_or(|compacted| row.main < compacted);
+        if may_be_compacted && (!place.is_attached || is_compacting) {
             report.maybe_deleted.push(kv.key.to_vec());
         }
         if kv.lease != 0 && !leases.contains_key(&kv.lease.to_be_bytes()[..]) {
             report.without_lease.push(kv.key.to_vec());
         }
+
         bytes += value.len();
         buffer.put_row(row, Bytes::copy_from_slice(&value));
         if bytes >= BATCH_BYTES {
@@ -61,6 +64,7 @@ pub fn write(
             bytes = 0;
         }
     }
+
     // A restore takes the revision from the last row, so a deletion at the end stays.
     let last = rows.places.iter().rfind(|(row, _)| row.main <= revision);
     if let Some((row, place)) = last.filter(|(row, _)| live.last() != Some(row)) {
@@ -71,7 +75,9 @@ pub fn write(
 }
 
 fn commit(buffer: &mut Buffer, target: &mut Committer) -> Result<()> {
-    buffer.seal().map_or(Ok(()), |batch| target.commit_unlogged(&batch))?;
+    if let Some(batch) = buffer.seal() {
+        target.commit_unlogged(&batch)?;
+    }
     *buffer = Buffer::new(target.reader());
     Ok(())
 }
@@ -85,21 +91,27 @@ fn copy_tables(
 ) -> Result<BTreeMap<Bytes, Bytes>> {
     let mut copy = |bucket| -> Result<tables::Table> {
         let table = tables::read(pages, &finds.roots, bucket)?;
-        table.rows.iter().for_each(|(key, row)| buffer.put(bucket, key.clone(), row.clone()));
+        for (key, row) in &table.rows {
+            buffer.put(bucket, key.clone(), row.clone());
+        }
         Ok(table)
     };
+
     copy(Bucket::Meta)?;
     copy(Bucket::Cluster)?;
     let leases = copy(Bucket::Lease)?;
     let users = copy(Bucket::AuthUsers)?;
     let roles = copy(Bucket::AuthRoles)?;
+
     // Without root, nobody could administer the restored cluster.
     report.has_lost_root = users.condition == Condition::Incomplete && !users.rows.contains_key(&b"root"[..]);
     if !report.has_lost_root {
         copy(Bucket::Auth)?;
     }
-    report.tables = [("lease", &leases), ("user", &users), ("role", &roles)]
-        .map(|(noun, table)| (noun, table.rows.len() as u64, table.condition));
+
+    report.tables = [("lease", &leases), ("user", &users), ("role", &roles)].map(|(noun, table)| {
+        TableSummary { noun, count: table.rows.len() as u64, condition: table.condition }
+    });
     Ok(leases.rows)
 }
 
@@ -115,6 +127,7 @@ fn live_rows(rows: &Rows, revision: i64, reader: &mut RowReader<'_>) -> Result<V
             live.insert(key.to_vec(), *row);
         }
     }
+
     let mut live: Vec<RowKey> = live.into_values().collect();
     live.sort_unstable();
     Ok(live)
@@ -132,6 +145,7 @@ impl RowReader<'_> {
         if self.leaf.as_ref().is_none_or(|(id, _)| *id != page) {
             self.leaf = self.pages.get(page)?.map(|leaf| (page, rows_in(leaf)));
         }
+
         let index = self.finds.nodes[&page].keys.partition_point(|other| *other < row);
         match &self.leaf {
             Some((_, leaf))

@@ -19,9 +19,16 @@ pub struct Report {
     pub unknown: Vec<RangeInclusive<i64>>,
     pub maybe_deleted: Vec<Vec<u8>>,
     pub without_lease: Vec<Vec<u8>>,
-    /// The noun, the count and the condition of leases, users and roles.
-    pub tables: [(&'static str, u64, Condition); 3],
+    /// Leases, users and roles.
+    pub tables: [TableSummary; 3],
     pub has_lost_root: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TableSummary {
+    pub noun: &'static str,
+    pub count: u64,
+    pub condition: Condition,
 }
 
 impl Report {
@@ -33,6 +40,7 @@ impl Report {
                 .filter(|range| !range.is_empty())
                 .collect()
         };
+
         let (lost, unknown) = rows.gaps();
         Report {
             revision,
@@ -45,8 +53,9 @@ impl Report {
 
     pub fn text(&self) -> String {
         let Report { revision, keys, .. } = *self;
-        let counts = self.tables.map(|(noun, count, _)| counted(count, noun)).join(", ");
+        let counts = self.tables.map(|table| counted(table.count, table.noun)).join(", ");
         let mut text = format!("Salvaged at revision {revision}: {}, {counts}.\n", counted(keys, "key"));
+
         text +=
             &format!("Lost: any write after revision {revision}, and the earlier versions of all keys.\n");
         if let Some(first) = self.lost.first() {
@@ -61,7 +70,8 @@ impl Report {
             text += "Lost: the user root, if there was one. AUTHENTICATION IS OFF in the snapshot.\n";
         }
         text += &key_list("Lost: the leases of these keys, which will not expire", &self.without_lease);
-        for (noun, count, condition) in self.tables {
+
+        for TableSummary { noun, count, condition } in self.tables {
             match condition {
                 Condition::Incomplete => text += &format!("Lost: an unknown number of {noun}s.\n"),
                 Condition::Unproved if count > 0 => {
@@ -70,6 +80,7 @@ impl Report {
                 _ => {}
             }
         }
+
         if !self.unknown.is_empty() {
             text += &format!(
                 "Doubtful: keys that were written at {} may be missing or outdated.\n",

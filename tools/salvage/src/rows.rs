@@ -31,12 +31,14 @@ pub struct Rows {
 impl Rows {
     pub fn choose(finds: &Finds) -> Rows {
         let mut rows =
-            Rows { compacted: finds.roots.first().map(|root| root.compactions.0), ..Rows::default() };
+            Rows { compacted: finds.roots.first().map(|root| root.compactions.scheduled), ..Rows::default() };
+
         for root in &finds.roots {
             let Some(top) = finds.nodes.get(&root.top()).filter(|top| may_hold(root.written(), top.written))
             else {
                 continue;
             };
+
             // An unproved top may be a free page from before the compaction. Go's pages prove nothing either way.
             if top.written.is_none() || root.proves(top.written) {
                 rows.attach(finds, root.top(), 0);
@@ -46,11 +48,12 @@ impl Rows {
                 if let Some(last) = last_row(finds, top, |node| root.proves(node.written)) {
                     rows.note_empty(
                         last,
-                        RowKey { main: last.main.max(root.compactions.0).saturating_add(1), ..FIRST },
+                        RowKey { main: last.main.max(root.compactions.scheduled).saturating_add(1), ..FIRST },
                     );
                 }
             }
         }
+
         for (id, node) in &finds.nodes {
             for (index, pair) in node.keys.windows(2).enumerate() {
                 let last = match node.children.is_empty() {
@@ -59,12 +62,18 @@ impl Rows {
                         .child(node, index)
                         .and_then(|child| last_row(finds, &finds.nodes[&child], |_| true)),
                 };
-                last.into_iter().for_each(|last| rows.note_empty(last, pair[1]));
+                if let Some(last) = last {
+                    rows.note_empty(last, pair[1]);
+                }
             }
-            for row in node.keys.iter().filter(|_| node.children.is_empty()) {
-                rows.places.entry(*row).or_insert(Place { page: *id, is_attached: false });
+
+            if node.children.is_empty() {
+                for row in &node.keys {
+                    rows.places.entry(*row).or_insert(Place { page: *id, is_attached: false });
+                }
             }
         }
+
         rows.drop_removed();
         rows
     }
@@ -75,7 +84,9 @@ impl Rows {
             self.places.extend(node.keys.iter().map(|row| (*row, Place { page, is_attached: true })));
         } else if depth < DEPTH_MAX {
             let children = (0..node.children.len()).filter_map(|index| finds.child(node, index));
-            children.for_each(|child| self.attach(finds, child, depth + 1));
+            for child in children {
+                self.attach(finds, child, depth + 1);
+            }
         }
     }
 
@@ -84,13 +95,15 @@ impl Rows {
         *end = before.max(*end);
     }
 
-    /// Also lets each stretch reach as far as any that begins before it.
+    /// Drops the unattached rows that a compaction has removed. First extends each empty range to the furthest end of
+    /// those before it, so that one lookup finds whether any covers a row.
     fn drop_removed(&mut self) {
         let mut reach = FIRST;
         for end in self.empty.values_mut() {
             reach = reach.max(*end);
             *end = reach;
         }
+
         let compacted = self.compacted.unwrap_or(END.main);
         let is_removed = |row: &RowKey| self.empty.range(..row).next_back().is_some_and(|(_, end)| row < end);
         self.places.retain(|row, place| place.is_attached || row.main > compacted || !is_removed(row));
@@ -107,6 +120,7 @@ impl Rows {
         // The first write has the revision 2.
         let dense_from = self.compacted.map_or(END.main, |compacted| compacted.max(1).saturating_add(1));
         let end = RowKey { main: self.revision().saturating_add(1), ..FIRST };
+
         let mut before = FIRST;
         for row in self.places.keys().copied().chain([end]) {
             let last = row.main - i64::from(row.sub == 0);
@@ -127,7 +141,10 @@ impl Rows {
 fn last_row<'a>(finds: &'a Finds, mut node: &'a Node, is_trusted: impl Fn(&Node) -> bool) -> Option<RowKey> {
     for _ in 0..DEPTH_MAX {
         let Some(last) = node.children.len().checked_sub(1) else { return node.keys.last().copied() };
-        node = Some(&finds.nodes[&finds.child(node, last)?]).filter(|node| is_trusted(node))?;
+        node = &finds.nodes[&finds.child(node, last)?];
+        if !is_trusted(node) {
+            return None;
+        }
     }
     None
 }

@@ -35,12 +35,14 @@ pub fn read(pages: &Pages, roots: &[Root], bucket: Bucket) -> bolt::Result<Table
         } else {
             Condition::Unproved
         };
+
         let mut walk = Walk { pages, root, bucket, table: Table { rows: BTreeMap::new(), condition } };
         match root.bucket(bucket) {
             Some(BucketRoot::Inline(leaf)) => walk.leaf(&leaf),
             Some(BucketRoot::Page(id)) => walk.page(id, None, 0)?,
             None => walk.table.condition = Condition::Incomplete,
         }
+
         if walk.table.condition != Condition::Incomplete {
             return Ok(walk.table);
         }
@@ -69,9 +71,11 @@ impl Walk<'_> {
             self.table.condition = Condition::Incomplete;
             return Ok(());
         };
+
         if self.table.condition == Condition::Whole && !self.root.proves(page.written_by()) {
             self.table.condition = Condition::Unproved;
         }
+
         if page.is_leaf() {
             self.leaf(&page);
             return Ok(());
@@ -92,6 +96,7 @@ impl Walk<'_> {
                 Bucket::AuthRoles => authpb::Role::decode(&row[..]).is_ok_and(|role| role.name == key),
                 _ => true,
             };
+
             if belongs {
                 self.table.rows.insert(Bytes::copy_from_slice(key), row);
             } else {

@@ -176,7 +176,11 @@ fn lost_pages_are_reported() {
     for mut source in sources() {
         let mut copy = source.copy(0);
         let percent = *source.rng.pick(&[1, 10, 50]);
-        copy.chunks_mut(PAGE).filter(|_| source.rng.percent(percent)).for_each(|page| page[40] ^= 1);
+        for page in copy.chunks_mut(PAGE) {
+            if source.rng.percent(percent) {
+                page[40] ^= 1;
+            }
+        }
         wrong += source.salvage(&copy, None).1;
         copy.truncate(copy.len() / 2 + 7);
         wrong += source.salvage(&copy, None).1;
