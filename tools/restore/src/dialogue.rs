@@ -20,6 +20,7 @@ pub fn confirm(question: &str, flags: &Flags) -> Result<bool, Failure> {
     if flags.bool("yes") {
         return Ok(true);
     }
+
     write_out(format!("{question} [y/N] ").as_bytes())?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer).map_err(refused)?;

@@ -41,6 +41,7 @@ impl<'a> ListedHost<'a> {
         };
         let hosts: Result<Vec<_>, _> = flags.strings(HOSTS.name).iter().map(parse).collect();
         let hosts = hosts.map_err(exit::with(exit::BAD_ARGS))?;
+
         if hosts.iter().filter(|host| host.name == own_name).count() != 1 {
             return Err(Failure::new(exit::BAD_ARGS, format!("--hosts must list {own_name:?} once")));
         }
@@ -64,6 +65,7 @@ impl<'a> ListedHost<'a> {
             Ok(metrics) => metrics,
             Err(error) => return HostState::Silent(error.to_string()),
         };
+
         let is_damaged = metrics
             .raised("quorate_member_repairing")
             .any(|sample| sample.id("member_id") == metrics.member_id());

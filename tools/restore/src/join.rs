@@ -230,6 +230,7 @@ impl Cluster<'_> {
             if let Some(own) = members.iter().find(|member| member.peer_ur_ls == host.peer_urls) {
                 return Ok(own.id);
             }
+
             match (members.iter().find(|member| member.is_learner), refusal.take()) {
                 (Some(other), _) => {
                     if awaited.replace(other.id) != Some(other.id) {
@@ -253,6 +254,7 @@ impl Cluster<'_> {
         let copy = Scratch::new(&dir).map_err(refused)?;
         Handle::current().block_on(self.download(&copy))?;
         let mut source = stored::file(&copy.path().display().to_string(), &dir)?;
+
         match source.data.take() {
             Some(data) if data.facts.last.term > 0 => check_sound(&data.facts).map(|()| (data, source)),
             Some(_) => {
@@ -274,6 +276,7 @@ impl Cluster<'_> {
             .await
             .unwrap_or(Err(client::Error::DeadlineExceeded))
             .map_err(failed)?;
+
         let mut progress = Progress::bytes("reading the cluster's snapshot", 0);
         let mut done = 0;
         while let Some(piece) = timeout(PIECE_TIMEOUT, stream.next())

@@ -47,6 +47,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     } else if has_folder && !is_interrupted {
         return skip(format!("{output:?} has a folder \"member\" without a log; to restore, move it away"));
     }
+
     if last.name != name {
         return skip(format!("only {:?} restores", last.name));
     }
@@ -107,6 +108,7 @@ fn find_member<'a>(
                 HostState::Silent(error) => doubts.push(format!("{:?}: {error}", host.name)),
             }
         }
+
         if doubts.is_empty() {
             return Ok(None);
         }

@@ -25,6 +25,7 @@ pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
     if data.is_empty() {
         return Err(bad_args("give the member's --data-dir"));
     }
+
     Ok(Host {
         directory: Directory {
             data,

@@ -41,14 +41,17 @@ pub fn run(host: &Host, flags: &Flags, session: &Session, interrupt: &Interrupt)
     if host.name != on {
         return skip(&format!("only {on:?} restores"));
     }
+
     let unusable = |error: io::Error| {
         Failure::new(exit::ERROR, format!("--once {}: {}", argument(record), os_error(&error)))
     };
     let path = path::absolute(record).map_err(unusable)?;
+    // Opened now, so that a missing directory fails the command before the restore.
     let dir = File::open(path.parent().unwrap_or(Path::new("/"))).map_err(unusable)?;
     if path.try_exists().map_err(unusable)? {
         return skip(&format!("{} shows that this request is settled", argument(record)));
     }
+
     match restore_if_lost(host, &census, flags, interrupt)? {
         Need::Restore => {}
         Need::Nothing(reason) => skip(reason)?,
@@ -91,11 +94,11 @@ fn restore_if_lost(
 
     // A crash may have come between the restore and its record.
     let is_at_address = plan.data().voters().all(|own| own.peer_urls == host.peer_urls);
-    if !(chosen.kind == Kind::Own
+    let is_already_restored = chosen.kind == Kind::Own
         && chosen.damage.is_none()
         && plan.data().is_just_restored()
-        && is_at_address)
-    {
+        && is_at_address;
+    if !is_already_restored {
         Handle::current().block_on(host.check_stopped())?;
         write_line(&report::plan(host, &plan))?;
         first::write(host, plan)?;

@@ -54,7 +54,8 @@ impl<'a> Census<'a> {
         })
     }
 
-    /// Waits for certainty, and leaves the members that run then in `sources`.
+    /// Polls the hosts until a majority is found, or every host is accounted for. Adds the running members to
+    /// `sources`.
     pub fn take(&self, sources: &mut Vec<Source>) -> Need {
         let mut reported = Vec::new();
         loop {
@@ -71,12 +72,14 @@ impl<'a> Census<'a> {
                     Err(doubt) => doubts.push(format!("{:?}: {doubt}", host.name)),
                 }
             }
+
             if self.is_majority_in_place(sources) {
                 return Need::Nothing("the survivors are a majority");
             }
             if doubts.is_empty() {
                 return Need::Restore;
             }
+
             if doubts != reported {
                 complain!("Waiting until every host is accounted for. {}", doubts.join("; "));
                 reported = doubts;
@@ -90,12 +93,14 @@ impl<'a> Census<'a> {
         self.stopped.iter().find(|(_, last)| *last > own).map(|(name, _)| *name)
     }
 
-    /// Returns the report of a running member, or `None` if the host has nothing to offer. The error is a doubt.
+    /// Returns the report of a running member, or `None` if the host has no data or is given up. The error says why the
+    /// restore must wait for it.
     async fn ask(&self, host: &ListedHost<'_>, members: &[Peer]) -> Result<Option<Survivor>, String> {
         let is_member = |word: &str| members.iter().any(|peer| peer.name == host.name && names(word, peer));
         let mut words =
             self.lost.iter().map(String::as_str).chain(self.stopped.iter().map(|(name, _)| *name));
         let is_named = words.any(|word| word == host.name || is_member(word));
+
         match host.state().await {
             HostState::Member => {
                 let page = running::anonymous_page(self.session, host.metrics_url.as_str(), log::PATH).await;
