@@ -41,6 +41,7 @@ impl Archive {
             Kind::Note(_) => format!("{variant}\n").into(),
             _ => self.keys.encode(payload, chain.key.is_some(), variant).map_err(Error::Encode)?,
         };
+
         let digest = Digest::of(chain, kind, &stored);
         Ok(Sealed {
             object: Object { chain, kind, digest, stored_bytes: stored.len() as u64 },
@@ -93,12 +94,14 @@ impl Archive {
             }
             stored => stored?,
         };
+
         if Digest::of(object.chain, object.kind, &stored) != object.digest {
             return Err(damaged(
                 object,
                 "it does not match the digest in its name; it was cut, changed or renamed",
             ));
         }
+
         self.keys.decode(&stored, object.chain.key.is_some()).map(Bytes::from).map_err(|unopened| {
             match unopened {
                 Unopened::NoKey => Error::NoKey { object: object.to_string() },
@@ -119,6 +122,8 @@ impl Archive {
         mut consume: impl FnMut(&Object, Bytes) -> Result<ControlFlow<()>, Error>,
     ) -> Result<(), Error> {
         thread::scope(|scope| {
+            // The readers take the objects round-robin, so receiving in the same order needs no sorting. A channel
+            // without capacity limits each reader to one object in memory.
             let start = |first: usize| {
                 let (sender, receiver) = mpsc::sync_channel(0);
                 let mut share = objects[first..].iter().step_by(READERS);
@@ -126,6 +131,7 @@ impl Archive {
                 receiver
             };
             let readers: Vec<_> = (0..READERS.min(objects.len())).map(start).collect();
+
             for (object, reader) in objects.iter().zip(readers.iter().cycle()) {
                 if consume(object, reader.recv().expect("a reader sends each of its objects")?)?.is_break() {
                     break;

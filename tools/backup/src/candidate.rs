@@ -31,6 +31,7 @@ impl Candidate {
         let mut text = format!(
             "{count} different histories hold this target, and none is known to continue the others; choose one:"
         );
+
         for candidate in candidates {
             let last = candidate.tip.stretch();
             let keys = candidate.keys.map(|keys| format!(", {}", counted(keys, "key")));

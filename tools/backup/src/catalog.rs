@@ -92,7 +92,7 @@ impl Chain {
         self.objects.values()
     }
 
-    /// The time of the last mark.
+    /// The latest time that a log object covers.
     pub fn until(&self) -> Timestamp {
         self.logs().map(|log| log.stretch().until).max().unwrap_or(self.name.started)
     }
@@ -166,6 +166,7 @@ impl Chain {
                 count = count.max(Some(parts));
             }
         }
+
         let parts = count.unwrap_or(1).max(1);
         // The parts are written in order, and before any hash.
         let was_whole = found.contains_key(&parts)
@@ -199,11 +200,13 @@ impl Chain {
         let mut logs: Vec<Object> =
             std::iter::successors(Some(tip), before).take(self.objects.len().max(1)).collect();
         logs.reverse();
+
         let is_rooted = logs[0].stretch().previous == Digest::NONE;
         let (base, flaw) = match self.base() {
             Ok(base) => (base, (!is_rooted).then_some(Flaw::NoPredecessor)),
             Err(flaw) => (Vec::new(), Some(flaw)),
         };
+
         let proofs =
             self.objects().filter(|object| matches!(object.kind, Kind::Hash { .. } | Kind::Verified { .. }));
         Line {

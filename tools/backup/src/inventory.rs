@@ -49,9 +49,11 @@ impl Inventory {
             all.into_iter().partition(|chain| cluster_id.is_none_or(|id| id == chain.name.cluster_id));
         let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
         let spans = catalog::spans(lines.iter().flatten());
+
         let mut histories = histories(&chains);
         histories.retain(|history| !history.iter().all(Era::is_unfinished));
         let last: Vec<_> = histories.iter().flat_map(|history| last_chains(history)).collect();
+
         let summary = |(chain, lines): (&Chain, &Vec<Line>)| {
             let newer = histories.iter().position(|history| history.iter().any(|era| era.holds(chain.name)));
             summary(chain, lines, newer.map(|count| count + 1), last.contains(&chain.name))
@@ -101,6 +103,7 @@ fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool)
         (None, Some(problem)) => ("damaged", Some(problem)),
         (None, None) => (if best.is_some() { "restorable" } else { "unfinished" }, None),
     };
+
     let cluster_id = chain.name.cluster_id;
     let span = best.map(|line| (line.first(), line.last())).map(|(first, last)| Span {
         from: first.from,
@@ -109,6 +112,7 @@ fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool)
         last_revision: last.revision,
         cluster_id,
     });
+
     let name = chain.name.to_string();
     let stored_bytes = chain.objects().map(|object| object.stored_bytes).sum();
     ChainSummary {

@@ -35,10 +35,12 @@ pub fn parse(text: &str, now: &Zoned) -> Result<Timestamp, String> {
     if let Some(length) = text.strip_suffix("ago") {
         return now.timestamp().checked_sub(parse_duration(length)?).map_err(|error| error.to_string());
     }
+
     let joined = text.replace(" UTC", "Z").replace(" Z", "Z").replace(" +", "+").replace(" -", "-");
     if let Ok(time) = joined.parse() {
         return Ok(time);
     }
+
     // A bare number would pass for an hour or a date, and is more likely a revision.
     let local = match (text.contains('-'), text.contains(':')) {
         _ if text.contains(['+', 'Z', 'z', '[']) || text.matches('-').count() % 2 == 1 => None,
@@ -52,6 +54,7 @@ pub fn parse(text: &str, now: &Zoned) -> Result<Timestamp, String> {
             "{text:?} is no time; write it like 2026-03-01T14:30:00Z, \"2026-03-01 14:30\", 14:30:15 or \"10m ago\""
         ));
     };
+
     let instant = now.time_zone().to_ambiguous_timestamp(local).unambiguous();
     instant
         .map_err(|_| format!("the clocks were changed at {text:?}; add the offset from UTC, such as +01:00"))

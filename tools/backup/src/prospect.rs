@@ -39,6 +39,7 @@ impl Prospect {
         if chains.iter().all(Chain::is_unfinished) {
             return Ok(Prospect::default());
         }
+
         let (tips, damage) = match latest_tips(archive, chains) {
             Ok(tips) => {
                 let damage = hidden_damage(archive, chains, &tips);
@@ -74,6 +75,7 @@ fn hidden_damage(archive: &Archive, chains: &[Chain], tips: &[Object]) -> Option
             return Some(error.to_string());
         }
     }
+
     let chosen = tips.first()?.chain;
     chains.iter().find(|chain| chain.name == chosen)?.describe_unsound()
 }
@@ -89,6 +91,7 @@ fn latest_tips(archive: &Archive, chains: &[Chain]) -> Result<Vec<Object>, Error
         }
         Err(error) => return Err(error),
     };
+
     tips.sort_by_key(|tip| Reverse(tip.stretch().until.max(tip.chain.started)));
     let eras = eras(chains);
     tips.dedup_by(|older, newer| {

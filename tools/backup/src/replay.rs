@@ -52,22 +52,26 @@ impl Replay<'_> {
             Target::Revision(revision) => replica.revision() >= revision,
             _ => mark.is_some_and(|mark| replica.index() >= mark.index),
         };
+
         let mut comparisons = Comparisons::load(self.archive, self.hashes)?;
         let mut replica = self.base(scratch)?;
         let first_index = replica.index();
         let mut time = mark.map(Mark::time);
         let mut progress = Progress::bytes("replaying the log", stored_bytes(&self.line.logs));
+
         self.archive.read_each(&self.line.logs, |object, content| {
             self.interrupt.check()?;
             let Payload { header, entries } =
                 Payload::decode(content).map_err(|reason| damaged(object, reason))?;
             let mut marks = if self.checks_revisions { &header.marks[..] } else { &[] };
             check_revision(&mut marks, &replica, object)?;
+
             for entry in &entries {
                 comparisons.compare(&mut replica)?;
                 if is_reached(&replica) {
                     break;
                 }
+
                 if entry.index() != replica.index() + 1 {
                     return Err(damaged(
                         object,
@@ -77,6 +81,7 @@ impl Replay<'_> {
                 replica.apply_unless_v2(entry, header.apply_checks)?;
                 check_revision(&mut marks, &replica, object)?;
             }
+
             if is_reached(&replica) {
                 time = time.or(header
                     .marks
@@ -85,6 +90,7 @@ impl Replay<'_> {
                     .map(|mark| mark.time()));
                 return Ok(ControlFlow::Break(()));
             }
+
             if replica.index() != object.stretch().last.index {
                 return Err(damaged(object, format!("it ends with entry {}", replica.index())));
             }
@@ -92,10 +98,12 @@ impl Replay<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
         comparisons.compare(&mut replica)?;
+
         let is_exact = !matches!(self.target, Target::Revision(revision) if revision != replica.revision());
         if self.target != Target::Latest && !(is_reached(&replica) && is_exact) {
             return Err(damaged(&self.line.tip(), format!("it ends at revision {}", replica.revision())));
         }
+
         let time = time.unwrap_or(self.line.last().until);
         let entries = replica.index() - first_index;
         Ok(Replayed {
@@ -123,6 +131,7 @@ impl Replay<'_> {
     fn base(&self, scratch: Scratch) -> Result<Replica, Error> {
         let root = &self.line.logs[0];
         let recorded = self.archive.read_log(root)?.header.base_sha256;
+
         let mut progress = Progress::bytes("reading the base", stored_bytes(&self.line.base));
         let mut hash = Sha256::new();
         self.archive.read_each(&self.line.base, |part, content| {
@@ -135,6 +144,7 @@ impl Replay<'_> {
             progress.add(part.stored_bytes);
             Ok(ControlFlow::Continue(()))
         })?;
+
         if recorded != Some(hex(&hash.finalize())) {
             return Err(damaged(root, "the parts of the base do not have the checksum that it records"));
         }
@@ -147,7 +157,8 @@ fn check_revision(marks: &mut &[Mark], replica: &Replica, object: &Object) -> Re
     let index = replica.index();
     let found = replica.revision();
     while let Some((mark, rest)) = marks.split_first().filter(|(mark, _)| mark.index <= index) {
-        if found < mark.revision || mark.exact && mark.index == index && found != mark.revision {
+        let must_be_equal = mark.exact && mark.index == index;
+        if found < mark.revision || must_be_equal && found != mark.revision {
             return Err(Error::OtherRevision {
                 object: object.to_string(),
                 index,
@@ -182,9 +193,12 @@ impl Comparisons {
 
     /// A hash depends on the compaction before it, so it is due when the replica has reached both of its revisions.
     fn compare(&mut self, replica: &mut Replica) -> Result<(), Error> {
-        let reached = (replica.revision(), replica.compact_revision());
-        let is_due =
-            |(hash, _): &mut (Hash, Object)| hash.revision <= reached.0 && hash.compact_revision <= reached.1;
+        let revision = replica.revision();
+        let compact_revision = replica.compact_revision();
+        let is_due = |(hash, _): &mut (Hash, Object)| {
+            hash.revision <= revision && hash.compact_revision <= compact_revision
+        };
+
         while let Some((recorded, object)) = self.waiting.pop_if(is_due) {
             match replica
                 .hash(recorded.revision)?

@@ -29,6 +29,7 @@ impl Retention {
         let verified = restorable.iter().find(|chain| chain.verified().is_some());
         let mut kept = last_chains(history);
         kept.extend(restorable.iter().take(self.count).chain(verified).map(|chain| chain.name));
+
         let old =
             chains.iter().rev().filter(|chain| now.duration_since(chain.until()) > self.age.max(IN_USE));
         old.map(|chain| chain.name).filter(|name| !kept.contains(name)).collect()
@@ -41,6 +42,7 @@ impl Retention {
         let mut times: Vec<Timestamp> =
             logs.map(|log| log.stretch().until).filter(|time| *time < now).chain([now]).collect();
         times.sort_unstable();
+
         let pauses: Vec<SignedDuration> =
             times.windows(2).map(|pair| pair[1].duration_since(pair[0])).collect();
         let gap = pauses.iter().rposition(|pause| *pause > self.age.max(IN_USE));
@@ -62,6 +64,7 @@ pub fn last_chains(history: &[Era<'_>]) -> Vec<ChainName> {
             reached = reached
                 .max(chain.best_line().filter(|line| !line.is_unsound).map(|line| line.last().last.index));
         }
+
         if reached.is_some() {
             break;
         }
@@ -80,6 +83,7 @@ pub fn check_heir(
     if !chains.iter().any(|chain| chain.name == name && chain.is_restorable()) {
         return Ok(());
     }
+
     let histories = histories(chains);
     let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
     for heir in eras.flat_map(|era| era.chains.iter().rev()).filter(|chain| !expired.contains(&chain.name)) {
@@ -99,18 +103,24 @@ pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Re
     let delete = |chain: &Chain, is_doomed: fn(Kind) -> bool| {
         archive.delete(name, chain.objects().filter(|object| is_doomed(object.kind)))
     };
+
     delete(&chains[at], |kind| matches!(kind, Kind::Base { .. }))?;
+
     for (heir, note) in inheritance(chains, name) {
         let stored = archive.note(heir, note)?;
-        chains.iter_mut().filter(|chain| chain.name == heir).for_each(|chain| chain.add(vec![stored]));
+        for chain in chains.iter_mut().filter(|chain| chain.name == heir) {
+            chain.add(vec![stored]);
+        }
     }
+
     delete(&chains[at], |kind| !matches!(kind, Kind::Base { .. } | Kind::Note(_)))?;
     delete(&chains[at], |kind| matches!(kind, Kind::Note(_)))?;
     chains.remove(at);
     Ok(())
 }
 
-/// The notes that restore each relation which only the doomed chain has proved, and the chains that get them.
+/// Two chains may be linked only through the notes of `doomed`. Returns the notes that keep such links after its
+/// deletion, each with the chain that must get it.
 fn inheritance(chains: &[Chain], doomed: ChainName) -> Vec<(ChainName, Note)> {
     let before = eras(chains);
     let after = eras(chains.iter().filter(|chain| chain.name != doomed));
@@ -118,6 +128,7 @@ fn inheritance(chains: &[Chain], doomed: ChainName) -> Vec<(ChainName, Note)> {
     // Only the doomed chain's era changes.
     let after: Vec<_> =
         after.iter().map(|era| (era, split.holds(era.newest().name).then_some(split))).collect();
+
     let mut notes = Vec::new();
     for (at, (heir, heir_was)) in after.iter().enumerate() {
         for (older, older_was) in after[..at].iter().filter(|(_, was)| heir_was.or(*was).is_some()) {
@@ -146,7 +157,7 @@ mod tests {
         let last = Position { index: random.into(), term: 1, request: 1 };
         let mut chain = Chain::empty(ChainName { started: time, cluster_id: 1, key: None, random });
         let kinds = [
-            Some(Kind::Base { part: 1, parts: 1 }).filter(|_| letter != 'x'),
+            (letter != 'x').then_some(Kind::Base { part: 1, parts: 1 }),
             Some(Kind::Log(Stretch {
                 from: time,
                 until: time,
@@ -156,8 +167,8 @@ mod tests {
                 previous: Digest::NONE,
             })),
             Some(Kind::Note(Note::Follows(0))),
-            Some(Kind::Note(Note::Unsound(time))).filter(|_| letter == 'u'),
-            Some(Kind::Verified { time, at: Digest::NONE }).filter(|_| letter != 'r'),
+            (letter == 'u').then_some(Kind::Note(Note::Unsound(time))),
+            (letter != 'r').then_some(Kind::Verified { time, at: Digest::NONE }),
         ];
         let object =
             |(number, kind)| Object { chain: chain.name, kind, digest: Digest(number), stored_bytes: 0 };

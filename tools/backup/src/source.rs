@@ -72,19 +72,14 @@ impl Source {
         scratch: Scratch,
         interrupt: &Interrupt,
     ) -> Result<Replayed, Error> {
-        self.replay_among(
-            &Chain::load_all(&self.archive)?,
-            (target, selector),
-            checks_hash,
-            scratch,
-            interrupt,
-        )
+        self.replay_among(&Chain::load_all(&self.archive)?, target, selector, checks_hash, scratch, interrupt)
     }
 
     pub(crate) fn replay_among(
         &self,
         chains: &[Chain],
-        (target, selector): (Target, &str),
+        target: Target,
+        selector: &str,
         checks_hash: bool,
         scratch: Scratch,
         interrupt: &Interrupt,

@@ -3,7 +3,8 @@
 //! [`Writer::step`] never waits for the store. It hands such work to the [`Host`] as jobs, and reads the time from it, so
 //! a test can drive the whole writer from a seed.
 //!
-//! [`Phase`] is the state. It changes by the lookout's [`Advice`], when a base has been taken, and when a line ends.
+//! Every host runs a writer, and [`lookout`] decides which of them writes. [`Phase`] is the state. It changes on the
+//! election's [`Advice`], when a base snapshot has been taken, and when a line ends.
 
 mod bases;
 mod chores;
@@ -49,7 +50,7 @@ pub struct Writer {
     bases: Bases,
     chores: Schedule,
     health: Health,
-    /// False after a line has ended where it was resumed, as it would again.
+    /// False after a resumed line has failed without progress. Resuming it would fail again, so a new chain is needed.
     may_resume: bool,
     is_stopping: bool,
 }
@@ -83,6 +84,7 @@ impl Writer {
     pub fn step(&mut self) {
         let probe = if self.prober.is_due(self.cx.host.uptime()) { self.probe() } else { None };
         self.ship(probe.as_ref());
+
         if !self.is_stopping {
             self.finish_survey();
             self.finish_base();
@@ -91,6 +93,7 @@ impl Writer {
                 self.start_jobs();
             }
         }
+
         self.report();
     }
 
@@ -98,6 +101,7 @@ impl Writer {
     pub fn stop(&mut self) {
         let unfinished = self.phase.shippers().filter(|shipper| !shipper.may_be_whole());
         self.end_lines(unfinished.map(Shipper::chain).collect());
+
         if !self.is_idle() {
             let probe = self.probe();
             self.ship(probe.as_ref());
@@ -107,6 +111,7 @@ impl Writer {
                 }
             }
         }
+
         self.close();
         self.is_stopping = true;
     }
@@ -134,6 +139,7 @@ impl Writer {
         let cx = &self.cx;
         self.phase.link_chains();
         let may_complete = self.phase.may_complete_base();
+
         let mut ended = Vec::new();
         for shipper in self.phase.shippers_mut() {
             match shipper.step(cx, probe, may_complete) {
@@ -159,6 +165,7 @@ impl Writer {
                 }
             }
         }
+
         self.end_lines(ended);
         if let Phase::HandingOver { old, new, .. } = &mut self.phase
             && new.is_whole()
@@ -187,6 +194,7 @@ impl Writer {
     }
 
     fn role(&self) -> Role {
+        // During a handover, the old chain represents this host until the new one is whole.
         match self.phase.shippers().max_by_key(|shipper| shipper.is_whole()) {
             Some(shipper) => Role::Writer { chain: shipper.chain(), is_whole: shipper.is_whole() },
             None => Role::Standby { may_resume: self.may_resume && self.bases.is_idle() },
@@ -196,6 +204,7 @@ impl Writer {
     fn start_jobs(&mut self) {
         self.surveys.start_if_due(&self.cx, self.role());
         self.chores.start_if_due(&self.cx, &self.phase);
+
         if let Phase::Writing(shipper) = &self.phase
             && shipper.wants_successor(&self.cx)
         {
@@ -229,6 +238,7 @@ impl Writer {
                     }
                 }
             }
+            // The survey ran in the background, and this host may have begun to write meanwhile.
             Advice::Resume(_) | Advice::Found if !self.is_idle() => {}
             Advice::Resume(resumption) => {
                 let shipper = Shipper::resume(&self.cx, *resumption, self.prober.marks());
@@ -256,7 +266,8 @@ impl Writer {
         self.phase.add(shipper);
     }
 
-    /// Lets the line go stale, so that another host takes the base that this one cannot. If none does, this host resumes.
+    /// Stops writing, because this member's data differs from its peers' and must not become a base. Another host then
+    /// finds the line stale, and takes over. If none does, this host resumes.
     fn give_way(&mut self) {
         // Hosts that may not list the store never stand by for each other.
         if self.is_idle() || self.cx.settings.is_write_only {
@@ -280,6 +291,7 @@ impl Writer {
     fn report(&mut self) {
         self.cx.reports.set_writing(!self.is_idle());
         let Some(shipper) = self.phase.shippers().rfind(|shipper| shipper.is_whole()) else { return };
+
         if self.health.on_tip(shipper.tip().digest, self.cx.host.uptime()) {
             self.surveys.request_now();
         }

@@ -45,13 +45,15 @@ impl Base {
         let mut end = log.end()?;
         let origin = member.probe()?;
         end.check(&origin)?;
+
         let mut snapshot = Scratch::new(work_dir)?;
         let mut held = Held::new(log.disk.clone(), log.dir.clone());
         held.update();
-        let (time, bytes, checksum) = download(member, &mut snapshot, || {
+        let Downloaded { time, bytes, checksum } = download(member, &mut snapshot, || {
             held.update();
             end.advance()
         })?;
+
         let unusable = |error: bolt::Error| Error::Snapshot(error.to_string());
         let database = bolt::Store::read(&RealDisk, &snapshot.path(), CACHE_BYTES).map_err(unusable)?;
         let (position, revision) = place(&database).map_err(unusable)?;
@@ -59,52 +61,66 @@ impl Base {
         if position.term == 0 {
             return Err(Error::Snapshot("it records no term; this needs etcd 3.5 or newer".into()));
         }
+
         let (tail, position) = Tail::after_held(log, held, position)?;
-        // A log that goes on from before the snapshot proves that no restore came in between.
+        // Fails if a restore has replaced the log since before the snapshot.
         end.advance()?;
         Ok((Base { snapshot, bytes, checksum, position, revision, time, origin, label }, tail))
     }
 }
 
-/// Returns the snapshot's time, size and verified checksum. Calls `keep_up` several times a second.
+struct Downloaded {
+    time: Timestamp,
+    bytes: u64,
+    checksum: [u8; CHECKSUM_BYTES as usize],
+}
+
+/// Saves the snapshot, and verifies its checksum. Calls `keep_up` several times a second.
 fn download(
     member: &dyn Member,
     snapshot: &mut Scratch,
     mut keep_up: impl FnMut() -> Result<(), Error>,
-) -> Result<(Timestamp, u64, [u8; 32]), Error> {
+) -> Result<Downloaded, Error> {
     let mut hash = Sha256::new();
     let mut bytes = 0;
     let mut progress = None;
     // The last bytes received, which are the checksum if no more follow.
     let mut held = Vec::new();
+
     let time = member.snapshot(&mut |piece, remaining_bytes| {
         if bytes == 0 {
             let total = piece.len() as u64 + remaining_bytes;
             snapshot.limit_space(total)?;
             progress = Some(Progress::bytes("saving a snapshot", total));
         }
+
         snapshot.append(piece)?;
         bytes += piece.len() as u64;
         if bytes % KEEP_UP_BYTES < piece.len() as u64 {
             keep_up()?;
         }
-        progress.iter_mut().for_each(|progress| progress.add(piece.len() as u64));
+        if let Some(progress) = &mut progress {
+            progress.add(piece.len() as u64);
+        }
+
         held.extend_from_slice(piece);
         let count = held.len().saturating_sub(CHECKSUM_BYTES as usize);
         hash.update(held.drain(..count).as_slice());
         Ok(())
     })?;
+
     let checksum: [u8; 32] = hash.finalize().into();
     if held != checksum {
         return Err(Error::Snapshot("its checksum is wrong".into()));
     }
-    Ok((time, bytes, checksum))
+    Ok(Downloaded { time, bytes, checksum })
 }
 
 /// Reads a database's last entry and its revision, without building the key index.
 fn place(database: &ReadTx) -> bolt::Result<(Position, i64)> {
     let index = meta::number(database, meta::CONSISTENT_INDEX)?;
     let position = Position { index, term: meta::number(database, meta::TERM)?, request: 0 };
+
     let mut rows = database.cursor(Bucket::Key.name())?;
     rows.seek_last()?;
     let last_row = rows.next()?.map(|(key, _)| RowKey::read(&key)).transpose()?.map(|row| row.main);

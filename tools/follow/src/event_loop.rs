@@ -19,6 +19,7 @@ pub fn event_loop() -> io::Result<Handle> {
     if let Some(handle) = &*running {
         return Ok(handle.clone());
     }
+
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let handle = runtime.handle().clone();
     thread::Builder::new().spawn(move || runtime.block_on(pending::<()>()))?;

@@ -29,11 +29,13 @@ impl Held {
         Held { disk, dir, files: BTreeMap::new() }
     }
 
-    /// Opens the new segments. One that cannot be opened is only not held.
+    /// Opens the new segments, and skips any that cannot be opened.
     pub fn update(&mut self) {
         if self.disk.space(&self.dir).is_some_and(|space| space.free_bytes < FREE_BYTES_MIN) {
-            return self.files.clear();
+            self.files.clear();
+            return;
         }
+
         let names = wal::segment_names(&*self.disk, &self.dir).unwrap_or_default();
         let first = match self.files.last_key_value() {
             Some((last, _)) => names.partition_point(|name| name <= last),

@@ -35,9 +35,10 @@ impl Interrupt {
 pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + Send + 'static) -> Outcome {
     ctl::block_on(async {
         let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
-        let mut first = listen(SignalKind::interrupt())?;
-        let mut second = listen(SignalKind::terminate())?;
-        let mut signalled = async || tokio::select! { _ = first.recv() => (), _ = second.recv() => () };
+        let mut sigint = listen(SignalKind::interrupt())?;
+        let mut sigterm = listen(SignalKind::terminate())?;
+        let mut signalled = async || tokio::select! { _ = sigint.recv() => (), _ = sigterm.recv() => () };
+
         let interrupt = Interrupt::default();
         let runtime = event_loop().map_err(exit::with(exit::ERROR))?;
         let seen = interrupt.clone();
@@ -47,12 +48,14 @@ pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + S
             let _abandoned = done.send(work(seen));
         });
         thread.map_err(exit::with(exit::ERROR))?;
+
         // The channel closes early only if the work has panicked, and said so.
         let panicked = |_| Err(Failure::silent(exit::ERROR));
         tokio::select! {
             outcome = &mut outcome => return outcome.unwrap_or_else(panicked),
             () = signalled() => interrupt.0.store(true, Ordering::Relaxed),
         }
+
         let raised = Instant::now();
         let repeated = async {
             signalled().await;

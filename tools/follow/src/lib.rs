@@ -23,6 +23,7 @@ pub use error::{Error, Lost};
 pub use event_loop::event_loop;
 pub use interrupt::{Interrupt, run_blocking};
 pub use member::{Hash, Member, Probe, Sink, Witness};
+pub use messages::log::EntryId;
 pub use password::read_password;
 pub use remote::Remote;
 pub use replica::{Kind, Replica};

@@ -1,6 +1,7 @@
 //! The questions that a follower asks a member's client port.
 
 use jiff::Timestamp;
+use messages::log::EntryId;
 use serde::{Deserialize, Serialize};
 use state::ApplyChecks;
 
@@ -53,7 +54,7 @@ pub struct Probe {
     pub revision: i64,
     /// The index and the term of the last applied entry, if the member applied none during the probe. Otherwise the two
     /// numbers could belong to different entries.
-    pub applied: Option<(u64, u64)>,
+    pub applied: Option<EntryId>,
     /// A replica must apply the member's entries with these.
     pub apply_checks: ApplyChecks,
 }

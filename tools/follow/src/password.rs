@@ -18,6 +18,7 @@ pub fn read_password(path: &Path) -> Result<String, Error> {
     File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text))
         .map_err(|error| Error::PasswordFile(os_error(&error)))?;
+
     let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (Some(line), None) => Ok(line.to_owned()),

@@ -17,7 +17,7 @@ use client::{
 };
 use ctl::Session;
 use jiff::Timestamp;
-use messages::log::Survivor;
+use messages::log::{EntryId, Survivor};
 use proto::etcdserverpb as pb;
 use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
@@ -81,6 +81,7 @@ impl Remote {
         if let Some(client) = known {
             return Ok(client);
         }
+
         let id = self.log.metadata().map(|metadata| metadata.node_id());
         let mut reasons =
             vec![id.as_ref().map_or_else(ToString::to_string, |id| format!("the log is of member {id:x}"))];
@@ -101,6 +102,7 @@ impl Remote {
                 Err(error) => reasons.push(format!("{endpoint}: {}", explained(&error))),
             }
         }
+
         let reasons = reasons.join("; ");
         Err(if answers == self.session.config.endpoints.len() {
             Error::NotLocal(reasons)
@@ -125,6 +127,7 @@ impl Remote {
             Ok(_) => "another member has its address now".to_owned(),
             Err(error) => explained(&error),
         };
+
         self.remember(None);
         Err(Error::Unreachable { reasons })
     }
@@ -175,9 +178,11 @@ impl Remote {
         let of_go = ApplyChecks::of_go(&status.version).unwrap_or_default();
         let is_old = |version: &str| Version::parse(version).is_ok_and(|version| version < V3_7);
         let may_be_quorate = !is_old(&status.version) || status.version.ends_with(".0");
-        if !may_be_quorate || !status.storage_version.is_empty() && !is_old(&status.storage_version) {
+        let has_new_storage = || !status.storage_version.is_empty() && !is_old(&status.storage_version);
+        if !may_be_quorate || has_new_storage() {
             return of_go;
         }
+
         let endpoint = &client.endpoints()[0];
         let page = http::request(client, "GET", endpoint, messages::log::PATH, self.session.call()).await;
         let survivor = page.ok().and_then(|page| serde_json::from_str::<Survivor>(&page.body).ok());
@@ -192,14 +197,19 @@ impl Member for Remote {
         self.runtime.block_on(async {
             let client = self.client().await?;
             let before = self.status(&client).await?;
+
             let read = client.call(&method::RANGE, self.session.call(), linearizable_read()).await;
             // Older releases give their status to anyone, so only this call notices a changed password.
             if read.as_ref().is_err_and(client::Error::is_login_refused) {
                 self.remember(None);
             }
             let revision = read.map_err(refused("a linearizable read"))?.header.unwrap_or_default().revision;
+
             let after = self.status(&client).await?;
-            let applied = |status: &pb::StatusResponse| (status.raft_applied_index, status.raft_term);
+            let applied = |status: &pb::StatusResponse| EntryId {
+                index: status.raft_applied_index,
+                term: status.raft_term,
+            };
             let header = after.header.unwrap_or_default();
             Ok(Probe {
                 cluster_id: header.cluster_id,
@@ -219,6 +229,7 @@ impl Member for Remote {
             let call = CallOptions::default();
             let mut stream =
                 in_time(ServerStream::open(&client, &method::SNAPSHOT, call, pb::SnapshotRequest {})).await?;
+
             let mut began = None;
             while let Some(piece) = in_time(stream.next()).await? {
                 began.get_or_insert_with(now);

@@ -45,12 +45,14 @@ impl Replica {
     pub fn open_file(path: &Path, mut scratch: Scratch) -> Result<Replica, Error> {
         let unusable = |reason: String| Error::File { path: path.into(), reason };
         let unreadable = |error| unusable(notation::os_error(&error));
+
         let file = File::open(path).map_err(unreadable)?;
         let length = file.metadata().map_err(unreadable)?.len();
         let bytes = length - length % SECTOR_BYTES;
         if bytes == 0 || ![0, CHECKSUM_BYTES].contains(&(length - bytes)) {
             return Err(unusable("it is cut short, compressed, or no snapshot".into()));
         }
+
         scratch.limit_space(bytes)?;
         let mut hash = Sha256::new();
         let mut buffer = vec![0; CHUNK_BYTES as usize];
@@ -60,11 +62,14 @@ impl Replica {
             hash.update(&chunk);
             scratch.append(chunk)?;
         }
+
         let checksum = &mut buffer[..(length - bytes) as usize];
         file.read_exact_at(checksum, bytes).map_err(unreadable)?;
+        // A database file has no checksum, and the empty prefix always matches.
         if !hash.finalize().starts_with(checksum) {
             return Err(unusable("its checksum is wrong; `quorate salvage` reads what is intact".into()));
         }
+
         let (committer, state) = load(&scratch).map_err(|error| unusable(error.to_string()))?;
         Ok(Replica { scratch, committer, state, batch_bytes: 0 })
     }
@@ -104,6 +109,7 @@ impl Replica {
                     error => Error::Unapplied(error),
                 }
             })?;
+
         self.batch_bytes += entry.data().len();
         if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
             self.commit().map_err(|error| self.failed(error))?;
@@ -173,13 +179,15 @@ impl Replica {
 
     fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
         self.settle()?;
+
         let mut buffer = backend::Buffer::new(self.committer.reader());
-        label.into_iter().for_each(|label| {
-            buffer.put(backend::Bucket::Meta, member::restart::recover::LABEL_KEY.into(), label.into())
-        });
+        if let Some(label) = label {
+            buffer.put(backend::Bucket::Meta, member::restart::recover::LABEL_KEY.into(), label.into());
+        }
         if let Some(batch) = buffer.seal() {
             self.committer.commit(&batch).map_err(|error| self.failed(error.into()))?;
         }
+
         let bytes = self.committer.reader().size();
         let Replica { scratch, .. } = self;
         append_checksum(&scratch, bytes).map_err(|error| scratch.failed(error))?;
@@ -194,12 +202,14 @@ impl Replica {
             }
             applied => applied,
         }?;
+
         if let Ok(Reply::Deferred(ranges)) = &applied.result {
             self.state.discard_deferred(ranges);
         }
         if matches!(applied.effect, Some(Effect::Compaction { .. })) {
             compact(&mut self.state, &mut self.committer)?;
         }
+
         Ok(match applied.op {
             Some(op) => op.name(),
             None if entry.r#type() == EntryType::EntryNormal => "NoEffect",
@@ -224,6 +234,7 @@ fn load(scratch: &Scratch) -> Result<(Committer, State), state::Error> {
         Committer::open_reading(Arc::new(RealDisk), &scratch.path(), file, &mut |key, row| {
             rows.add(key, row)
         })?;
+
     // Any `replay_from` but 0 keeps the member rows of etcd 3.5. The limit on learners is the members' own affair.
     let options = Options { replay_from: 1, learners_max: usize::MAX, ..Options::default() };
     let mut state = State::open_with(committer.reader(), rows, options)?;
@@ -260,6 +271,7 @@ fn compact(state: &mut State, committer: &mut Committer) -> Result<(), state::Er
 /// Cuts the file to the `bytes` of its database, and appends their checksum.
 fn append_checksum(scratch: &Scratch, bytes: u64) -> io::Result<()> {
     scratch.file.set_len(bytes)?;
+
     let mut hash = Sha256::new();
     let mut buffer = vec![0; CHUNK_BYTES as usize];
     let mut progress = Progress::bytes("computing the checksum", bytes);
@@ -269,5 +281,6 @@ fn append_checksum(scratch: &Scratch, bytes: u64) -> io::Result<()> {
         hash.update(&chunk);
         progress.add(chunk.len() as u64);
     }
+
     scratch.file.write_all_at(&hash.finalize(), bytes)
 }

@@ -71,6 +71,7 @@ impl Scratch {
     pub fn publish(mut self, path: &Path) -> io::Result<()> {
         self.file.set_permissions(Permissions::from_mode(FILE_MODE))?;
         self.file.sync_all()?;
+
         // Some file systems cannot link a file that has no name.
         let copied = match linkat(CWD, self.path(), CWD, path, AtFlags::SYMLINK_FOLLOW) {
             Ok(()) => Ok(()),
@@ -82,6 +83,7 @@ impl Scratch {
                     .and_then(|_| copy.sync_all())
             }
         };
+
         copied
             .and_then(|()| File::open(&self.dir)?.sync_all())
             .inspect_err(|_| drop(std::fs::remove_file(path)))
@@ -99,6 +101,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
+        // A published file has a link, and must keep its content.
         let bytes = self.file.metadata().map_or(0, |file| if file.nlink() == 0 { file.len() } else { 0 });
         let mut sizes = (1..=bytes / BACKGROUND_STEP_BYTES).rev().map(|steps| steps * BACKGROUND_STEP_BYTES);
         let _freed_at_once =

@@ -77,6 +77,7 @@ impl LogEnd {
                     _ => {}
                 }
             }
+
             match followed {
                 Followed::ToLimit => {}
                 Followed::ToEnd => return Ok(()),
@@ -156,8 +157,9 @@ impl Tail {
                     self.log = present;
                     continue;
                 }
-                if let Some((index, term)) = probe.and_then(|probe| probe.applied) {
-                    self.entries.confirm(index, term);
+
+                if let Some(applied) = probe.and_then(|probe| probe.applied) {
+                    self.entries.confirm(applied.index, applied.term);
                 }
                 return Ok(true);
             }

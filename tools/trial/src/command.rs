@@ -67,6 +67,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         if !matches!(format, Format::Simple | Format::Json) {
             return Err(format.unsupported());
         }
+
         follow::flags::check_data_dir(&run.flags)?;
         let log = follow::flags::log(&run.flags);
         let verdict = follow_member(&run.flags, &Remote::new(session, log.clone()), &log, &interrupt)?;
@@ -75,6 +76,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         } else {
             write_out(verdict.text().as_bytes())
         }?;
+
         match (&verdict.difference, verdict.writes_compared) {
             (Some(_), _) => Err(Failure::silent(DIFFERENT)),
             (None, 1..) if verdict.coverage.complete => Ok(()),
@@ -95,11 +97,13 @@ fn follow_member(
     let length = flags.duration("duration").to_std();
     let interval = flags.duration("compare-interval").to_std();
     let work_dir = follow::flags::work_dir(flags)?;
+
     let started = Instant::now();
     let mut verdict = Verdict::default();
     let mut trial =
         Some(Trial::begin(member, log, &work_dir, &mut verdict).map_err(exit::with(exit::ERROR))?);
     complain!("Following the member from revision {}. Ctrl-C prints the verdict.", verdict.first_revision);
+
     let mut due = Instant::now();
     let mut complaint = String::new();
     let mut ended = None;
@@ -109,12 +113,14 @@ fn follow_member(
         let was_following = trial.is_some();
         let is_last = interrupt.is_raised() || !length.is_zero() && started.elapsed() >= length;
         verdict.coverage.on_step(started.elapsed(), is_last);
+
         let outcome = match &mut trial {
             Some(trial) => trial.step(member, is_last || now >= due, &mut verdict),
             None if is_last => member.probe().map(|probe| verdict.coverage.on_probe(probe.revision)),
             None if now < due => Ok(()),
             None => Trial::begin(member, log, &work_dir, &mut verdict).map(|begun| trial = Some(begun)),
         };
+
         if verdict.hashes_compared > compared {
             due = Instant::now() + interval.max(now.elapsed() * REST_FACTOR);
             complaint = String::new();
@@ -122,6 +128,7 @@ fn follow_member(
         } else if now >= due && was_following {
             due = Instant::now() + interval.min(RESTART_PAUSE).max(now.elapsed() * REST_FACTOR);
         }
+
         if let Err(error) = outcome {
             let is_copy_lost =
                 matches!(error, Error::Replay { .. } | Error::Scratch { .. } | Error::NoSpace { .. });
@@ -129,10 +136,13 @@ fn follow_member(
                 trial = None;
                 due = Instant::now() + RESTART_PAUSE;
             }
-            if std::mem::replace(&mut complaint, error.to_string()) != error.to_string() {
+            let text = error.to_string();
+            if text != complaint {
+                complaint = text;
                 complain!("Will try again: {error}");
             }
         }
+
         let gives_up =
             is_last && (trial.is_none() || ended.get_or_insert_with(Instant::now).elapsed() >= LAST_ATTEMPTS);
         if gives_up || verdict.coverage.has_reached_end() || verdict.difference.is_some() {

@@ -47,6 +47,7 @@ impl Coverage {
         if !is_first {
             self.count_loss(revision, self.position.replayed);
         }
+
         let at = &mut self.position;
         at.reported = revision;
         at.replayed = revision;

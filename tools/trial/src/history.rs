@@ -9,14 +9,20 @@ const REVISIONS_MAX: usize = 2_000_000;
 
 pub struct History {
     first_revision: i64,
-    /// The index and the kind of the entry of each revision from `first_revision` on. A snapshot's revision has the
-    /// snapshot's index, and no kind.
-    makers: VecDeque<(u64, Option<Kind>)>,
+    /// The entry that made each revision from `first_revision` on.
+    makers: VecDeque<Maker>,
+}
+
+/// A snapshot's revision has the snapshot's index, and no kind.
+#[derive(Clone, Copy)]
+struct Maker {
+    index: u64,
+    kind: Option<Kind>,
 }
 
 impl History {
     pub fn new(revision: i64, index: u64) -> History {
-        History { first_revision: revision, makers: [(index, None)].into() }
+        History { first_revision: revision, makers: [Maker { index, kind: None }].into() }
     }
 
     pub fn first_revision(&self) -> i64 {
@@ -26,7 +32,7 @@ impl History {
     /// Notes an applied entry, and the revision after it.
     pub fn record(&mut self, index: u64, kind: Kind, revision: i64) {
         if revision == self.first_revision + self.makers.len() as i64 {
-            self.makers.push_back((index, Some(kind)));
+            self.makers.push_back(Maker { index, kind: Some(kind) });
             self.forget_before(revision - REVISIONS_MAX as i64);
         }
     }
@@ -39,15 +45,15 @@ impl History {
 
     /// Returns the entry that made `revision`.
     pub fn maker(&self, revision: i64) -> Option<(u64, Kind)> {
-        self.at(revision).and_then(|(index, kind)| Some((index, kind?)))
+        self.at(revision).and_then(|maker| Some((maker.index, maker.kind?)))
     }
 
     /// Returns the index of the first entry after the one that made `revision`.
     pub fn entry_after(&self, revision: i64) -> Option<u64> {
-        self.at(revision).map(|(index, _)| index + 1)
+        self.at(revision).map(|maker| maker.index + 1)
     }
 
-    fn at(&self, revision: i64) -> Option<(u64, Option<Kind>)> {
+    fn at(&self, revision: i64) -> Option<Maker> {
         self.makers.get(usize::try_from(revision - self.first_revision).ok()?).copied()
     }
 }

@@ -48,15 +48,19 @@ impl Trial {
         verdict.coverage.on_probe(probe.revision);
         self.catch_up(&probe, verdict)?;
         verdict.coverage.on_read();
+        if verdict.difference.is_some() {
+            return Ok(());
+        }
+
         let index = self.replica.index();
         let ours = self.replica.revision();
         let theirs = probe.revision;
         // The member may not have applied the newest committed entries yet, so only an idle one can be seen to lag.
-        let is_ahead = ours > theirs && probe.applied.is_some_and(|(applied, _)| applied == index);
+        let is_ahead = ours > theirs && probe.applied.is_some_and(|applied| applied.index == index);
+        let is_behind = ours < theirs && index >= probe.commit;
+
         let common = ours.min(theirs);
-        let (different, what) = if verdict.difference.is_some() {
-            return Ok(());
-        } else if is_ahead || ours < theirs && index >= probe.commit {
+        let (different, what) = if is_ahead || is_behind {
             (
                 common + 1,
                 format!("after entry {index}, the member is at revision {theirs} and Quorate at {ours}"),
@@ -73,6 +77,7 @@ impl Trial {
                 Comparison::Different => (common, "the hashes of the keys differ".to_owned()),
             }
         };
+
         verdict.difference = Some(self.locate(member, different, what, verdict));
         Ok(())
     }
@@ -81,6 +86,7 @@ impl Trial {
         if probe.commit < self.replica.index() {
             return Err(follow::Lost::Diverged(self.replica.index()).into());
         }
+
         loop {
             let is_at_end = self.tail.advance(Some(probe), READ_BYTES)?;
             while let Some(entry) = self.tail.take(probe.commit) {
@@ -105,6 +111,7 @@ impl Trial {
                     Err(error) => return Err(error),
                 }
             }
+
             if is_at_end || self.replica.index() >= probe.commit {
                 self.history.forget_before(self.replica.compact_revision());
                 return Ok(());
@@ -120,12 +127,15 @@ impl Trial {
     ) -> Result<Comparison, Error> {
         let ours = self.replica.hash(revision)?;
         let mut theirs = member.hash(revision)?;
+        // For a compaction's own revision, the member may return the hash from before that compaction. Revision 0
+        // makes it compute a new one.
         if revision == self.replica.compact_revision()
             && theirs.is_some_and(|theirs| theirs.compact_revision < revision)
         {
             theirs = member.hash(0)?.filter(|theirs| theirs.revision == revision);
         }
         let Some(theirs) = theirs else { return Ok(Comparison::Unknown) };
+
         let ours = match ours.filter(|ours| ours.compact_revision == theirs.compact_revision) {
             Some(ours) => Some(ours),
             // The member has compacted meanwhile.
@@ -134,6 +144,7 @@ impl Trial {
                 self.replica.hash(revision)?.filter(|ours| ours.compact_revision == theirs.compact_revision)
             }
         };
+
         Ok(match ours {
             Some(ours) if ours == theirs => Comparison::Equal,
             Some(_) if self.replica.is_hash_certain() => Comparison::Different,
@@ -161,12 +172,14 @@ impl Trial {
             if next >= different {
                 break;
             }
+
             match self.compare(member, next, verdict) {
                 Ok(Comparison::Equal) => equal = Some(next),
                 Ok(Comparison::Different) => different = next,
                 Ok(Comparison::Unknown) | Err(_) => failures += 1,
             }
         }
+
         let since_entry = equal.and_then(|equal| self.history.entry_after(equal));
         let maker = self.history.maker(different);
         Difference {

@@ -59,7 +59,7 @@ impl Verdict {
 
     pub fn on_equal(&mut self, revision: i64) {
         self.equal_revision = revision;
-        self.hashes_compared = self.hashes_compared + 1;
+        self.hashes_compared += 1;
         self.writes_compared += self.coverage.on_equal(revision);
     }
 
@@ -87,6 +87,7 @@ impl Verdict {
         for (kind, count) in kinds {
             text += &format!("{count:>12}  {kind}\n");
         }
+
         text += &format!(
             "Equal hashes: {}. They cover {} of {} writes.\n",
             self.hashes_compared, self.writes_compared, self.writes
@@ -100,6 +101,7 @@ impl Verdict {
         if !self.coverage.complete && self.difference.is_none() {
             text += &self.coverage.text();
         }
+
         let verdict = match &self.difference {
             Some(difference) => difference.text(),
             None if self.writes_compared == 0 => "NONE: no write was replayed and compared.".into(),
@@ -127,6 +129,7 @@ impl Difference {
             (_, Some(entry)) => format!("The first entry is {entry}{kind}."),
             (None, None) => "It lies before the entries that the trial still knows.".into(),
         };
+
         format!(
             "DIFFERENT at revision {revision}: {what}.\n{place} `quorate dump-logs --start-index` shows entries."
         )

@@ -25,17 +25,21 @@ pub enum Target {
 /// Returns a restorable line that ends with the object that holds `target`. `selector` is empty, `CHAIN` or
 /// `CHAIN/DIGEST`, with the first digits of a log object's digest.
 pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &str) -> Result<Line, Error> {
-    if let Some(later) = archive.later_format()?.filter(|_| selector.is_empty()) {
+    if let Some(later) = archive.later_format()?
+        && selector.is_empty()
+    {
         return Err(Error::Target(format!(
             "{later:?} has a later format; use a newer quorate, or name a --chain"
         )));
     }
+
     let mut lines = select(chains, selector)?;
     let eras = eras(chains);
     if target == Target::Latest && selector.is_empty() {
         let present = present_eras(archive, &eras).ok_or_else(|| offer_histories(archive, chains))?;
         lines.retain(|line| present.iter().any(|era| era.holds(line.chain())));
     }
+
     let sound = lines.iter().filter(|line| line.flaw.is_none());
     let mut holders: Vec<Line> = match target {
         Target::Latest => latest(archive, &lines)?,
@@ -46,6 +50,7 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
             holders.map(|line| line.clone().cut(|stretch| stretch.revision >= revision)).collect()
         }
     };
+
     let merit = |line: &Line| match target {
         Target::Latest => line.last().last.index,
         Target::Time(_) => 0,
@@ -55,6 +60,7 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
         }
         Target::Revision(_) => u64::MAX,
     };
+
     // The newest base leaves the least to replay.
     holders.sort_by_key(|line| {
         (
@@ -65,6 +71,7 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
             line.reach(),
         )
     });
+
     let Some(best) = holders.pop() else { return Err(outside(&lines, target)) };
     for other in &holders {
         let is_one_era = eras.iter().any(|era| era.holds(best.chain()) && era.holds(other.chain()));
@@ -102,17 +109,20 @@ fn select(chains: &[Chain], selector: &str) -> Result<Vec<Line>, Error> {
 fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Era<'a>>> {
     let (unfinished, mut others): (Vec<_>, Vec<_>) = eras.iter().partition(|era| era.is_unfinished());
     let mut present: Vec<&Era<'_>> = others.pop().into_iter().collect();
+
     // Hosts that begin at once, or that may not list the store, have no notes of each other.
     let overlaps = |one: &Era<'_>, other: &Era<'_>| {
         let lines = other.lines();
         one.lines().iter().any(|a| lines.iter().any(|b| extends(archive, a, b) || extends(archive, b, a)))
     };
+
     let mut next = 0;
     while let Some(era) = present.get(next).copied() {
         others.retain(|other| era.relation(other) == Relation::Unknown);
         present.extend(others.extract_if(.., |other| overlaps(era, other)));
         next += 1;
     }
+
     others.is_empty().then(|| [present, unfinished].concat())
 }
 
@@ -145,15 +155,17 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
     let Some(newest) = furthest(archive, lines) else { return Ok(Vec::new()) };
     let until = newest.last().until;
     let end = newest.last().last;
+
     // A forced start goes back by some entries, and writes others in their place.
     let is_further = |line: &Line| {
         line.chain().cluster_id == newest.chain().cluster_id
             && line.last().last.index > end.index
             && !matches!(has_entry(archive, line, end), Ok(Some(false)))
     };
+
     let is_newer = |(line, flaw): &(&Line, Flaw)| match flaw {
         // The previous chain goes on while a base is written, but its last object may be a moment older.
-        Flaw::NoPart { was_whole: false, .. } => line.last().until.duration_since(newest.reach().0) > HOLE,
+        Flaw::NoPart { was_whole: false, .. } => line.last().until.duration_since(newest.reach().time) > HOLE,
         _ => line.reach() > newest.reach() || is_further(line),
     };
     let mut newer = lines.iter().filter_map(|line| Some((line, line.flaw?))).filter(is_newer);
@@ -165,10 +177,12 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
             show(until)
         )));
     }
+
     let sound = || lines.iter().filter(|line| line.flaw.is_none());
     if let Some(other) = sound().find(|line| is_further(line)) {
         return Err(ambiguous([other, newest]));
     }
+
     let is_recent = |line: &Line| {
         line.last().until >= newest.chain().started
             && until.duration_since(line.last().until).abs() <= RIVALRY
@@ -179,7 +193,12 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
 /// Returns `None` if the entry's index is outside the line.
 fn has_entry(archive: &Archive, line: &Line, entry: Position) -> Result<Option<bool>, Error> {
     let holder = line.logs.iter().find(|log| log.stretch().last.index >= entry.index);
-    let Some(holder) = holder.filter(|_| entry.index >= line.first().last.index) else { return Ok(None) };
+    let Some(holder) = holder else { return Ok(None) };
+    if entry.index < line.first().last.index {
+        return Ok(None);
+    }
+
+    // An object's name has its last entry, which saves reading it and needs no key.
     if holder.stretch().last.index == entry.index {
         return Ok(Some(holder.stretch().last.agrees(entry)));
     }
@@ -202,6 +221,7 @@ fn is_one_history(archive: &Archive, mut lines: [&Line; 2], is_one_era: bool) ->
     if short.chain().cluster_id != long.chain().cluster_id {
         return Ok(false);
     }
+
     // Without a common entry, one must have begun where the other has ended.
     let is_adjacent =
         is_one_era && end.revision <= start.revision && end.until.duration_since(start.from) <= HOLE;
@@ -212,6 +232,7 @@ fn ambiguous(lines: [&Line; 2]) -> Error {
     Error::Choice(lines.map(|line| Candidate::new(line.tip())).into())
 }
 
+/// The error for a target that no restorable line holds.
 fn outside(lines: &[Line], target: Target) -> Error {
     let reaches = |line: &&Line| match target {
         Target::Latest => true,
@@ -226,12 +247,14 @@ fn outside(lines: &[Line], target: Target) -> Error {
         .filter(reaches)
         .filter_map(|line| Some((line, line.flaw?)))
         .min_by_key(|(line, _)| line.reach());
+
     let mut text = match (flawed, target) {
         (Some((line, flaw)), _) => line.describe(flaw),
         (None, Target::Time(time)) => format!("the backup does not hold the time {}", show(time)),
         (None, Target::Revision(revision)) => format!("the backup does not hold revision {revision}"),
         (None, Target::Latest) => "the store holds no backup".into(),
     };
+
     let spans = spans(lines);
     text += if spans.is_empty() { ". Nothing can be restored." } else { ". These spans can be restored:" };
     if spans.len() > SPANS_SHOWN {
@@ -243,5 +266,6 @@ fn outside(lines: &[Line], target: Target) -> Error {
         text +=
             &format!("\n  {from} to {until}, revisions {} to {}", span.first_revision, span.last_revision);
     }
+
     if flawed.is_some() { Error::Missing(text) } else { Error::Target(text) }
 }

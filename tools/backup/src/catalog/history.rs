@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use super::{Chain, HOLE, Line};
 use crate::format::name::{ChainName, End, Kind, Note, Stretch};
 
+/// The chains of one cluster between two restores.
 #[derive(Clone, Debug)]
 pub struct Era<'a> {
     /// Oldest first; never empty.
@@ -24,11 +25,13 @@ pub struct Era<'a> {
     notes: BTreeSet<Note>,
 }
 
+/// How an era relates to an older one, from the weakest link to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Relation {
     Unknown,
     /// The other era had ended when an operator restored this one from another history.
     Passes,
+    /// This era was restored from the other's history.
     Restores,
     Same,
 }
@@ -54,6 +57,7 @@ impl<'a> Era<'a> {
         if self.holds(other.newest().name) {
             return Relation::Same;
         }
+
         let relation = |note: &Note| match *note {
             Note::Replaces { token, end, is_source }
                 if other.tokens.contains(&token)
@@ -86,6 +90,7 @@ impl<'a> Era<'a> {
         if self.chains.len() < other.chains.len() {
             std::mem::swap(self, &mut other);
         }
+
         self.chains.extend(other.chains);
         self.end =
             End { time: self.end.time.max(other.end.time), index: self.end.index.max(other.end.index) };
@@ -103,7 +108,11 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
         let followed =
             notes.iter().filter_map(|note| if let Note::Follows(token) = note { Some(*token) } else { None });
         let mut tokens: BTreeSet<u64> = followed.chain([chain.name.token()]).collect();
-        if let Some(base) = chain.root().filter(|_| is_untraced(chain)).map(|root| root.stretch()) {
+
+        if let Some(root) = chain.root()
+            && is_untraced(chain)
+        {
+            let base = root.stretch();
             let is_parent = |(other, end): &&(&Chain, End)| {
                 other.name < chain.name
                     && other.name.cluster_id == chain.name.cluster_id
@@ -112,13 +121,19 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
             };
             tokens.extend(chains.iter().filter(is_parent).map(|(other, _)| other.name.token()));
         }
+
         let mut era = Era { chains: vec![chain], end, tokens, notes };
         let joined: Vec<Era<'a>> =
             eras.extract_if(.., |other| !other.tokens.is_disjoint(&era.tokens)).collect();
-        joined.into_iter().for_each(|other| era.absorb(other));
+        for other in joined {
+            era.absorb(other);
+        }
         eras.push(era);
     }
-    eras.iter_mut().for_each(|era| era.chains.sort_by_key(|chain| chain.name));
+
+    for era in &mut eras {
+        era.chains.sort_by_key(|chain| chain.name);
+    }
     eras.sort_by_key(|era| era.end);
     eras
 }
@@ -129,17 +144,20 @@ fn is_untraced(chain: &Chain) -> bool {
         && chain.objects().any(|object| matches!(object.kind, Kind::Base { .. } | Kind::Hash { .. }))
 }
 
-/// An untraced chain follows one that, at the time of its base, was where that base is.
+/// True if `chain` had the index, term and revision of `base` at about the time of `base`. An untraced chain with that
+/// base then counts as its successor.
 fn passes_through(chain: &Chain, base: Stretch) -> bool {
     let is_before = |one: Stretch, other: Stretch| {
         one.last.index <= other.last.index
             && one.last.term <= other.last.term
             && one.revision <= other.revision
     };
+
     let stretches = || chain.logs().map(|log| log.stretch());
     let earlier = stretches().filter(|log| log.until <= base.from).max_by_key(|log| (log.until, log.last));
     let later =
         stretches().filter(|log| log.until.duration_since(base.from) > HOLE).min_by_key(|log| log.until);
+
     earlier.is_some_and(|log| base.from.duration_since(log.until) <= HOLE && is_before(log, base))
         && later.is_none_or(|log| is_before(base, log))
 }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    format::name::{ChainName, Digest, Kind, Object, Stretch},
+    format::name::{ChainName, Digest, End, Kind, Object, Stretch},
     moment::show,
 };
 
@@ -21,6 +21,8 @@ pub enum Flaw {
     NoPredecessor,
 }
 
+/// A chain's base, and one sequence of log objects in which each names the one before it. The last is the *tip*. A
+/// chain has several lines if two hosts have continued it at once.
 #[derive(Clone, Debug)]
 pub struct Line {
     pub base: Vec<Object>,
@@ -65,8 +67,8 @@ impl Line {
     }
 
     /// Orders lines by how recent their end is.
-    pub fn reach(&self) -> (Timestamp, u64) {
-        (self.last().until.max(self.chain().started), self.last().last.index)
+    pub fn reach(&self) -> End {
+        End { time: self.last().until.max(self.chain().started), index: self.last().last.index }
     }
 
     /// The log objects that end with a request ID, newest first. Only such an entry tells two histories apart.
@@ -103,8 +105,10 @@ impl Line {
             let before = self.logs[at.saturating_sub(1)].stretch();
             let own = self.logs[*at].stretch();
             let is_joined = is_adjacent(before, own) || is_pause_allowed && is_pause(before, own);
-            (if is_joined { before.until.min(own.from) } else { own.from }..=own.until).contains(&time)
+            let from = if is_joined { before.until.min(own.from) } else { own.from };
+            (from..=own.until).contains(&time)
         };
+
         let find = |is_pause_allowed| (0..self.logs.len()).find(|at| holds(at, is_pause_allowed));
         let at = find(false).or_else(|| find(true))?;
         Some(Line { logs: self.logs[..=at].to_vec(), ..self.clone() })
@@ -162,6 +166,7 @@ pub fn spans<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Span> {
         .flat_map(Line::spans)
         .collect();
     all.sort_by_key(|span| (span.from, span.until));
+
     let mut joined: Vec<Span> = Vec::new();
     for span in all {
         let continues = |last: &&mut Span| {

@@ -20,10 +20,12 @@ pub fn run(flags: &Flags) -> Outcome {
     let (content, public) = Keys::generate();
     let failed =
         |error| Failure::new(exit::ERROR, format!("cannot write the key {path:?}: {}", os_error(&error)));
+
     let mut file: File =
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;
     let written = file.write_all(content.as_bytes()).and_then(|()| file.sync_all());
     written.inspect_err(|_| drop(std::fs::remove_file(path))).map_err(failed)?;
+
     complain!(
         "Wrote the private key to {path:?}. Keep a copy away from the cluster: no backup opens without it."
     );

@@ -57,11 +57,13 @@ pub fn run(flags: &Flags) -> Outcome {
     if !matches!(format, Format::Simple | Format::Table | Format::Json) {
         return Err(format.unsupported());
     }
+
     let Inventory { spans, gaps, chains, later_format, .. } =
         Source::open(flags.string(FROM.name), flags)?.inventory(None)?;
     if let Some(later) = later_format {
         complain!("{later:?} has a later format, which only a newer quorate lists.");
     }
+
     let rows: Vec<ChainRow> = chains.iter().map(row).collect();
     if format == Format::Json {
         let spans = spans.iter().map(period).collect();
@@ -71,9 +73,11 @@ pub fn run(flags: &Flags) -> Outcome {
                 .expect("it has only text and numbers"),
         );
     }
+
     if chains.is_empty() {
         return write_line("The store holds no backup. --from must be the URL that `run` has in --to.");
     }
+
     let mut times: Vec<_> =
         spans.iter().map(|span| ("restorable", span)).chain(gaps.iter().map(|gap| ("GAP", gap))).collect();
     times.sort_by_key(|(_, span)| (span.from, span.until));
@@ -94,11 +98,13 @@ pub fn run(flags: &Flags) -> Outcome {
         headings: vec!["time", "from", "until", "revisions"],
         rows: times.into_iter().map(time_row).collect(),
     };
+
     let mut problems: Vec<String> =
         rows.iter().filter_map(|row| Some(format!("{}\n", row.problem.as_ref()?))).collect();
     if rows.iter().any(|row| row.history > Some(1)) {
         problems.push("The store holds several histories; 1 was written last, and need not be the one with your data. `quorate backup expire --history CHAIN` deletes one.\n".into());
     }
+
     let chains = Table {
         headings: vec!["chain", "state", "revisions", "stored", "verified", "history", "always kept"],
         rows: rows.iter().map(cells).collect(),

@@ -71,6 +71,7 @@ impl Machine {
                 && log.metadata().is_ok_and(|ids| ids.cluster_id() == point.cluster_id)
                 && Tail::after(&log, last).is_ok()
         };
+
         let source = fs::read_dir(self.data_dir.join("aside")).ok()?.flatten().find(is_source)?;
         Some(Recovery { directory: identify(&source.path())?, last, revision: point.old_revision })
     }
@@ -114,6 +115,7 @@ impl Host for Machine {
             .arg0("quorate")
             .args(&self.verify_arguments)
             .arg(format!("--chain={}/{}", tip.chain, tip.digest));
+
         let ended =
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().and_then(
                 |child| {
@@ -126,6 +128,7 @@ impl Host for Machine {
                     child.wait_with_output()
                 },
             );
+
         match ended.map(|ended| (ended.status, String::from_utf8_lossy(&ended.stderr).trim().to_owned())) {
             Ok((status, _)) if status.success() => Verification::Passed,
             Ok((status, said)) if status.code() == Some(DAMAGED) => Verification::Damaged(said),

@@ -26,6 +26,7 @@ pub fn serve(address: &str, reports: Arc<Reports>, started: Instant) -> io::Resu
     let listener = std::net::TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     let listener = TcpListener::from_std(listener)?;
+
     tokio::spawn(async move {
         let mut connections = JoinSet::new();
         loop {
@@ -36,6 +37,7 @@ pub fn serve(address: &str, reports: Arc<Reports>, started: Instant) -> io::Resu
                 time::sleep(Duration::from_secs(1)).await;
                 continue;
             };
+
             let reports = reports.clone();
             let service = service_fn(move |request| {
                 std::future::ready(Ok::<_, Infallible>(answer(&request, &reports, started)))

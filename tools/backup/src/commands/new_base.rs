@@ -19,6 +19,7 @@ pub fn run(flags: &Flags) -> Outcome {
     let archive = Source::open(flags.string(FROM.name), flags)?.archive;
     let now = Timestamp::now();
     let chains = Chain::load_all(&archive)?;
+
     let era = eras(&chains)
         .into_iter()
         .rfind(|era| !era.is_unfinished())
@@ -28,6 +29,7 @@ pub fn run(flags: &Flags) -> Outcome {
         .iter()
         .min_by_key(|chain| (chain.is_unfinished(), now.duration_since(chain.until()).abs()))
         .expect("an era has a chain");
+
     archive.note(present.name, Note::BaseWanted(now))?;
     write_line(&format!(
         "Asked for a successor of {}, whose end is {}. A running writer begins it within a minute; `quorate backup list` shows it.",

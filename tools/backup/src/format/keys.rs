@@ -79,6 +79,7 @@ impl Keys {
                 self.identities.push(identity);
             }
         }
+
         if self.identities.len() == before { Err("the file holds no key".into()) } else { Ok(()) }
     }
 
@@ -98,14 +99,17 @@ impl Keys {
         compressor.set_parameter(CParameter::EnableLongDistanceMatching(true))?;
         compressor.set_parameter(CParameter::ChecksumFlag(true))?;
         let mut compressed = compressor.compress(&payload)?;
+
         if variant > 0 {
             compressed
                 .extend([SKIPPABLE_FRAME, size_of::<u32>() as u32, variant].map(u32::to_le_bytes).concat());
         }
         drop(payload);
+
         if !is_encrypted {
             return Ok(compressed);
         }
+
         let recipients = self.recipients.iter().map(|key| key as &dyn age::Recipient);
         let encryptor = Encryptor::with_recipients(recipients).map_err(io::Error::other)?;
         let mut stream =
@@ -121,6 +125,7 @@ impl Keys {
         if self.identities.is_empty() {
             return Err(Unopened::NoKey);
         }
+
         let identities = self.identities.iter().map(|key| key as &dyn age::Identity);
         match Decryptor::new_buffered(stored).and_then(|decryptor| decryptor.decrypt(identities)) {
             Ok(stream) => decompress(stream),

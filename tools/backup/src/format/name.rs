@@ -105,10 +105,11 @@ pub struct End {
     pub index: u64,
 }
 
-/// A fact about a chain that needs no content. Other chains appear in it as their [`ChainName::token`].
+/// A fact about a chain, stored as the name of an object in its folder (`note-FACT`). So a listing shows it, and
+/// reading it needs no key. Other chains appear in it as their [`ChainName::token`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Note {
-    /// The chain's founder has looked for the chains that it continues.
+    /// The writer that started the chain has looked for its predecessors.
     Traced,
     /// Both chains are of one cluster, without a restore between them.
     Follows(u64),
@@ -165,7 +166,7 @@ impl Display for Note {
     }
 }
 
-/// The part of the history in a log object.
+/// The part of the raft log that a log object holds, as its name records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
     /// The times of its first and its last mark. Without marks, both are the predecessor's `until`.

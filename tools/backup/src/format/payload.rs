@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use proto::{Message as _, raftpb::Entry};
 use serde::{Deserialize, Serialize};
 
-/// Says that all entries up to `index` were committed before a time.
+/// Ties a log index to the clock: all entries up to `index` were committed before `time_ms`. Raft entries have no time
+/// of their own, so a restore to a time stops at a mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
     /// Milliseconds since 1970, by the writer's clock.
@@ -25,7 +26,7 @@ impl Mark {
     }
 
     pub fn of(probe: &Probe) -> Mark {
-        let exact = probe.applied.is_some_and(|(applied, _)| applied == probe.commit);
+        let exact = probe.applied.is_some_and(|applied| applied.index == probe.commit);
         Mark { exact, ..Mark::new(probe.time, probe.commit, probe.revision) }
     }
 
@@ -56,6 +57,7 @@ impl Payload {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = serde_json::to_vec(&self.header).expect("the header has only numbers and text");
         bytes.push(b'\n');
+
         bytes.reserve_exact(self.entries.iter().map(|entry| entry.encoded_len() + size_of::<u32>()).sum());
         for entry in &self.entries {
             entry.encode_length_delimited(&mut bytes).expect("a vector grows");
@@ -66,6 +68,7 @@ impl Payload {
     pub fn decode(mut bytes: Bytes) -> Result<Payload, String> {
         let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no header")?;
         let header = serde_json::from_slice(&bytes.split_to(end + 1)).map_err(|error| error.to_string())?;
+
         let mut entries = Vec::new();
         while !bytes.is_empty() {
             entries.push(Entry::decode_length_delimited(&mut bytes).map_err(|error| error.to_string())?);

@@ -20,7 +20,7 @@ const CANDIDATES_COUNTED: usize = 4;
 /// The search for the part that works gives up after this many damaged objects. Each takes a restore.
 const DAMAGES_MAX: usize = 8;
 
-/// The question to a backup.
+/// The state that a restore asks of a backup, and where to build it.
 #[derive(Clone, Copy)]
 pub struct Wanted<'a> {
     pub target: Target,
@@ -64,18 +64,19 @@ impl Source {
         let Wanted { target, selector, checks_hash, dir, interrupt } = wanted;
         let scratch = Scratch::new(dir)?;
         let chains = Chain::load_all(&self.archive)?;
-        let mut outcome = self.replay_among(&chains, (target, selector), checks_hash, scratch, interrupt);
+        let mut outcome = self.replay_among(&chains, target, selector, checks_hash, scratch, interrupt);
+
         if let Err(Error::Choice(candidates)) = &mut outcome {
             complain!("The store holds several histories. Counting their keys; Ctrl-C skips that.");
             for candidate in candidates.iter_mut().take(CANDIDATES_COUNTED) {
                 let replay = |scratch| {
-                    self.replay_among(&chains, (target, &candidate.selector()), false, scratch, interrupt)
-                        .ok()
+                    self.replay_among(&chains, target, &candidate.selector(), false, scratch, interrupt).ok()
                 };
                 let found = Scratch::new(dir).ok().and_then(replay);
                 candidate.keys = found.map(|found| found.replica.state().mvcc().keys_of_clients() as u64);
             }
         }
+
         Ok(self.describe(outcome?, &chains, selector))
     }
 
@@ -90,6 +91,7 @@ impl Source {
         };
         let unfinished = all.iter().filter(|chain| wanted.selector.is_empty() && chain.is_unfinished());
         let end = chains.iter().chain(unfinished).map(|chain| chain.end().index).max().unwrap_or(u64::MAX);
+
         for _ in 0..DAMAGES_MAX {
             let Some(line) = chains.iter().filter_map(Chain::best_line).max_by_key(Line::reach) else {
                 break;

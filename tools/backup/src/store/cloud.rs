@@ -45,6 +45,7 @@ impl Cloud {
                 "the URL must be {scheme}://BUCKET/PREFIX; variables give the endpoint and the credentials"
             ));
         }
+
         Cloud::new(&Settings::read(scheme, may_ask_instance)?, bucket, prefix)
     }
 
@@ -55,6 +56,7 @@ impl Cloud {
         let secrets = settings.secrets();
         let bucket =
             bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
+
         Ok(Cloud {
             bucket,
             prefix,
@@ -87,11 +89,13 @@ impl Cloud {
                 .block_on(request())
                 .map_err(|error| described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets));
             self.is_confirmed.fetch_or(outcome.as_ref().err().is_none_or(Error::is_busy), Ordering::Relaxed);
+
             let may_wait = self.waits_out_outages && self.is_confirmed.load(Ordering::Relaxed);
             let error = match outcome {
                 Err(error) if may_wait && error.cause == Cause::Failure => error,
                 outcome => return outcome,
             };
+
             let since = first_failure.get_or_insert_with(|| {
                 cobra::complain!("Will try again for {} s: {error}", OUTAGE_MAX.as_secs());
                 Instant::now()
@@ -133,6 +137,7 @@ impl Store for Cloud {
             let name = object.location.as_ref().strip_prefix(path.as_ref()).unwrap_or_default();
             (name.trim_start_matches('/').to_owned(), object.size)
         };
+
         self.run("list", &path, async || {
             let objects = match after {
                 "" => self.bucket.list(Some(&path)),

@@ -41,6 +41,7 @@ impl Directory {
         if create_folder(folder)? {
             File::open(&self.0)?.sync_all()?;
         }
+
         // Another host may write the same object meanwhile.
         let mut partial = path.as_os_str().to_owned();
         partial.push(format!(".{:016x}{PARTIAL}", RandomState::new().hash_one(())));
@@ -48,6 +49,7 @@ impl Directory {
         if is_shared(folder) {
             let _fixed_by_the_mount = file.set_permissions(Permissions::from_mode(SHARED_FILE_MODE));
         }
+
         let written =
             file.write_all(content).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&partial, path));
         written.inspect_err(|_| drop(fs::remove_file(&partial)))?;
@@ -99,6 +101,7 @@ impl Store for Directory {
         for name in doomed.iter().chain(&partial) {
             if_present(fs::remove_file(folder.join(name))).map_err(failed("delete in", &folder))?;
         }
+
         let _not_empty = fs::remove_dir(&folder);
         Ok(())
     }
@@ -116,6 +119,7 @@ fn create_folder(path: &Path) -> io::Result<bool> {
         Err(error) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => return Ok(false),
         created => created?,
     }
+
     if is_shared {
         // The umask has narrowed the mode.
         let _fixed_by_the_mount = fs::set_permissions(path, Permissions::from_mode(mode));
@@ -145,6 +149,7 @@ fn failed(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
             ErrorKind::PermissionDenied => Cause::Denied,
             _ => Cause::Failure,
         };
+
         let mut detail = os_error(&error);
         if cause == Cause::Denied {
             detail = format!("{} ({detail})", access_advice(path, geteuid().as_raw()));

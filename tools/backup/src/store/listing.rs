@@ -5,12 +5,19 @@ use object_store::path::Path;
 
 use super::refusal::element;
 
-/// The elements of S3, Google and Azure for one entry and for its name, and whether the entry is a folder.
-const ENTRIES: [(&str, &str, bool); 4] = [
-    ("Contents", "Key", false),
-    ("CommonPrefixes", "Prefix", true),
-    ("Blob", "Name", false),
-    ("BlobPrefix", "Name", true),
+/// The XML elements for one entry of a listing, and for its name.
+struct EntryTags {
+    tag: &'static str,
+    name_tag: &'static str,
+    is_folder: bool,
+}
+
+/// S3 and Google use the first two, and Azure the others.
+const ENTRIES: [EntryTags; 4] = [
+    EntryTags { tag: "Contents", name_tag: "Key", is_folder: false },
+    EntryTags { tag: "CommonPrefixes", name_tag: "Prefix", is_folder: true },
+    EntryTags { tag: "Blob", name_tag: "Name", is_folder: false },
+    EntryTags { tag: "BlobPrefix", name_tag: "Name", is_folder: true },
 ];
 
 pub fn is_requested(query: &str) -> bool {
@@ -20,7 +27,7 @@ pub fn is_requested(query: &str) -> bool {
 /// Works on the text, since a listing with control characters is no valid XML.
 pub fn without_odd_names(listing: &[u8]) -> String {
     let mut xml = String::from_utf8_lossy(listing).into_owned();
-    for (tag, name_tag, is_folder) in ENTRIES {
+    for EntryTags { tag, name_tag, is_folder } in ENTRIES {
         let start = format!("<{tag}>");
         let end = format!("</{tag}>");
         let is_odd = |entry| !element(entry, name_tag).is_some_and(|name| is_usable(name, is_folder));

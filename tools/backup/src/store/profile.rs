@@ -11,6 +11,7 @@ pub fn credentials(file: &str, profile: &str) -> Vec<(String, String)> {
     let lines = file.trim_start_matches('\u{feff}').lines().map(str::trim);
     let section =
         lines.skip_while(|line| !is_heading(line)).skip(1).take_while(|line| !line.starts_with('['));
+
     let pairs = section
         .filter_map(|line| line.split_once('='))
         .map(|(name, value)| (name.trim().to_lowercase(), value.trim().to_owned()));

@@ -93,6 +93,7 @@ impl Error {
     pub fn of_response(operation: String, text: &str, secrets: &[String]) -> Error {
         let lower = text.to_lowercase();
         let sign = SIGNS.iter().find(|(_, words)| words.iter().any(|word| lower.contains(word)));
+
         let mut detail = match (element(text, "Code"), element(text, "Message")) {
             (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
             // Azure's signature is in the query of the request's URL, and a long path would crowd out the cause.
@@ -106,11 +107,14 @@ impl Error {
                 .collect::<Vec<_>>()
                 .join(" "),
         };
+
+        // Before the text is cut: a part of a secret would no longer match.
         for secret in secrets {
             detail = detail.replace(secret, "[hidden]");
         }
         let mut detail: String =
             detail.chars().map(|c| if c.is_control() { ' ' } else { c }).take(DETAIL_CHARS_MAX).collect();
+
         let cause = sign.map_or(Cause::Failure, |(cause, _)| *cause);
         if cause == Cause::Denied {
             detail = format!(

@@ -21,33 +21,44 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A variable holds a credential if its name has one of these parts.
 const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 
-/// For each scheme, the prefix of its variables, and the sets of them of which one gives credentials.
-const CLOUDS: [(&str, &str, &[&[&str]]); 3] = [
-    (
-        "s3",
-        "AWS_",
-        &[
+struct Provider {
+    scheme: &'static str,
+    /// The prefix of its environment variables.
+    prefix: &'static str,
+    /// Any one of these sets of variables gives credentials.
+    credentials: &'static [&'static [&'static str]],
+}
+
+const PROVIDERS: [Provider; 3] = [
+    Provider {
+        scheme: "s3",
+        prefix: "AWS_",
+        credentials: &[
             &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
             &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
             &["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
             &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
         ],
-    ),
-    (
-        "gs",
-        "GOOGLE_",
-        &[&["GOOGLE_APPLICATION_CREDENTIALS"], &["GOOGLE_SERVICE_ACCOUNT"], &["GOOGLE_SERVICE_ACCOUNT_KEY"]],
-    ),
-    (
-        "az",
-        "AZURE_",
-        &[
+    },
+    Provider {
+        scheme: "gs",
+        prefix: "GOOGLE_",
+        credentials: &[
+            &["GOOGLE_APPLICATION_CREDENTIALS"],
+            &["GOOGLE_SERVICE_ACCOUNT"],
+            &["GOOGLE_SERVICE_ACCOUNT_KEY"],
+        ],
+    },
+    Provider {
+        scheme: "az",
+        prefix: "AZURE_",
+        credentials: &[
             &["AZURE_STORAGE_ACCOUNT_KEY"],
             &["AZURE_STORAGE_SAS_TOKEN"],
             &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_CLIENT_SECRET"],
             &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE"],
         ],
-    ),
+    },
 ];
 
 pub struct Settings {
@@ -58,12 +69,14 @@ pub struct Settings {
 
 impl Settings {
     pub fn read(scheme: &str, may_ask_instance: bool) -> Result<Settings, String> {
-        let Some((scheme, prefix, credentials)) = CLOUDS.into_iter().find(|(known, ..)| *known == scheme)
+        let Some(Provider { scheme, prefix, credentials }) =
+            PROVIDERS.into_iter().find(|known| known.scheme == scheme)
         else {
             return Err(format!(
                 "unknown kind of store {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"
             ));
         };
+
         // An empty variable counts as unset. A Kubernetes secret that was made from a file often ends with a newline.
         let all = std::env::vars_os().map(|(name, value)| {
             (name.to_string_lossy().into_owned(), value.to_string_lossy().trim().to_owned())
@@ -72,6 +85,7 @@ impl Settings {
         let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
         let mut settings = Settings { scheme, variables, retry };
+
         let is_complete = |settings: &Settings| {
             credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()))
         };
@@ -100,13 +114,17 @@ impl Settings {
                 .and_then(|home| std::fs::read(home.join(".aws/credentials")).ok())
                 .unwrap_or_default(),
         };
+
         let found = profile::credentials(
             &String::from_utf8_lossy(&file),
             self.get("AWS_PROFILE").unwrap_or("default"),
         );
-        if let Some(name) = self.get("AWS_PROFILE").filter(|_| found.is_empty()) {
+        if found.is_empty()
+            && let Some(name) = self.get("AWS_PROFILE")
+        {
             return Err(format!("the shared credentials file has no keys for AWS_PROFILE {name:?}"));
         }
+
         self.variables.extend(found.into_iter().map(|(name, value)| (name.to_uppercase(), value)));
         Ok(())
     }
@@ -130,6 +148,7 @@ impl Settings {
         };
         let tls =
             tls::Connector::new(tls, &["http/1.1"]).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
+
         let connector = Connector(tls);
         let retry = self.retry.clone();
         Ok(match self.scheme {
@@ -176,10 +195,12 @@ impl Settings {
                 return Err(format!("{name} holds a space, or a character that is not ASCII"));
             }
         }
+
         let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]
             .into_iter()
             .find_map(|name| self.get(name));
-        let url = endpoint.map(|text| text.parse::<http::Uri>().ok().filter(|_| !text.contains(['@', '?'])));
+        let url = endpoint
+            .map(|text| if text.contains(['@', '?']) { None } else { text.parse::<http::Uri>().ok() });
         let is_http = match url.as_ref().map(|url| url.as_ref().and_then(http::Uri::scheme_str)) {
             Some(Some("http")) => true,
             Some(Some("https")) | None => false,
@@ -187,6 +208,7 @@ impl Settings {
                 return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into());
             }
         };
+
         // Not every store has `DeleteObjects`, and the responses of those that lack it differ.
         let builder = AmazonS3Builder::new().with_allow_http(is_http).with_disable_bulk_delete(true);
         match self.get("AWS_REQUEST_CHECKSUM_CALCULATION").map(str::to_lowercase).as_deref() {

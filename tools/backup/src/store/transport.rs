@@ -39,6 +39,7 @@ impl Connector {
         let option = |key| options.get_config_value(&key);
         let allows_http = option(ClientConfigKey::AllowHttp)
             .is_some_and(|text| notation::parse_bool(&text).unwrap_or(false));
+
         let mut builder = Client::builder()
             .user_agent("quorate")
             .tls_backend_preconfigured(Arc::unwrap_or_clone(self.0.config()))
@@ -72,6 +73,7 @@ impl HttpService for Transport {
         let (mut head, body) = request.into_parts();
         let is_listing = head.uri.query().is_some_and(listing::is_requested);
         let content = body.collect().await?.to_bytes();
+
         let progress = Arc::new(Notify::new());
         let drain_seconds = content.len().min(BUFFERED_BYTES_MAX) / BYTES_PER_SECOND_MIN;
         let body = if content.len() > PIECE_BYTES {
@@ -80,9 +82,11 @@ impl HttpService for Transport {
         } else {
             content.into()
         };
+
         let request = http::Request::from_parts(head, body).try_into().map_err(failed)?;
         let limit = STALL_TIMEOUT + Duration::from_secs(drain_seconds as u64);
         let mut response = unless_stalled(self.0.execute(request), &progress, limit).await?;
+
         let mut content = Vec::new();
         while let Some(piece) = unless_stalled(response.chunk(), &progress, STALL_TIMEOUT).await? {
             content.extend_from_slice(&piece);
@@ -129,6 +133,7 @@ fn failed(error: reqwest::Error) -> HttpError {
     {
         root = cause;
     }
+
     let text = root.downcast_ref().map_or_else(|| root.to_string(), tls::error_text);
     HttpError::new_boxed(HttpErrorKind::Request, text.into())
 }

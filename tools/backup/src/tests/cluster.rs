@@ -238,7 +238,7 @@ impl Cluster {
             let node = &mut self.nodes[n];
             let wal = node.wal.as_mut().unwrap();
             entries.iter().for_each(|entry| wal.append_entry(entry));
-            node.last = node.last + count;
+            node.last += count;
             node.commit = node.matching;
             wal.append_state(&HardState::new(self.term, 0, node.commit));
             wal.sync().unwrap();
@@ -385,7 +385,7 @@ impl Cluster {
     pub fn probe(&mut self, n: usize, time: Timestamp) -> Option<Probe> {
         let commit = self.commit();
         let term = self.history().last().unwrap().term();
-        let applied = self.rng.percent(70).then_some((commit, term));
+        let applied = self.rng.percent(70).then_some(follow::EntryId { index: commit, term });
         let revision = self.replica().revision();
         let probe = Probe {
             cluster_id: self.id,
@@ -418,7 +418,8 @@ impl Cluster {
     pub fn peer_hashes(&mut self, n: usize, revision: i64) -> Vec<Option<Hash>> {
         let ask = |peer: usize| {
             let Node { is_connected, is_outvoted, .. } = self.nodes[peer];
-            self.hash(peer, revision).filter(|_| is_connected && !is_outvoted)
+            let hash = self.hash(peer, revision);
+            if is_connected && !is_outvoted { hash } else { None }
         };
         (0..MEMBERS).filter(|peer| *peer != n).map(ask).collect()
     }

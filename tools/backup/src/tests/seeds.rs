@@ -38,7 +38,10 @@ fn upheaval(cluster: &mut Cluster, kind: u64, n: usize) {
 
 fn strike(world: &mut World) {
     let writing = world.writing();
-    let n = world.rng.try_pick(&writing).copied().filter(|_| world.rng.percent(70));
+    let n = match world.rng.try_pick(&writing).copied() {
+        Some(n) if world.rng.percent(70) => Some(n),
+        _ => None,
+    };
     let n = n.unwrap_or(world.rng.below(MEMBERS as u64) as usize);
     let fault = world.rng.below(20);
     let number = world.rng.below(4);
@@ -129,8 +132,8 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
                 .iter()
                 .for_each(|line| check(&world, line).unwrap_or_else(|fault| panic!("seed {seed}: {fault}")));
             takeovers += sound.iter().filter(|line| line.first().writer != line.last().writer).count();
-            lines = lines + sound.len();
-            forks = forks + sound.len().saturating_sub(1);
+            lines += sound.len();
+            forks += sound.len().saturating_sub(1);
         }
         histories += world.shared().cluster.histories.len() - 1;
     }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     catalog::{Chain, histories},
-    format::name::{ChainName, Kind, Note, Object},
+    format::name::{ChainName, End, Kind, Note, Object},
     retention::{self, Retention},
 };
 
@@ -23,13 +23,14 @@ pub enum Finding {
     Unknown,
     /// A verification has failed.
     Damaged,
+    /// The store has lost objects of the line.
     Incomplete,
 }
 
 /// The writer's newest chain.
 pub struct Own {
     pub chain: ChainName,
-    /// A full store may not have taken them.
+    /// The chain's notes, which a full store may have refused.
     pub notes: Vec<Note>,
     /// The end of its line, once the chain is whole.
     pub tip: Option<Object>,
@@ -40,17 +41,20 @@ pub fn run(cx: &Context, own: &Own) -> Finding {
     let Some(mut chains) = cx.check(Activity::Survey, Chain::load_all(&cx.archive)) else {
         return Finding::Unknown;
     };
+
     let holds = |chain: &Chain, tip: Object| {
         chain.objects().any(|object| *object == tip) && chain.line(tip).flaw.is_none()
     };
     let is_incomplete = own.tip.is_some_and(|tip| !chains.iter().any(|chain| holds(chain, tip)));
     if is_incomplete {
-        // A standby lists only the ends of the chain.
+        // A standby lists only the base and the end of a chain, so it learns of a loss in between from this note.
         cx.check(Activity::Note, cx.archive.note(own.chain, Note::Unsound(cx.host.now())));
     }
+
     if let Some(retention) = cx.settings.retention {
         expire(cx, retention, &mut chains, own);
     }
+
     match own.tip {
         _ if is_incomplete => Finding::Incomplete,
         Some(tip) if cx.settings.verifies => verify(cx, unverified(&chains, tip), tip),
@@ -59,6 +63,8 @@ pub fn run(cx: &Context, own: &Own) -> Finding {
 }
 
 fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own) {
+    // Count the notes that a full store has refused. Without them, this chain would have no link to the old ones, and
+    // retention could free no space.
     let mut noted =
         chains.extract_if(.., |chain| chain.name == own.chain).next().unwrap_or(Chain::empty(own.chain));
     noted.add(
@@ -70,18 +76,22 @@ fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own
             .collect(),
     );
     chains.push(noted);
+
     let histories = histories(&*chains);
     let now = cx.host.now();
     // A cluster that a restore has replaced deletes nothing.
     let Some(history) = histories.iter().find(|history| history[0].holds(own.chain)) else { return };
+
     let mut expired = retention.expired(history, now);
     expired.retain(|chain| *chain != own.chain);
     if !expired.is_empty()
         && !own.is_store_full
         && retention.follows_gap(history, now, cx.settings.base_interval)
     {
-        return log::info!(target: LOGGER, chains = expired.len(); "keeping the expired chains for one base interval after a long gap");
+        log::info!(target: LOGGER, chains = expired.len(); "keeping the expired chains for one base interval after a long gap");
+        return;
     }
+
     for &chain in &expired {
         let deleted = retention::check_heir(&cx.archive, chains, chain, &expired)
             .and_then(|()| retention::delete(&cx.archive, chains, chain));
@@ -101,6 +111,7 @@ fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> Finding {
             Verification::Failed(_) => Finding::Unknown,
             _ => Finding::Sound,
         });
+
         if let Verification::Damaged(reason) | Verification::Failed(reason) = verification {
             cx.reports.on_failure(
                 Activity::Verification,
@@ -116,10 +127,19 @@ fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> Finding {
     finding
 }
 
+/// A line that has a hash to compare.
+struct Verifiable {
+    tip: Object,
+    is_own: bool,
+    reach: End,
+    is_done: bool,
+}
+
 /// Returns the tips to verify, newest first. A chain is verified once it has a hash, and again when it has ended.
 fn unverified(chains: &[Chain], tip: Object) -> Vec<Object> {
     let history =
         histories(chains).into_iter().find(|history| history.iter().any(|era| era.holds(tip.chain)));
+
     let mut candidates = Vec::new();
     for chain in history
         .into_iter()
@@ -131,15 +151,16 @@ fn unverified(chains: &[Chain], tip: Object) -> Vec<Object> {
         let line = if is_own { Some(chain.line(tip)) } else { chain.best_line() };
         if let Some(line) = line.filter(|line| !line.is_unsound && !line.hashes().is_empty()) {
             let is_done = if is_own { chain.verified().is_some() } else { line.is_verified_to_end() };
-            candidates.push(((is_own, line.reach()), line.tip(), is_done));
+            candidates.push(Verifiable { tip: line.tip(), is_own, reach: line.reach(), is_done });
         }
     }
-    candidates.sort_by_key(|(rank, ..)| *rank);
+
+    candidates.sort_by_key(|candidate| (candidate.is_own, candidate.reach));
     candidates
         .iter()
         .rev()
         .take(CHAINS_VERIFIED)
-        .filter(|(.., is_done)| !is_done)
-        .map(|(_, end, _)| *end)
+        .filter(|candidate| !candidate.is_done)
+        .map(|candidate| candidate.tip)
         .collect()
 }

@@ -1,4 +1,4 @@
-//! The surroundings that a writer shares with its jobs.
+//! The host, member, store and settings that a writer shares with its background jobs.
 
 use std::{
     path::PathBuf,
@@ -62,12 +62,13 @@ pub struct Settings {
     pub work_dir: PathBuf,
     /// A chain of this age gets a successor.
     pub base_interval: SignedDuration,
-    /// So does a chain whose log is larger than its base and than this, in stored bytes.
+    /// A chain also gets a successor once its log is larger than its base and than this, in stored bytes.
     pub log_bytes_min: u64,
     /// The most bytes in an object before compression, but for its last entry. A multiple of 512.
     pub object_bytes: usize,
     pub retention: Option<Retention>,
-    /// A cluster that has written more log objects than this since a restore was copied by it, and not replaced.
+    /// If the old cluster writes more log objects than this after a restore, the restored cluster counts as a copy of
+    /// it, and not as its replacement.
     pub switch_logs_max: usize,
     /// True if a chain without a key may follow an encrypted one.
     pub may_drop_key: bool,
@@ -99,10 +100,10 @@ impl Context {
     /// Refuses to go on in plain text by mistake. `chains` has the oldest first.
     pub fn check_key(&self, chains: &[ChainName]) -> Result<(), Error> {
         let is_plain = self.archive.keys.id().is_none() && !self.settings.may_drop_key;
-        chains
-            .last()
-            .filter(|chain| is_plain && chain.key.is_some())
-            .map_or(Ok(()), |chain| Err(Error::KeyForgotten(chain.to_string())))
+        match chains.last() {
+            Some(newest) if is_plain && newest.key.is_some() => Err(Error::KeyForgotten(newest.to_string())),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Finds the evidence that this host's cluster continues other chains, as notes for its own chain.
+//! Finds out which older chains this host's cluster continues, and records that as [`Note`]s in its own chain.
+//! Retention and restores treat chains without such a link as those of unrelated clusters.
 //!
 //! | evidence | shows |
 //! |---|---|
@@ -27,7 +28,7 @@ const LINES_SOUGHT: usize = 3;
 /// The log objects of a line that are tried, counted from its end. A forced start may have dropped the last entries.
 const ANCHORS_SOUGHT: [usize; 4] = [0, 1, 4, 16];
 
-/// The beginning of a chain.
+/// All that a shipper needs to start a chain.
 pub struct Founding {
     pub base: Base,
     pub tail: Tail,
@@ -90,7 +91,9 @@ pub fn found(cx: &Context, rival: Option<ChainName>, is_suspect: bool) -> Result
     let recoveries = cx.host.recoveries();
     let start = Start { index: probe.commit, revision: probe.revision };
     let followed = followed(cx, &eras, &probe, &identity, start);
-    // The evidence must be from the log of the base.
+
+    // Fails if a restore has replaced the log meanwhile. The evidence above would then be about another cluster than
+    // the base.
     end.advance()?;
     let (base, tail) = Base::take(&*cx.member, &cx.log, &cx.settings.work_dir)?;
 
@@ -110,6 +113,7 @@ pub fn found(cx: &Context, rival: Option<ChainName>, is_suspect: bool) -> Result
     }
     notes.extend(identity.tokens().map(Note::Directory));
     notes.push(Note::Traced);
+
     let earliest = eras.last().and_then(|era| era.end.time.checked_add(SignedDuration::from_millis(1)).ok());
     let started = earliest.map_or(base.time, |earliest| earliest.max(base.time));
     Ok(Founding { base, tail, started, notes })
@@ -125,6 +129,7 @@ pub fn missing_notes(
 ) -> Option<Vec<Note>> {
     let mut end = cx.log.end().ok()?;
     let line = own.lines().into_iter().find(|line| is_in_log(cx, line, probe, &[0]))?;
+
     let identity = identity.missing_in(own);
     let start = Start { index: line.first().last.index, revision: line.first().revision };
     let mut notes: Vec<Note> = followed(cx, &eras(recent.iter().copied()), probe, &identity, start)
@@ -132,17 +137,20 @@ pub fn missing_notes(
         .filter(|era| !era.holds(own.name))
         .filter_map(|era| era.note_for(Relation::Same))
         .collect();
+
     let recoveries = if identity.directory.is_some() { cx.host.recoveries() } else { Vec::new() };
     if !recoveries.is_empty() {
         // Any chain may hold entries that the recovery has dropped, and not only a recent one.
         let all = Chain::load_all(&cx.archive).ok()?;
         notes.extend(recovered(&eras(&all), &recoveries));
     }
+
     notes.extend(identity.tokens().map(Note::Directory));
+    // The evidence is void if the member's log was replaced meanwhile.
     end.advance().ok().map(|()| notes)
 }
 
-/// The eras of this cluster.
+/// Returns the eras that this cluster is proved to continue.
 fn followed<'a>(
     cx: &Context,
     eras: &'a [Era<'a>],
@@ -150,13 +158,14 @@ fn followed<'a>(
     identity: &Identity,
     start: Start,
 ) -> Vec<&'a Era<'a>> {
-    // A directory may have been emptied in place.
+    // A directory that was emptied in place keeps its token, but its revision falls.
     let previous = |token| {
         newest_with(eras, token).filter(|chain| chain.root().is_some() && chain.revision() <= start.revision)
     };
     let witnessed = identity.witnesses.iter().copied().filter_map(previous);
     let mut known: Vec<&Chain> = witnessed.filter(|chain| chain.end().index <= start.index).collect();
     known.extend(identity.directory.and_then(previous));
+
     let is_followed = |era: &&Era<'_>| {
         let mut lines = era.lines();
         lines.sort_by_key(|line| line.last().last.index);
@@ -171,12 +180,13 @@ fn newest_with<'a>(eras: &[Era<'a>], token: u64) -> Option<&'a Chain> {
     chains.filter(|chain| chain.has(Note::Directory(token))).max_by_key(|chain| chain.name)
 }
 
-/// Follows the era from which the cluster was last recovered. If the survivor was stale, that era stays a history of its own,
-/// so that no writer deletes the dropped entries.
+/// Returns the link to the era from which the cluster was last recovered. There is none if the surviving member lacked
+/// some of its entries, so that retention never deletes the only copy of those.
 fn recovered(eras: &[Era<'_>], recoveries: &[Recovery]) -> Option<Note> {
     let (recovery, chain) =
         recoveries.iter().rev().find_map(|it| Some((it, newest_with(eras, it.directory)?)))?;
     let era = eras.iter().find(|era| era.holds(chain.name))?;
+
     let mut stretches = era.chains.iter().flat_map(|chain| chain.logs()).map(|log| log.stretch());
     // A log holds every committed entry whose term and index are at most those of its last.
     let has_all = stretches.all(|shipped| {
@@ -193,6 +203,7 @@ fn recovered_unseen(recovery: &Recovery, time: Timestamp) -> Note {
     Note::Replaces { token: recovery.directory, end, is_source: true }
 }
 
+/// True if the member's log holds one of the line's [`Line::anchors`]. `anchors` says which to try, 0 being the newest.
 fn is_in_log(cx: &Context, line: &Line, probe: &Probe, anchors: &[usize]) -> bool {
     let mut entries: Vec<_> = line.anchors().map(|anchor| anchor.stretch().last).collect();
     entries.dedup();
@@ -201,7 +212,7 @@ fn is_in_log(cx: &Context, line: &Line, probe: &Probe, anchors: &[usize]) -> boo
     line.chain().cluster_id == probe.cluster_id && sought.any(|entry| Tail::after(&cx.log, *entry).is_ok())
 }
 
-/// The operator has chosen the label's source, so the restored cluster replaces every era that has ended soon after.
+/// Returns the notes for the eras that a restored cluster replaces: those that have ended soon after the restore.
 fn replaced(cx: &Context, chains: &[Chain], label: &Label, rival: Option<ChainName>) -> Vec<Note> {
     let holds = |era: &Era<'_>, chain: Option<ChainName>| chain.is_some_and(|chain| era.holds(chain));
     let has_ended =
@@ -209,7 +220,8 @@ fn replaced(cx: &Context, chains: &[Chain], label: &Label, rival: Option<ChainNa
     let (source, others): (Vec<_>, Vec<_>) = histories(chains)
         .into_iter()
         .partition(|history| history.iter().any(|era| holds(era, label.source())));
-    // The label stays in the database. It is no decision against an era that has begun after the restore.
+
+    // The label stays in the database for good, but says nothing about an era that has begun after the restore.
     let is_later = |era: &Era<'_>| {
         let logs: usize = era.chains.iter().map(|chain| chain.logs().count()).sum();
         !era.is_unfinished() && !holds(era, label.source()) && label.logs_since(era) == logs
@@ -217,6 +229,7 @@ fn replaced(cx: &Context, chains: &[Chain], label: &Label, rival: Option<ChainNa
     if source.is_empty() || source.iter().flatten().any(|era| !has_ended(&era) || is_later(era)) {
         return Vec::new();
     }
+
     let passed = others
         .iter()
         .flatten()
@@ -232,6 +245,7 @@ fn replaced_unseen(label: &Label, time: Timestamp) -> Vec<Note> {
         end: End { time, index: u64::MAX },
         is_source: Some(chain) == label.source(),
     };
+
     label
         .newest_chains()
         .filter(|chain| label.is_choice && Some(*chain) != label.source())

@@ -1,4 +1,4 @@
-//! The writer's knowledge of whether its chain can be restored. It sets the metric, and retires a chain that cannot.
+//! Tracks whether the writer's chain can be restored. Sets the metric, and asks for a new base if it cannot.
 
 use std::time::Duration;
 
@@ -18,11 +18,17 @@ const LOSS_PAUSE: Duration = Duration::from_secs(300);
 pub struct Health {
     /// See [`CONFIRMATION`].
     confirmed_until: Duration,
-    /// The chain's last log object, and the time at which it was stored.
-    last_stored: Option<(Digest, Duration)>,
+    last_stored: Option<StoredTip>,
     /// The time at which a chain was last found to be damaged, and to be incomplete.
     last_damage: Option<Duration>,
     last_loss: Option<Duration>,
+}
+
+/// The chain's last log object, and the uptime at which it was stored.
+#[derive(Clone, Copy)]
+struct StoredTip {
+    digest: Digest,
+    at: Duration,
 }
 
 impl Health {
@@ -32,14 +38,15 @@ impl Health {
 
     /// Returns true if the chain must be listed again: another host may have deleted it while it stood still.
     pub fn on_tip(&mut self, tip: Digest, now: Duration) -> bool {
-        if self.last_stored.is_some_and(|(last, _)| last == tip) {
+        if self.last_stored.is_some_and(|last| last.digest == tip) {
             return false;
         }
-        let has_stood_still = self.last_stored.is_none_or(|(_, time)| now > time + STALE);
+
+        let has_stood_still = self.last_stored.is_none_or(|last| now > last.at + STALE);
         if has_stood_still {
             self.confirmed_until = now;
         }
-        self.last_stored = Some((tip, now));
+        self.last_stored = Some(StoredTip { digest: tip, at: now });
         has_stood_still
     }
 
@@ -56,6 +63,7 @@ impl Health {
         if !shipper.is_sound() {
             return;
         }
+
         let (last, pause, reason) = match finding {
             Finding::Sound | Finding::Unknown => return,
             Finding::Damaged => (&mut self.last_damage, DAMAGE_PAUSE, "a verification has failed"),
@@ -63,11 +71,13 @@ impl Health {
                 (&mut self.last_loss, LOSS_PAUSE, "objects of the chain have disappeared from the store")
             }
         };
+
         let now = cx.host.uptime();
         let due = last.replace(now).map_or(now, |last| now.max(last + pause));
         cx.reports.on_gap(shipper.tip(), reason);
         shipper.condemn();
         shipper.retire_by(due);
+
         if due > now {
             log::warn!(
                 target: LOGGER, seconds = (due - now).as_secs();

@@ -1,10 +1,16 @@
-//! Lists the store, and advises a host to stand by, to continue a line, or to begin a chain.
+//! Chooses the one host that writes the backup.
 //!
-//! A line is *active* while its tip keeps changing, by this host's own clock. A host stands by only for an active line
-//! whose last entry is in its member's log. If two hosts write, the one with the higher member ID stands down. A host does not
-//! begin beside an active line of another cluster, and if two clusters write, the one with the newer chain stands down.
+//! There is no lock, and the hosts exchange no messages. Each lists the store in *rounds*, and applies the same rules. A
+//! writer stores a log object every few seconds, which serves as its heartbeat: it is *active* until none has appeared
+//! for [`STALE`], by the observer's own clock. Two writers at once cost only space, since no object is ever overwritten.
 //!
-//! A survey refreshes the [`Listing`], sorts its lines by [`Kinship`], and passes these facts to [`decide`].
+//! 1. A standby stays one while a writer of its cluster is active. Otherwise it takes over.
+//! 2. Between two writers of one cluster, a restorable chain wins, and then the lower member ID.
+//! 3. A standby does not take over while another cluster writes to the store.
+//! 4. Between the writers of two clusters, the older chain wins.
+//!
+//! A round refreshes the [`Listing`], asks [`Kinship`] which cluster each active writer belongs to, and passes
+//! that to [`decide`], which has the rules. [`Takeover`] then chooses between resuming a chain and starting one.
 
 mod advice;
 mod decision;
@@ -39,6 +45,7 @@ use listing::{Listing, Scope};
 use rival::Rival;
 use takeover::Takeover;
 
+/// The state that one host keeps from round to round.
 #[derive(Default)]
 pub struct Lookout {
     listing: Listing,
@@ -47,10 +54,17 @@ pub struct Lookout {
     /// See [`Facts::unsure_surveys`].
     unsure_surveys: u64,
     rival: Option<Rival>,
-    /// The writer for which this host stands by.
+    /// The member ID of the writer for which this host stands by, so that only a change is logged.
     deferring_to: Option<u64>,
-    /// The chain that has got this host's notes, the newest chain at that time, and the tokens in the notes.
-    noted: Option<(ChainName, ChainName, Identity)>,
+    noted: Option<NoteInputs>,
+}
+
+/// The inputs from which this host has last stored its notes. Only a change in them calls for more notes.
+#[derive(PartialEq)]
+struct NoteInputs {
+    chain: ChainName,
+    newest_chain: ChainName,
+    identity: Identity,
 }
 
 impl Lookout {
@@ -59,10 +73,13 @@ impl Lookout {
         self.rival.as_ref().filter(|rival| rival.is_lasting()).map(|rival| rival.chain)
     }
 
+    /// Runs one round. It blocks on the store and the member.
     pub fn survey(&mut self, cx: &Context, role: Role) -> Result<Advice, Error> {
+        // A host that may not list the store cannot see other writers, so it always writes its own chains.
         if cx.settings.is_write_only {
             return Ok(Advice::Found);
         }
+
         let Some((probe, active)) = self.observe(cx, role)? else { return Ok(Advice::Wait) };
         self.rival = Rival::observe(self.rival.take(), active.growing, cx);
         self.unsure_surveys = if active.has_unknown { self.unsure_surveys + 1 } else { 0 };
@@ -101,12 +118,14 @@ impl Lookout {
     fn observe(&mut self, cx: &Context, role: Role) -> Result<Option<(Probe, Active)>, Error> {
         if self.listing.scope == Scope::Newest {
             let Some((probe, active)) = self.list(cx, role)? else { return Ok(None) };
-            // Without a link, this host may be the only one that can tell which chain the peer's follows.
+            // The newest chain is enough to stand by. But if it names no predecessor, the older chains are needed too:
+            // this host may be the only one that can add that link.
             if prevailing_peer(&active, role, probe.member_id).is_some_and(|peer| peer.is_linked) {
                 return Ok(Some((probe, active)));
             }
             self.listing.scope = Scope::Widened;
         }
+
         let observed = self.list(cx, role)?;
         if observed.is_some() {
             self.listing.scope = Scope::Recent;
@@ -116,7 +135,8 @@ impl Lookout {
 
     fn list(&mut self, cx: &Context, role: Role) -> Result<Option<(Probe, Active)>, Error> {
         self.listing.refresh(cx, role.chain())?;
-        // The probe follows the listing, so its commit index covers every line of this history.
+        // Probe after listing. The commit index then covers every listed entry of this cluster, so an entry beyond it
+        // must be another cluster's.
         let Ok(probe) = cx.member.probe() else { return Ok(None) };
         let active = self.kinship.active_lines(cx, &self.listing, &probe, role.chain())?;
         Ok(Some((probe, active)))
@@ -129,10 +149,14 @@ impl Lookout {
         }
     }
 
-    /// Adds what this host knows of the descent of its cluster's present chain, again whenever a chain or a token has appeared.
+    /// Links `own`, the chain that this cluster is writing, to the predecessors for which this host has evidence.
     fn add_notes(&mut self, cx: &Context, own: ChainName, probe: &Probe, identity: &Identity) {
         let chains: Vec<&Chain> = self.listing.iter().filter(|chain| !chain.is_unfinished()).collect();
-        let state = chains.last().map(|newest| (own, newest.name, identity.clone()));
+        let state = chains.last().map(|newest| NoteInputs {
+            chain: own,
+            newest_chain: newest.name,
+            identity: identity.clone(),
+        });
         if state != self.noted
             && let Some(chain) = chains.iter().find(|chain| chain.name == own)
             && let Some(notes) = descent::missing_notes(cx, &chains, chain, probe, identity)
@@ -144,9 +168,12 @@ impl Lookout {
 
     fn report(&self, name: ChainName) -> Advice {
         let chain = self.listing.iter().find(|chain| chain.name == name && chain.base().is_ok());
-        let finding = chain.map_or(Finding::Incomplete, |chain| {
-            if chain.unsound().is_some() { Finding::Damaged } else { Finding::Sound }
-        });
+        let finding = match chain {
+            None => Finding::Incomplete,
+            Some(chain) if chain.unsound().is_some() => Finding::Damaged,
+            Some(_) => Finding::Sound,
+        };
+
         let is_base_wanted =
             chain.is_some_and(|chain| chain.notes().any(|note| matches!(note, Note::BaseWanted(_))));
         Advice::Report { chain: name, finding, is_base_wanted }

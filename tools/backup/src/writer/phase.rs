@@ -8,6 +8,7 @@ pub enum Phase {
     #[default]
     StandingBy,
     Writing(Box<Shipper>),
+    /// This host goes on writing the old chain until the new one has its base.
     HandingOver {
         old: Box<Shipper>,
         new: Box<Shipper>,
@@ -60,8 +61,8 @@ impl Phase {
         removed
     }
 
-    /// A new chain becomes whole only once the old one has gone beyond its base. The next writer continues only the new
-    /// chain, so the time between would be missing.
+    /// The last part of a new base waits until the old chain has stored a mark from after that snapshot. A host that
+    /// takes over resumes only the new chain, so the time between the two would otherwise be in neither.
     pub fn may_complete_base(&self) -> bool {
         match self {
             Phase::HandingOver { old, marks, .. } => old.marks_stored() > *marks,
@@ -69,7 +70,8 @@ impl Phase {
         }
     }
 
-    /// An old line that has gone beyond the new base proves that no restore has come in between.
+    /// Records that the new chain continues the old one, once the old one has been extended after the new snapshot. A
+    /// restore in between would have replaced the member's log, and so have ended the old chain.
     pub fn link_chains(&mut self) {
         if self.may_complete_base()
             && let Phase::HandingOver { old, new, .. } = self

@@ -35,6 +35,7 @@ impl Prober {
     pub fn probe(&mut self, cx: &Context) -> Option<Probe> {
         self.due = cx.host.uptime() + PROBE_INTERVAL;
         let probe = cx.member.probe();
+
         // The marks of a member that has restarted may be of another history.
         let has_restarted = match &probe {
             Ok(probe) => self.marks.back().is_some_and(|last| last.index > probe.commit),
@@ -43,8 +44,10 @@ impl Prober {
         if has_restarted {
             self.marks.clear();
         }
+
         let probe = cx.check(Activity::Member, probe)?;
         self.last_success = cx.host.uptime();
+
         if self.marks.len() == MARKS_KEPT {
             self.marks.pop_front();
         }

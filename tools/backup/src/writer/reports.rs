@@ -38,18 +38,24 @@ pub enum Activity {
     Start,
 }
 
-/// The label and the description of each [`Activity`], in its order.
-const ACTIVITIES: [(&str, &str); 10] = [
-    ("member", "asking the member"),
-    ("log", "reading the member's log"),
-    ("snapshot", "saving a snapshot"),
-    ("hash", "asking for a hash"),
-    ("upload", "writing to the store"),
-    ("survey", "examining the store"),
-    ("retention", "deleting an expired chain"),
-    ("verification", "verifying a chain"),
-    ("note", "adding a note to a chain"),
-    ("start", "opening the member and the store"),
+struct ActivityText {
+    /// The value of the metrics' label `activity`.
+    label: &'static str,
+    description: &'static str,
+}
+
+/// In the order of [`Activity`].
+const ACTIVITIES: [ActivityText; 10] = [
+    ActivityText { label: "member", description: "asking the member" },
+    ActivityText { label: "log", description: "reading the member's log" },
+    ActivityText { label: "snapshot", description: "saving a snapshot" },
+    ActivityText { label: "hash", description: "asking for a hash" },
+    ActivityText { label: "upload", description: "writing to the store" },
+    ActivityText { label: "survey", description: "examining the store" },
+    ActivityText { label: "retention", description: "deleting an expired chain" },
+    ActivityText { label: "verification", description: "verifying a chain" },
+    ActivityText { label: "note", description: "adding a note to a chain" },
+    ActivityText { label: "start", description: "opening the member and the store" },
 ];
 
 /// The reason for a failed upload.
@@ -103,7 +109,10 @@ impl Reports {
     /// Returns the error that only a restart can cure, once.
     pub fn take_stuck(&self) -> Option<String> {
         let mut figures = self.figures();
-        figures.stuck.take().inspect(|_| (figures.hopeless, figures.shipped) = Default::default())
+        let reason = figures.stuck.take()?;
+        figures.hopeless = Default::default();
+        figures.shipped = None;
+        Some(reason)
     }
 
     /// If an upload has just failed, returns the reason.
@@ -139,12 +148,13 @@ impl Reports {
     pub fn on_success(&self, activity: Activity) {
         self.figures().hopeless[activity as usize] = None;
         if self.figures().logged[activity as usize].take().is_some() {
-            log::info!(target: LOGGER, "{} works again", ACTIVITIES[activity as usize].1);
+            log::info!(target: LOGGER, "{} works again", ACTIVITIES[activity as usize].description);
         }
     }
 
     pub(super) fn on_error(&self, activity: Activity, error: &Error, now: Duration) {
         self.on_failure(activity, error, now);
+
         let mut figures = self.figures();
         let at = activity as usize;
         if activity == Activity::Upload {
@@ -154,6 +164,7 @@ impl Reports {
             };
             figures.refused = Some((now, refusal));
         }
+
         let stops_shipping = !matches!(activity, Activity::Hash | Activity::Retention | Activity::Note);
         figures.hopeless[at] =
             (stops_shipping && error.needs_restart()).then(|| figures.hopeless[at].unwrap_or(now));
@@ -169,7 +180,7 @@ impl Reports {
         if figures.logged[at].is_none_or(|last| now >= last + REMINDER) {
             figures.logged[at] = Some(now);
             drop(figures);
-            log::warn!(target: LOGGER, error:% = error; "{} has failed; will try again", ACTIVITIES[at].1);
+            log::warn!(target: LOGGER, error:% = error; "{} has failed; will try again", ACTIVITIES[at].description);
         }
     }
 
@@ -184,6 +195,7 @@ impl Reports {
             ),
             None => "+Inf".to_owned(),
         };
+
         for (name, kind, help, value) in [
             (
                 "last_shipped_age_seconds",
@@ -221,12 +233,14 @@ impl Reports {
             head(&mut page, &name, help, kind);
             sample(&mut page, &name, "", value);
         }
+
         let name = "process_start_time_seconds";
         head(&mut page, name, "Start time of the process since unix epoch in seconds.", "gauge");
         sample(&mut page, name, "", now.checked_sub(uptime).unwrap_or(now).as_second());
+
         let name = "quorate_backup_failures_total";
         head(&mut page, name, "Failed attempts, by activity.", "counter");
-        for ((label, _), count) in ACTIVITIES.iter().zip(figures.failures) {
+        for (ActivityText { label, .. }, count) in ACTIVITIES.iter().zip(figures.failures) {
             sample(&mut page, name, &label_text(&["activity"], &[label]), count);
         }
         page

@@ -1,4 +1,4 @@
-//! Decides when the [`chores`] run.
+//! Decides when [`chores`] runs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ impl Schedule {
         self.due = Duration::ZERO;
     }
 
-    /// The chores wait for a new chain to take over, unless the store refuses it.
+    /// Maintenance waits until a new chain is whole, unless uploads fail: retention may have to free space for it.
     pub fn start_if_due(&mut self, cx: &Arc<Context>, phase: &Phase) {
         let now = cx.host.uptime();
         let refusal = cx.reports.refusal(now);
@@ -36,11 +36,13 @@ impl Schedule {
             Phase::HandingOver { new, .. } if refusal.is_some() => new,
             _ => return,
         };
+
         let is_store_full = refusal == Some(Refusal::Full);
         let is_due = now >= self.due || is_store_full && now >= self.due_if_full;
         if !is_due || self.job.is_some() || cx.settings.is_write_only {
             return;
         }
+
         let tip = shipper.is_sound().then(|| shipper.tip());
         let own = Own { chain: shipper.chain(), notes: shipper.notes().to_vec(), tip, is_store_full };
         self.due = now + INTERVAL;

@@ -32,6 +32,13 @@ const HASH_WAIT: Duration = Duration::from_secs(600);
 /// Limits the marks that wait for the store to those of a day.
 const MARKS_MAX: usize = 86_400;
 
+/// The log has ended at the index `committed`, short of the newest mark.
+#[derive(Clone, Copy)]
+struct Stall {
+    committed: u64,
+    since: Duration,
+}
+
 pub struct Shipper {
     chain: ChainName,
     /// The time of the base, by its writer's clock.
@@ -40,8 +47,8 @@ pub struct Shipper {
     tail: Tail,
     /// True if the tail has stopped before the end of the log.
     has_backlog: bool,
-    /// The committed index at which the log has ended, short of a mark, and since when.
-    stall: Option<(u64, Duration)>,
+    stall: Option<Stall>,
+    /// The marks that are in no log object yet, oldest first.
     marks: VecDeque<Mark>,
     /// The last log object that was sealed, which may not be stored yet.
     sealed: Stretch,
@@ -75,6 +82,7 @@ impl Shipper {
         let cluster_id = base.origin.cluster_id;
         let writer = base.origin.member_id;
         let chain = ChainName { started, cluster_id, key: cx.archive.keys.id(), random: cx.host.random() };
+
         let Base { time, revision, position: last, .. } = base;
         let root = Stretch { from: time, until: time, revision, last, writer, previous: Digest::NONE };
         let header = Header {
@@ -82,8 +90,11 @@ impl Shipper {
             base_sha256: Some(hex(&base.checksum)),
             ..Header::default()
         };
+
         let mut shipper = Shipper::new(chain, writer, tail, root, marks, Extras::with_base(base, cx));
-        notes.into_iter().for_each(|note| shipper.add_note(note));
+        for note in notes {
+            shipper.add_note(note);
+        }
         shipper.send(cx, Payload { header, entries: Vec::new() });
         shipper
     }
@@ -153,7 +164,7 @@ impl Shipper {
         self.tip.expect("a whole chain has a log object")
     }
 
-    /// True once the chain can be restored.
+    /// True once the base and a log object are stored, so that the chain can be restored.
     pub fn is_whole(&self) -> bool {
         self.tip.is_some() && self.extras.is_base_stored()
     }
@@ -271,6 +282,7 @@ impl Shipper {
         if self.closing.is_some_and(|end| cx.host.uptime() >= end) && !self.has_backlog {
             self.marks.retain(|mark| mark.index <= self.tail.committed());
         }
+
         if let Some(stored) = self.upload.poll(cx)? {
             let before = self.stored_index();
             self.tip = Some(stored);
@@ -278,11 +290,13 @@ impl Shipper {
             self.log_bytes += stored.stored_bytes;
             cx.reports.on_entries(stored.stretch().last.index - before);
         }
+
         let has_hash = self.extras.step(cx, self.chain, self.tip, probe, may_complete)?;
         if self.extras.is_base_outvoted() {
             self.condemn();
             self.retire_by(cx.host.uptime());
         }
+
         let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
         if self.upload.is_idle() && (is_full || self.closing.is_some() || cx.host.uptime() >= self.ship_due) {
             self.seal(cx, is_full);
@@ -294,6 +308,7 @@ impl Shipper {
         if !self.is_own_member(probe) || probe.commit < self.tail.committed() {
             return Err(Lost::Diverged(self.tail.committed()));
         }
+
         self.apply_checks = Some(probe.apply_checks);
         if self.closing.is_none() && self.marks.len() < MARKS_MAX {
             self.marks.push_back(Mark::of(probe));
@@ -306,6 +321,7 @@ impl Shipper {
             Err(lost @ follow::Error::Lost(_)) => return Err(lost.into()),
             outcome => cx.check(Activity::Log, outcome) == Some(false),
         };
+
         // A forced start replaces entries that a probe has called committed.
         if let Some(last) = self.tail.take_overwritten() {
             self.extras.void_hash();
@@ -314,18 +330,24 @@ impl Shipper {
                 mark.exact = false;
             }
         }
+
         let committed = self.tail.committed();
         let now = cx.host.uptime();
-        let awaited = self.marks.back().filter(|mark| mark.index > committed && !self.has_backlog);
-        let since = self.stall.filter(|(index, _)| *index == committed).map_or(now, |(_, since)| since);
-        self.stall = awaited.map(|_| (committed, since));
+        let is_waiting = !self.has_backlog && self.marks.back().is_some_and(|mark| mark.index > committed);
+        let since = match self.stall {
+            Some(stall) if stall.committed == committed => stall.since,
+            _ => now,
+        };
+        self.stall = is_waiting.then_some(Stall { committed, since });
         if now - since > STALL_MAX { Err(Lost::Behind(committed + 1).into()) } else { Ok(()) }
     }
 
-    /// Makes an object of the marks whose entries are ready. Its marks have no hole between them, so that its name tells
-    /// which times it covers. No entry is shipped before a mark: a member that is cut off must let its line go stale.
+    /// Makes a log object of the marks whose entries are ready. It ends before a gap in time, so that its name tells
+    /// which times it covers. Entries are shipped only up to a mark, and a mark needs a quorum. So the writer beside a
+    /// partitioned member falls silent, and another host takes over.
     fn seal(&mut self, cx: &Arc<Context>, is_full: bool) {
         let Some(apply_checks) = self.apply_checks else { return };
+
         let mut marks = Vec::<Mark>::new();
         let committed = self.tail.committed();
         while let Some(mark) = self.marks.front().filter(|mark| mark.index <= committed) {
@@ -336,8 +358,15 @@ impl Shipper {
             }
             marks.extend(self.marks.pop_front());
         }
-        let Some(end) = marks.last().or(self.marks.front().filter(|_| is_full)) else { return };
+
+        let end = match (marks.last(), self.marks.front()) {
+            (Some(last), _) => last,
+            // The entries before the next mark fill more than one object, so this one has no mark.
+            (None, Some(next)) if is_full => next,
+            (None, _) => return,
+        };
         let entries: Vec<_> = std::iter::from_fn(|| self.tail.take(end.index)).collect();
+
         let before = self.sealed;
         self.marks_sealed += marks.len();
         self.sealed = Stretch {

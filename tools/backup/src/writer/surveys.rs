@@ -11,7 +11,7 @@ use crate::{error::Error, format::name::ChainName};
 /// A writer lists the store less often than a standby, since it only checks its chain, and looks for a second writer.
 const STANDBY_INTERVAL: Duration = Duration::from_secs(10);
 const WRITER_INTERVAL: Duration = Duration::from_secs(30);
-/// A host that gives way makes no survey for this long. Another host takes over within 45 s.
+/// A writer that steps down skips its surveys for this long. Another host takes over within 45 s.
 const SUSPENSION: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -47,10 +47,12 @@ impl Surveys {
         if now < self.due.max(self.suspended_until) || self.job.is_some() {
             return;
         }
+
         self.due = match role {
             Role::Standby { .. } => now + STANDBY_INTERVAL,
             Role::Writer { .. } => now + WRITER_INTERVAL,
         };
+
         let mut lookout = std::mem::take(&mut self.lookout);
         self.job = Some(Job::start(cx, move |cx| {
             let advice = lookout.survey(cx, role);

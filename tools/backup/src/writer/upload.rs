@@ -45,6 +45,7 @@ impl Pending {
             Some(sealed) => sealed,
             None => cx.archive.seal(self.chain, self.kind, (self.payload)()?, self.variant)?,
         };
+
         let outcome = cx.archive.put(&sealed);
         let is_denied = outcome.as_ref().is_err_and(|error| error.store_cause() == Some(Cause::Denied));
         match cx.check(Activity::Upload, outcome) {
@@ -81,6 +82,7 @@ impl Upload {
         if let Some((pending, _)) = self.refused.take_if(|(_, due)| cx.host.uptime() >= *due) {
             self.job = Some(Job::start(cx, |cx| pending.send(cx)));
         }
+
         match Job::finish(&mut self.job).transpose()? {
             Some(Attempt::Stored(object)) => {
                 cx.reports.on_stored(object.stored_bytes);

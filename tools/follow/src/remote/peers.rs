@@ -29,6 +29,7 @@ pub async fn sight_all(config: &Config, members: &[pb::Member], local: &Probe) -
             attempts.push(timeout(TIMEOUT, sight(config, url, member.id, local)));
         }
     }
+
     let mut sightings: Vec<Sighting> = join_all(attempts).await.into_iter().flatten().flatten().collect();
     sightings.dedup_by_key(|sighting| sighting.witness);
     sightings
@@ -42,11 +43,13 @@ async fn sight(config: &Config, url: &str, member_id: u64, local: &Probe) -> Opt
         ..config.clone()
     };
     let client = Client::connect(config).await.ok()?;
+
     loop {
         let page = metrics::fetch(&client, url, CallOptions::with_timeout(TIMEOUT)).await.ok()?;
         if page.member_id()? != member_id || !page.has_leader()? || !page.is_connected_to(local.member_id) {
             return None;
         }
+
         let commit = page.value("etcd_server_proposals_committed_total")? as u64;
         if commit >= local.commit {
             let started = page.value("process_start_time_seconds").filter(|seconds| *seconds > 0.0)?;

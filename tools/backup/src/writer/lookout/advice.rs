@@ -7,20 +7,19 @@ use crate::{catalog::Line, format::name::ChainName, writer::chores::Finding};
 pub enum Advice {
     /// Change nothing.
     Wait,
+    /// Do not write, because another host of this cluster does.
     StandBy,
+    /// Become the writer, and append to an existing chain.
     Resume(Box<Resumption>),
-    /// The state of the writer's chain, and whether an operator has asked for a new base.
-    Report {
-        chain: ChainName,
-        finding: Finding,
-        is_base_wanted: bool,
-    },
+    /// Stay the writer. Has the state of its chain, and whether an operator has asked for a new base.
+    Report { chain: ChainName, finding: Finding, is_base_wanted: bool },
     /// Leave the store to the cluster that writes this chain.
     Yield(ChainName),
-    /// Begin a chain.
+    /// Become the writer, with a new base snapshot.
     Found,
 }
 
+/// The line to continue, and the member's entries after it.
 pub struct Resumption {
     pub line: Line,
     pub tail: Tail,

@@ -11,13 +11,11 @@ use crate::format::name::ChainName;
 #[derive(Clone, Copy)]
 pub enum Role {
     Standby {
+        /// False if this host can take over only with a new chain.
         may_resume: bool,
     },
-    /// `chain` is its newest whole one, if it has one.
-    Writer {
-        chain: ChainName,
-        is_whole: bool,
-    },
+    /// `chain` is its newest whole one, if it has one. A chain is whole once its base and a log object are stored.
+    Writer { chain: ChainName, is_whole: bool },
 }
 
 impl Role {
@@ -56,15 +54,19 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     if let Some(peer) = prevailing_peer(active, role, member_id) {
         return Decision::StandBy(peer);
     }
+
     match role {
         Role::Writer { chain, is_whole } => match rival {
+            // Chain names sort by their start, so the cluster with the older chain keeps the store.
             Some(rival) if rival.is_writing(now) && rival.chain < chain => Decision::Yield(rival.chain),
             _ if is_whole => Decision::KeepWriting(chain),
+            // The base is still being uploaded.
             _ => Decision::Wait,
         },
         Role::Standby { may_resume } => match rival {
             Some(rival) if rival.keeps_store(now) => Decision::Yield(rival.chain),
-            // After a restore, the old cluster's last object is recent too, but it stays the last.
+            // Another cluster's object is recent. The next surveys show whether that cluster still writes, or has just
+            // been replaced by a restore.
             _ if active.has_foreign => Decision::Wait,
             // A member that has just received a snapshot cannot find a line's last entry, but will find the next.
             _ if unsure_surveys == 1 => Decision::Wait,
@@ -73,7 +75,8 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     }
 }
 
-/// Returns the newest peer that has precedence over this host. Between two writers, a whole chain wins, and then the lower ID.
+/// Returns the writer of this cluster for which this host must stand by; of several, the one with the newest chain. A
+/// standby defers to any. Between two writers, a restorable chain wins, and then the lower member ID.
 pub fn prevailing_peer(active: &Active, role: Role, member_id: u64) -> Option<Peer> {
     active.peers.iter().copied().rfind(|peer| match role {
         Role::Standby { .. } => true,

@@ -1,4 +1,5 @@
-//! Sorts the active lines into those of this cluster and those of others, by the member's log.
+//! Tells the active writers of this cluster from those of other clusters. An emptied cluster has its old ID again, so
+//! the test is whether the local member's log holds the last entry that the writer has stored.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -13,9 +14,10 @@ use crate::{
     writer::context::Context,
 };
 
-/// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
+/// A writer that was found to be of this cluster is checked again after this time. A check reads an entire log segment.
 const TRUST: Duration = Duration::from_secs(600);
 
+/// The cluster whose entries a line holds.
 enum Kin {
     Own,
     Foreign,
@@ -23,23 +25,24 @@ enum Kin {
     Unknown,
 }
 
-/// An active line beside another member of this cluster.
+/// An active writer beside another member of this cluster.
 #[derive(Clone, Copy)]
 pub struct Peer {
     pub chain: ChainName,
     pub member_id: u64,
     /// True if the chain can be restored.
     pub is_sound: bool,
-    /// True if the chain names one that it follows.
+    /// True if the chain names a predecessor.
     pub is_linked: bool,
 }
 
-/// The active lines that this host does not write.
+/// The active writers other than this host.
 #[derive(Default)]
 pub struct Active {
     pub peers: Vec<Peer>,
     /// The latest time that the peers can restore. A time in the future counts only if its object has just appeared.
     pub shipped: Option<Timestamp>,
+    /// True if another cluster may be writing.
     pub has_foreign: bool,
     /// The oldest foreign chain that has just got a new object.
     pub growing: Option<ChainName>,
@@ -49,7 +52,7 @@ pub struct Active {
 
 #[derive(Default)]
 pub struct Kinship {
-    /// The writers of each chain that are known to follow this history, and until when.
+    /// The writers, by chain and member ID, that are known to be of this cluster, and until when.
     trusted: HashMap<(ChainName, u64), Duration>,
 }
 
@@ -62,8 +65,11 @@ impl Kinship {
         own: Option<ChainName>,
     ) -> Result<Active, Error> {
         let now = cx.host.uptime();
+        // In a first listing, only an object's own timestamp tells its age, so a writer with a slow clock looks stale.
+        // The chain that ends last is therefore classified in any case.
         let unseen = if listing.scope == Scope::Recent { None } else { listing.furthest() };
         self.trusted.retain(|_, until| now < *until);
+
         let mut active = Active::default();
         let tips = listing.chains.values().flat_map(|watched| watched.tips.values());
         for tip in tips.filter(|tip| now < tip.stale || unseen == Some(tip.object.chain)) {
@@ -73,11 +79,13 @@ impl Kinship {
             if is_own_member && own == Some(name) {
                 continue;
             }
+
             match self.kin(cx, tip.object, probe)? {
                 Kin::Foreign => {
                     active.has_foreign = true;
                     active.growing = active.growing.or(tip.is_new.then_some(name));
                 }
+                // Neither this host's own earlier objects nor a stale writer are a reason to stand by.
                 _ if is_own_member || now >= tip.stale => {}
                 Kin::Unknown => active.has_unknown = true,
                 Kin::Own => {
@@ -101,9 +109,11 @@ impl Kinship {
             self.trusted.remove(&key);
             return Ok(Kin::Foreign);
         }
+
         if self.trusted.contains_key(&key) {
             return Ok(Kin::Own);
         }
+
         match Tail::after(&cx.log, last) {
             Ok(_) => {
                 self.trusted.insert(key, cx.host.uptime() + TRUST);

@@ -35,6 +35,7 @@ impl Listing {
         self.chains.values().map(|watched| &watched.chain)
     }
 
+    /// The chain that ends last.
     pub fn furthest(&self) -> Option<ChainName> {
         self.iter().max_by_key(|chain| chain.end()).map(|chain| chain.name)
     }
@@ -42,19 +43,25 @@ impl Listing {
     pub fn refresh(&mut self, cx: &Context, own: Option<ChainName>) -> Result<(), Error> {
         let all = cx.archive.chains()?;
         cx.check_key(&all)?;
-        let oldest =
-            self.chains.keys().next().or(all.last()).copied().filter(|_| self.scope == Scope::Newest);
+
+        let oldest = match self.scope {
+            Scope::Newest => self.chains.keys().next().or(all.last()).copied(),
+            Scope::Widened | Scope::Recent => None,
+        };
         self.chains.retain(|name, _| all.binary_search(name).is_ok());
+
         let furthest = self.furthest();
         let now = cx.host.uptime();
         let mut finished = 0;
         let mut abandoned = Vec::new();
         for (newer, name) in all.into_iter().rev().enumerate() {
-            let is_watched = finished < CHAINS_RECENT && Some(name) >= oldest || Some(name) == own;
+            let is_recent = finished < CHAINS_RECENT && Some(name) >= oldest;
+            let is_watched = is_recent || Some(name) == own;
             if !is_watched {
                 self.chains.remove(&name);
                 continue;
             }
+
             let is_urgent = [own, furthest].contains(&Some(name));
             match self.chains.get_mut(&name) {
                 Some(watched) if newer >= CHAINS_RECENT && !is_urgent && watched.seems_abandoned(now) => {
@@ -67,8 +74,13 @@ impl Listing {
                 finished += 1;
             }
         }
+
+        // There may be any number of abandoned chains, so each survey lists only one of them.
         self.turn += 1;
         let due = self.turn.checked_rem(abandoned.len()).and_then(|at| self.chains.get_mut(&abandoned[at]));
-        due.map_or(Ok(()), |watched| watched.reload(cx).map(drop))
+        if let Some(watched) = due {
+            watched.reload(cx)?;
+        }
+        Ok(())
     }
 }

@@ -1,13 +1,14 @@
-//! Another cluster that adds objects to this host's store.
+//! The writer of another cluster that uses this host's store.
 
 use std::time::Duration;
 
 use super::watched::STALE;
 use crate::{format::name::ChainName, writer::context::Context};
 
-/// A rival that is seen for this long runs beside this cluster. A replaced cluster's last objects arrive sooner.
+/// A cluster that is seen writing for this long runs beside this one. The last uploads of a cluster that a restore has
+/// replaced end sooner.
 const LASTING: Duration = Duration::from_secs(60);
-/// A lasting rival keeps the store through a pause of this length, such as a reboot.
+/// Such a cluster keeps its claim to the store through a pause of this length, such as a reboot.
 const PAUSE: Duration = Duration::from_secs(600);
 
 pub struct Rival {
@@ -22,12 +23,21 @@ pub struct Rival {
 impl Rival {
     /// Takes the result of a survey: the foreign chain that has got a new object, if any.
     pub fn observe(known: Option<Rival>, chain: Option<ChainName>, cx: &Context) -> Option<Rival> {
+        // With a new data directory, the member may be in another cluster, so earlier observations no longer count.
         let known = known.filter(|rival| rival.directory == cx.host.directory());
-        let (Some(chain), now) = (chain, cx.host.uptime()) else { return known };
-        let since = known
-            .filter(|rival| now < rival.seen + if rival.is_lasting() { PAUSE } else { LASTING })
-            .map_or(now, |rival| rival.since);
+        let now = cx.host.uptime();
+        let Some(chain) = chain else { return known };
+
+        let since = match known {
+            Some(known) if now < known.seen + known.pause_max() => known.since,
+            _ => now,
+        };
         Some(Rival { chain, since, seen: now, directory: cx.host.directory() })
+    }
+
+    /// After a longer silence, the observation starts over.
+    fn pause_max(&self) -> Duration {
+        if self.is_lasting() { PAUSE } else { LASTING }
     }
 
     pub fn is_lasting(&self) -> bool {
@@ -39,6 +49,7 @@ impl Rival {
         self.seen > self.since && now < self.seen + STALE
     }
 
+    /// True while a standby must not take over.
     pub fn keeps_store(&self, now: Duration) -> bool {
         self.is_writing(now) || self.is_lasting() && now < self.seen + PAUSE
     }

@@ -22,8 +22,14 @@ const TAKEOVER_SURVEYS: u32 = 3;
 
 #[derive(Default)]
 pub struct Takeover {
-    /// The tip that this host cannot continue, and the surveys that have found so.
-    left: Option<(Digest, u32)>,
+    waiting: Option<Deferral>,
+}
+
+/// A tip that this host cannot continue, and the number of surveys for which it has left it to the others.
+#[derive(Clone, Copy)]
+struct Deferral {
+    tip: Digest,
+    surveys: u32,
 }
 
 impl Takeover {
@@ -32,18 +38,22 @@ impl Takeover {
         let end = cx.log.end()?;
         let probe = cx.member.probe()?;
         end.check(&probe)?;
+
         let own =
             listing.chains.values_mut().filter(|watched| watched.chain.name.cluster_id == probe.cluster_id);
-        // The chain before one that differs may still be continued, which leaves no gap.
+        // Skip a chain whose base differs from the peers' data. Its predecessor may still be resumed, which leaves no
+        // gap.
         let own = own.filter(|watched| !watched.chain.differs());
         let lines = own.filter_map(|watched| Some((watched.chain.best_line()?, watched)));
         let Some((known, watched)) = lines.max_by_key(|(line, _)| line.reach()) else {
             return Ok(Advice::Found);
         };
+
         // Objects may have been deleted since they were listed, or written with earlier times.
         if watched.reload(cx)? {
             return Ok(Advice::Wait);
         }
+
         let chain = &watched.chain;
         let Some(line) = chain
             .best_line()
@@ -52,6 +62,7 @@ impl Takeover {
             cx.reports.on_gap(known.tip(), "the chain is damaged");
             return Ok(Advice::Found);
         };
+
         let tip = line.tip();
         let last = line.last();
         if last.until.duration_since(probe.time) > HOLE {
@@ -60,8 +71,14 @@ impl Takeover {
                 "skewed clock: the backup ends in this machine's future"
             );
         }
-        let surveys = self.left.filter(|(left, _)| *left == tip.digest).map_or(0, |(_, surveys)| surveys);
+
+        let surveys = match self.waiting {
+            Some(waiting) if waiting.tip == tip.digest => waiting.surveys,
+            _ => 0,
+        };
         let is_early = surveys < TAKEOVER_SURVEYS || probe.time.duration_since(last.until).abs() < TAKEOVER;
+
+        // Resume after the last object that ends with a request ID. Index and term alone can repeat after a restore.
         let anchor = line.anchors().next();
         let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
             _ if tip.chain.key != cx.archive.keys.id() => "the keys have changed".to_owned(),
@@ -73,7 +90,7 @@ impl Takeover {
                     return Ok(Advice::Resume(Box::new(resumption)));
                 }
                 Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_early => {
-                    self.left = Some((tip.digest, surveys + 1));
+                    self.waiting = Some(Deferral { tip: tip.digest, surveys: surveys + 1 });
                     return Ok(Advice::Wait);
                 }
                 Err(follow::Error::Lost(lost)) => lost.to_string(),
@@ -81,6 +98,7 @@ impl Takeover {
             },
             _ => "the member's log does not continue it".to_owned(),
         };
+
         cx.reports.on_gap(tip, &reason);
         Ok(Advice::Found)
     }

@@ -26,10 +26,11 @@ pub struct Watched {
     quiet: u32,
 }
 
+/// The last log object of a line.
 #[derive(Clone, Copy)]
 pub struct Tip {
     pub object: Object,
-    /// The time at which it becomes stale.
+    /// The uptime at which its writer no longer counts as active.
     pub stale: Duration,
     /// True if it has appeared between the last two listings.
     pub is_new: bool,
@@ -38,6 +39,7 @@ pub struct Tip {
 impl Watched {
     pub fn load(cx: &Context, name: ChainName) -> Result<Watched, Error> {
         let chain = Chain::load(&cx.archive, name)?;
+        // Only this first listing relies on the writer's clock. Later tips are timed from when they appear.
         let tip = |object: Object| {
             let age = cx.host.now().duration_since(object.stretch().until).max(SignedDuration::ZERO);
             (
@@ -50,6 +52,7 @@ impl Watched {
             )
         };
         let tips: BTreeMap<Digest, Tip> = chain.tips().into_iter().map(tip).collect();
+
         let furthest =
             tips.values().map(|tip| tip.object.stretch()).max_by_key(|end| (end.last.index, end.until));
         Ok(Watched { chain, tips, time: furthest.map_or(Timestamp::UNIX_EPOCH, |end| end.until), quiet: 0 })
@@ -61,6 +64,7 @@ impl Watched {
             self.quiet += 1;
             return Ok(());
         }
+
         self.chain.list_end(&cx.archive, self.time)?;
         if self.note_tips(cx.host.uptime()) || is_urgent || self.chain.base().is_err() {
             self.chain.list_base(&cx.archive)?;
@@ -79,6 +83,7 @@ impl Watched {
         Ok(self.note_tips(cx.host.uptime()))
     }
 
+    /// Returns true if a new tip has appeared.
     fn note_tips(&mut self, now: Duration) -> bool {
         let known = std::mem::take(&mut self.tips);
         for object in self.chain.tips() {
@@ -88,8 +93,15 @@ impl Watched {
                 Tip { object, stale: stale.unwrap_or(now + STALE), is_new: stale.is_none() },
             );
         }
+
         let time = self.tips.values().filter(|tip| tip.is_new).map(|tip| tip.object.stretch().until).min();
-        (self.time, self.quiet) = time.map_or((self.time, self.quiet + 1), |time| (time, 0));
+        match time {
+            Some(time) => {
+                self.time = time;
+                self.quiet = 0;
+            }
+            None => self.quiet += 1,
+        }
         time.is_some()
     }
 }

@@ -35,14 +35,20 @@ pub struct Extras {
     base_bytes: u64,
     hash_due: Duration,
     asking: Option<HashJob>,
-    /// A hash that waits for the line to hold all that it depends on: the entries up to the next probe's index.
-    hash: Option<(Hash, Option<u64>)>,
+    hash: Option<PendingHash>,
     /// True once the last hash has been asked for.
     is_ending: bool,
     /// True if another member gave the base. A fault of this member then says nothing about it.
     is_base_foreign: bool,
     /// The verdict that the chain has as a note, which may not be stored yet.
     noted: Option<Verdict>,
+}
+
+/// A hash that waits until all entries that it covers are stored.
+struct PendingHash {
+    hash: Hash,
+    /// The commit index of the first probe after the hash; `None` until then.
+    index: Option<u64>,
 }
 
 struct Parts {
@@ -63,6 +69,7 @@ impl Extras {
             _ => HASH_INTERVAL,
         };
         let hash_due = cx.host.uptime() + HASH_INTERVAL.saturating_sub(age);
+
         Extras {
             base_bytes: line.base.iter().map(|part| part.stored_bytes).sum(),
             hash_due,
@@ -133,10 +140,12 @@ impl Extras {
         {
             self.upload.start(cx, chain, Kind::Note(note), || Ok(Vec::new()));
         }
+
         if self.base.is_some() {
             self.step_base(cx, chain, stored, may_complete && tip.is_some());
             return Ok(false);
         }
+
         if let Some(tip) = tip {
             self.step_hash(cx, tip, probe);
         }
@@ -149,6 +158,7 @@ impl Extras {
             parts.stored += 1;
             self.base_bytes += part.stored_bytes;
         }
+
         if parts.stored == parts.count {
             log::info!(target: LOGGER, chain:% = chain, "stored-bytes" = self.base_bytes; "stored the base");
             discard(cx, self.base.take());
@@ -169,7 +179,7 @@ impl Extras {
     }
 
     /// Notes the verdict on the base. Refuses a contradicted hash, which would fail the verification of a right chain.
-    fn accept(&mut self, cx: &Context, (hash, verdict): (Hash, Verdict)) -> Result<Hash, Error> {
+    fn accept(&mut self, cx: &Context, hash: Hash, verdict: Verdict) -> Result<Hash, Error> {
         let (note, outcome) = match verdict {
             Verdict::Unknown => return Ok(hash),
             Verdict::Agreed => (Note::Agreed, Ok(hash)),
@@ -189,8 +199,8 @@ impl Extras {
         if let Some(Probe { commit, .. }) = probe.copied() {
             match &mut self.hash {
                 // The line gets no further entries, but the probe shows that the hash is of this history.
-                Some((_, index)) if self.is_ending => *index = Some(0),
-                Some((_, index)) => *index = index.or(Some(commit)),
+                Some(pending) if self.is_ending => pending.index = Some(0),
+                Some(pending) => pending.index = pending.index.or(Some(commit)),
                 None if !self.is_ending && self.asking.is_none() && now >= self.hash_due => {
                     let asks_peers = self.noted.is_none();
                     self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, 0, asks_peers)));
@@ -198,18 +208,22 @@ impl Extras {
                 None => {}
             }
         }
+
         if let Some(answer) = Job::finish(&mut self.asking) {
             self.hash_due =
                 now + if matches!(answer, Ok(Some(_))) { HASH_INTERVAL } else { HASH_RETRY_PAUSE };
-            let accepted = answer.and_then(|judged| judged.map(|judged| self.accept(cx, judged)).transpose());
-            self.hash = cx.check(Activity::Hash, accepted).flatten().map(|hash| (hash, None));
+            let accepted = answer
+                .and_then(|judged| judged.map(|(hash, verdict)| self.accept(cx, hash, verdict)).transpose());
+            self.hash =
+                cx.check(Activity::Hash, accepted).flatten().map(|hash| PendingHash { hash, index: None });
         }
-        let is_held = |(hash, index): &mut (Hash, Option<u64>)| {
+
+        let is_covered = |PendingHash { hash, index }: &mut PendingHash| {
             hash.revision <= tip.stretch().revision
                 && index.is_some_and(|index| index <= tip.stretch().last.index)
         };
         if self.upload.is_idle()
-            && let Some((hash, _)) = self.hash.take_if(is_held)
+            && let Some(PendingHash { hash, .. }) = self.hash.take_if(is_covered)
         {
             let kind = Kind::Hash { time: tip.stretch().until, at: tip.digest };
             let content = serde_json::to_vec(&hash).expect("a hash has only numbers");
