@@ -31,14 +31,32 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+struct Options<'a> {
+    input: &'a Path,
+    output: &'a Path,
+    /// `None` for the newest revision that is found.
+    revision: Option<i64>,
+}
+
+impl Options<'_> {
+    fn parse(run: &Invocation<()>) -> Result<Options<'_>, Failure> {
+        let output = Path::new(run.flags.string("output"));
+        if output.file_name().is_none() || output.symlink_metadata().is_ok() {
+            return Err(Failure::new(exit::BAD_ARGS, "--output must name a file that does not exist yet"));
+        }
+
+        Ok(Options {
+            input: Path::new(OsStr::from_bytes(&run.args[0])),
+            output,
+            revision: run.flags.changed("revision").then(|| run.flags.int("revision")),
+        })
+    }
+}
+
 /// # Errors
 /// The file holds no key, or the snapshot cannot be written.
 pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    let input = Path::new(OsStr::from_bytes(&run.args[0]));
-    let output = Path::new(run.flags.string("output"));
-    if output.file_name().is_none() || output.symlink_metadata().is_ok() {
-        return Err(Failure::new(exit::BAD_ARGS, "--output must name a file that does not exist yet"));
-    }
+    let Options { input, output, revision } = Options::parse(&run)?;
 
     let unwritten = |error: &dyn Display| {
         Failure::new(exit::ERROR, format!("{} was not written: {error}", output.display()))
@@ -58,7 +76,7 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
 
     let oldest = rows.compacted.unwrap_or(0).max(1);
     let newest = rows.revision();
-    let revision = if run.flags.changed("revision") { run.flags.int("revision") } else { newest };
+    let revision = revision.unwrap_or(newest);
     if !(oldest..=newest).contains(&revision) {
         return Err(Failure::new(
             exit::BAD_ARGS,

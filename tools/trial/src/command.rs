@@ -1,6 +1,7 @@
 //! The command line of `quorate trial`, and the pace of a run.
 
 use std::{
+    path::PathBuf,
     thread,
     time::{Duration, Instant},
 };
@@ -58,24 +59,52 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
+struct Options {
+    format: Format,
+    log: Log,
+    work_dir: PathBuf,
+    /// `None` if only a signal ends the trial.
+    duration: Option<Duration>,
+    compare_interval: Duration,
+}
+
+impl Options {
+    fn parse(flags: &Flags) -> Result<Options, Failure> {
+        let format = Format::of(flags)?;
+        if !matches!(format, Format::Simple | Format::Json) {
+            return Err(format.unsupported());
+        }
+        follow::flags::check_data_dir(flags)?;
+        if let Some(name) =
+            ["duration", "compare-interval"].into_iter().find(|name| flags.duration(name).0 < 0)
+        {
+            return Err(Failure::new(exit::BAD_ARGS, format!("--{name} must not be negative")));
+        }
+
+        let duration = flags.duration("duration").to_std();
+        Ok(Options {
+            format,
+            log: follow::flags::log(flags),
+            work_dir: follow::flags::work_dir(flags)?,
+            duration: (!duration.is_zero()).then_some(duration),
+            compare_interval: flags.duration("compare-interval").to_std(),
+        })
+    }
+}
+
 /// # Errors
 /// The trial cannot begin, or it finds a difference.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     follow::run_blocking(GRACE, move |interrupt| {
         let session = Session::open(&mut run)?;
-        let format = Format::of(&run.flags)?;
-        if !matches!(format, Format::Simple | Format::Json) {
-            return Err(format.unsupported());
-        }
+        let options = Options::parse(&run.flags)?;
 
-        follow::flags::check_data_dir(&run.flags)?;
-        let log = follow::flags::log(&run.flags);
-        let verdict = follow_member(&run.flags, &Remote::new(session, log.clone()), &log, &interrupt)?;
-        if format == Format::Json {
-            write_line(&verdict.json())
+        let verdict = follow_member(&options, &Remote::new(session, options.log.clone()), &interrupt)?;
+        if options.format == Format::Json {
+            write_line(&verdict.json())?;
         } else {
-            write_out(verdict.text().as_bytes())
-        }?;
+            write_out(verdict.text().as_bytes())?;
+        }
 
         match (&verdict.difference, verdict.writes_compared) {
             (Some(_), _) => Err(Failure::silent(DIFFERENT)),
@@ -85,23 +114,13 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     })
 }
 
-fn follow_member(
-    flags: &Flags,
-    member: &Remote,
-    log: &Log,
-    interrupt: &Interrupt,
-) -> Result<Verdict, Failure> {
-    if let Some(name) = ["duration", "compare-interval"].into_iter().find(|name| flags.duration(name).0 < 0) {
-        return Err(Failure::new(exit::BAD_ARGS, format!("--{name} must not be negative")));
-    }
-    let length = flags.duration("duration").to_std();
-    let interval = flags.duration("compare-interval").to_std();
-    let work_dir = follow::flags::work_dir(flags)?;
+fn follow_member(options: &Options, member: &Remote, interrupt: &Interrupt) -> Result<Verdict, Failure> {
+    let Options { log, work_dir, duration, .. } = options;
+    let interval = options.compare_interval;
 
     let started = Instant::now();
     let mut verdict = Verdict::default();
-    let mut trial =
-        Some(Trial::begin(member, log, &work_dir, &mut verdict).map_err(exit::with(exit::ERROR))?);
+    let mut trial = Some(Trial::begin(member, log, work_dir, &mut verdict).map_err(exit::with(exit::ERROR))?);
     complain!("Following the member from revision {}. Ctrl-C prints the verdict.", verdict.first_revision);
 
     let mut due = Instant::now();
@@ -111,14 +130,14 @@ fn follow_member(
         let now = Instant::now();
         let compared = verdict.hashes_compared;
         let was_following = trial.is_some();
-        let is_last = interrupt.is_raised() || !length.is_zero() && started.elapsed() >= length;
+        let is_last = interrupt.is_raised() || duration.is_some_and(|duration| started.elapsed() >= duration);
         verdict.coverage.on_step(started.elapsed(), is_last);
 
         let outcome = match &mut trial {
             Some(trial) => trial.step(member, is_last || now >= due, &mut verdict),
             None if is_last => member.probe().map(|probe| verdict.coverage.on_probe(probe.revision)),
             None if now < due => Ok(()),
-            None => Trial::begin(member, log, &work_dir, &mut verdict).map(|begun| trial = Some(begun)),
+            None => Trial::begin(member, log, work_dir, &mut verdict).map(|begun| trial = Some(begun)),
         };
 
         if verdict.hashes_compared > compared {
