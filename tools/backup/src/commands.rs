@@ -12,6 +12,7 @@ mod restore;
 mod ship;
 mod table;
 mod verify;
+mod writer_options;
 
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use follow::Interrupt;
 
 pub use exits::DAMAGED;
 use exits::bad_args;
+use options::StoreOptions;
 pub use restore::explain_damage;
 pub use table::COMMAND;
 use table::{Action, Invocation};
@@ -38,15 +40,16 @@ const GRACE: Duration = Duration::from_secs(15);
 pub fn run(run: Invocation, seed: fn(&Flags, &Interrupt) -> Outcome) -> Outcome {
     let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
     refuse_idle_flags(&run, action)?;
+
     follow::run_blocking(GRACE, move |interrupt| match action {
         Action::Run => ship::run(&run, &interrupt),
-        Action::Restore => restore::run(&run.flags, &interrupt),
+        Action::Restore => restore::run(&restore::Options::parse(&run.flags), &interrupt),
         Action::Seed => seed(&run.flags, &interrupt),
-        Action::List => list::run(&run.flags),
-        Action::Verify => verify::run(&run.flags, &interrupt),
-        Action::Expire => expire::run(&run.flags, &interrupt),
-        Action::NewBase => new_base::run(&run.flags),
-        Action::Keygen => keygen::run(&run.flags),
+        Action::List => list::run(&StoreOptions::parse(&run.flags), Format::of(&run.flags)?),
+        Action::Verify => verify::run(&verify::Options::parse(&run.flags)?, &interrupt),
+        Action::Expire => expire::run(&expire::Options::parse(&run.flags)?, &interrupt),
+        Action::NewBase => new_base::run(&StoreOptions::parse(&run.flags)),
+        Action::Keygen => keygen::run(run.flags.string("output")),
     })
 }
 

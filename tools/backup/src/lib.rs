@@ -42,6 +42,7 @@ pub use catalog::{Span, Target};
 pub use commands::{COMMAND, DAMAGED, explain_damage, run};
 pub use error::Error;
 pub use inventory::{ChainSummary, Inventory};
+pub use location::StoreAccess;
 pub use prospect::{LatestState, Prospect};
 pub use replay::Replayed;
-pub use source::{REVISION_MARGIN, Rebuilt, Source, Wanted, target};
+pub use source::{REVISION_MARGIN, Rebuilt, ReplayOptions, Source, TargetOptions, Wanted, target};

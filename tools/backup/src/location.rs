@@ -23,6 +23,7 @@ impl<'a> Location<'a> {
         let is_slip = |path: &str| {
             path.starts_with("s3//") || path.split('/').next().is_some_and(|first| first.contains(':'))
         };
+
         match url.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => Ok(Location::Directory(path)),
             Some((scheme, rest)) if !scheme.contains('/') && scheme != "file" => {
@@ -36,9 +37,10 @@ impl<'a> Location<'a> {
         }
     }
 
-    pub fn open(&self, flags: &Flags) -> Result<Box<dyn Store>, Failure> {
+    pub fn open(&self, access: &StoreAccess) -> Result<Box<dyn Store>, Failure> {
         moment::check_zone().map_err(exit::with(exit::BAD_ARGS))?;
-        match (self, flags.bool(INSTANCE.name)) {
+
+        match (self, access.may_ask_instance) {
             (Location::Directory(_), true) => {
                 Err(Failure::new(exit::BAD_ARGS, "a directory needs no --instance-credentials"))
             }
@@ -46,20 +48,37 @@ impl<'a> Location<'a> {
             (Location::Bucket { scheme, rest }, may_ask_instance) => {
                 let cloud =
                     Cloud::open(scheme, rest, may_ask_instance).map_err(exit::with(exit::BAD_ARGS))?;
-                // The writer and the doctor have no `--from`. They report an outage at once.
-                Ok(Box::new(cloud.waiting_out_outages(flags.lookup(FROM.name).is_some())))
+                Ok(Box::new(cloud.waiting_out_outages(access.waits_out_outages)))
             }
         }
     }
 }
 
-/// Reads each `--identity`, if the command has it.
-pub fn keys(flags: &Flags) -> Result<Keys, Failure> {
-    let mut keys = Keys::default();
-    if flags.lookup(IDENTITY.name).is_some() {
-        for file in flags.strings(IDENTITY.name) {
-            keys.add_identity_file(file.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+/// The options with which a command opens a store.
+pub struct StoreAccess {
+    pub(crate) identity_files: Vec<String>,
+    /// True with [`INSTANCE`].
+    pub(crate) may_ask_instance: bool,
+    waits_out_outages: bool,
+}
+
+impl StoreAccess {
+    /// The command must have the flag [`INSTANCE`], and may have [`IDENTITY`].
+    pub fn parse(flags: &Flags) -> StoreAccess {
+        let takes_keys = flags.lookup(IDENTITY.name).is_some();
+        StoreAccess {
+            identity_files: if takes_keys { flags.strings(IDENTITY.name).to_vec() } else { Vec::new() },
+            may_ask_instance: flags.bool(INSTANCE.name),
+            // The writer and the doctor have no `--from`. They report an outage at once.
+            waits_out_outages: flags.lookup(FROM.name).is_some(),
         }
     }
-    Ok(keys)
+
+    pub(crate) fn read_keys(&self) -> Result<Keys, Failure> {
+        let mut keys = Keys::default();
+        for file in &self.identity_files {
+            keys.add_identity_file(file.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+        }
+        Ok(keys)
+    }
 }

@@ -2,7 +2,7 @@
 
 mod rebuilt;
 
-pub use rebuilt::{REVISION_MARGIN, Rebuilt, Wanted};
+pub use rebuilt::{REVISION_MARGIN, Rebuilt, ReplayOptions, Wanted};
 
 use cobra::{
     exit::{self, Failure},
@@ -17,7 +17,7 @@ use crate::{
     error::Error,
     flags::{TO_REVISION, TO_TIME},
     inventory::Inventory,
-    location::{self, Location},
+    location::{Location, StoreAccess},
     moment,
     prospect::Prospect,
     replay::{Replay, Replayed},
@@ -31,8 +31,12 @@ pub struct Source {
 impl Source {
     /// The command must have the flag [`crate::flags::INSTANCE`], and may have [`crate::flags::IDENTITY`].
     pub fn open(url: &str, flags: &Flags) -> Result<Source, Failure> {
+        Source::open_with(url, &StoreAccess::parse(flags))
+    }
+
+    pub fn open_with(url: &str, access: &StoreAccess) -> Result<Source, Failure> {
         Ok(Source {
-            archive: Archive { keys: location::keys(flags)?, store: Location::parse(url)?.open(flags)? },
+            archive: Archive { keys: access.read_keys()?, store: Location::parse(url)?.open(access)? },
         })
     }
 
@@ -106,12 +110,31 @@ impl Source {
 
 /// Reads [`crate::flags::TO_TIME`] and [`crate::flags::TO_REVISION`].
 pub fn target(flags: &Flags) -> Result<Target, Failure> {
-    let target = match (flags.changed(TO_TIME.name), flags.changed(TO_REVISION.name)) {
-        (true, true) => Err("give --to-time or --to-revision, not both".into()),
-        (true, false) => moment::parse(flags.string(TO_TIME.name), &Zoned::now()).map(Target::Time),
-        (false, true) if flags.int(TO_REVISION.name) < 1 => Err("--to-revision must be at least 1".into()),
-        (false, true) => Ok(Target::Revision(flags.int(TO_REVISION.name))),
-        (false, false) => Ok(Target::Latest),
-    };
-    target.map_err(exit::with(exit::BAD_ARGS))
+    TargetOptions::parse(flags).resolve()
+}
+
+/// A target as the operator has written it. Its time may be relative, so it is resolved when it is needed.
+pub struct TargetOptions {
+    time: Option<String>,
+    revision: Option<i64>,
+}
+
+impl TargetOptions {
+    fn parse(flags: &Flags) -> TargetOptions {
+        TargetOptions {
+            time: flags.changed(TO_TIME.name).then(|| flags.string(TO_TIME.name).to_owned()),
+            revision: flags.changed(TO_REVISION.name).then(|| flags.int(TO_REVISION.name)),
+        }
+    }
+
+    pub fn resolve(&self) -> Result<Target, Failure> {
+        let target = match (&self.time, self.revision) {
+            (Some(_), Some(_)) => Err("give --to-time or --to-revision, not both".into()),
+            (Some(time), None) => moment::parse(time, &Zoned::now()).map(Target::Time),
+            (None, Some(..1)) => Err("--to-revision must be at least 1".into()),
+            (None, Some(revision)) => Ok(Target::Revision(revision)),
+            (None, None) => Ok(Target::Latest),
+        };
+        target.map_err(exit::with(exit::BAD_ARGS))
+    }
 }

@@ -47,15 +47,31 @@ pub fn log(flags: &Flags) -> Log {
 /// # Errors
 /// No file can be created in the directory.
 pub fn work_dir(flags: &Flags) -> Result<PathBuf, Failure> {
-    // /tmp is often in memory.
-    let usual = || if Path::new("/var/tmp").is_dir() { "/var/tmp" } else { "/tmp" };
-    let dir = match flags.string(WORK_DIR.name) {
-        "" => {
-            std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty()).unwrap_or_else(|| usual().into()).into()
-        }
-        given => PathBuf::from(given),
-    };
-    Scratch::new(&dir)
-        .map_err(|error| Failure::new(exit::BAD_ARGS, format!("{error}; choose another --work-dir")))?;
-    Ok(dir)
+    WorkDir::parse(flags).check()
+}
+
+/// The directory of [`WORK_DIR`], for a command that checks it only if it needs a working copy.
+pub struct WorkDir(PathBuf);
+
+impl WorkDir {
+    pub fn parse(flags: &Flags) -> WorkDir {
+        // /tmp is often in memory.
+        let usual = || if Path::new("/var/tmp").is_dir() { "/var/tmp" } else { "/tmp" };
+        let dir = match flags.string(WORK_DIR.name) {
+            "" => std::env::var_os("TMPDIR")
+                .filter(|dir| !dir.is_empty())
+                .unwrap_or_else(|| usual().into())
+                .into(),
+            given => PathBuf::from(given),
+        };
+        WorkDir(dir)
+    }
+
+    /// # Errors
+    /// No file can be created in the directory.
+    pub fn check(&self) -> Result<PathBuf, Failure> {
+        Scratch::new(&self.0)
+            .map_err(|error| Failure::new(exit::BAD_ARGS, format!("{error}; choose another --work-dir")))?;
+        Ok(self.0.clone())
+    }
 }

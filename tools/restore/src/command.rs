@@ -5,7 +5,7 @@ use std::time::Duration;
 use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
 use cobra::{
     exit::{self, Outcome},
-    flag::{Flag, Flags, Kind, Values},
+    flag::{Flag, Kind, Values},
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
@@ -13,7 +13,12 @@ use cobra::{
 use ctl::Session;
 use follow::flags::{WAL_DIR, WORK_DIR};
 
-use crate::{dialogue::bad_args, first, join, settings, stored::OF_BACKUP, unattended};
+use crate::{
+    dialogue::{Confirmation, bad_args},
+    first, join,
+    options::{Mode, Options, check_mode},
+    settings, unattended,
+};
 
 pub static COMMAND: Command<()> = Command {
     usage: "restore --data-dir DIR [--from SOURCE]... [options]",
@@ -78,25 +83,6 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
-/// Refuses the flags that would have no effect in the chosen mode.
-fn check_mode(flags: &Flags) -> Outcome {
-    let refuse =
-        |is_mode: bool, idle: &[&str], complaint: &str| match idle.iter().find(|name| flags.changed(name)) {
-            Some(name) if is_mode => Err(bad_args(format!("--{name} {complaint}"))),
-            _ => Ok(()),
-        };
-
-    let is_once = flags.changed("once");
-    refuse(is_once, &["join", "copy", "dry-run", "force", "endpoints"], "cannot be combined with --once")?;
-    refuse(!is_once, &["on", HOSTS.name, "lost", "survivor"], "needs --once")?;
-    refuse(flags.bool("copy"), &["join", "force", "endpoints"], "cannot be combined with --copy")?;
-    refuse(
-        flags.bool("join"),
-        &[&["from", "use"][..], &OF_BACKUP].concat(),
-        "is of no use to --join, which takes the data of the cluster at --endpoints",
-    )
-}
-
 /// # Errors
 /// The command refuses, or fails.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
@@ -115,15 +101,15 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
 
     // Every step survives a kill, so a signal ends the command at once.
     follow::run_blocking(Duration::ZERO, move |interrupt| {
-        if host.directory.is_unfinished() && !flags.bool("dry-run") {
+        let options = Options::parse(&flags);
+        if host.directory.is_unfinished() && options.confirmation != Confirmation::DryRun {
             host.directory.finish().map_err(exit::with(exit::ERROR))?;
         }
-        if flags.bool("join") {
-            join::run(host, &flags, &session)
-        } else if flags.changed("once") {
-            unattended::run(&host, &flags, &session, &interrupt)
-        } else {
-            first::run(host, &flags, &session, &interrupt)
+
+        match &options.mode {
+            Mode::Replace | Mode::Copy => first::run(host, &options, &session, &interrupt),
+            Mode::Join => join::run(host, &options, &session),
+            Mode::Unattended(request) => unattended::run(&host, request, &options, &session, &interrupt),
         }
     })
 }

@@ -2,23 +2,28 @@
 
 use std::fmt::Display;
 
-use cobra::{
-    exit::{self, Failure, write_line, write_out},
-    flag::Flags,
-};
+use cobra::exit::{self, Failure, write_line, write_out};
 use ctl::planner::refused;
 
 pub fn bad_args(cause: impl Display) -> Failure {
     Failure::new(exit::BAD_ARGS, cause)
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Confirmation {
+    Ask,
+    /// `--yes`.
+    Given,
+    /// `--dry-run`, which overrides `--yes`.
+    DryRun,
+}
+
 /// Returns false in a dry run, and fails unless the operator agrees.
-pub fn confirm(question: &str, flags: &Flags) -> Result<bool, Failure> {
-    if flags.bool("dry-run") {
-        return write_line("Dry run: nothing was changed.").map(|()| false);
-    }
-    if flags.bool("yes") {
-        return Ok(true);
+pub fn confirm(question: &str, confirmation: Confirmation) -> Result<bool, Failure> {
+    match confirmation {
+        Confirmation::DryRun => return write_line("Dry run: nothing was changed.").map(|()| false),
+        Confirmation::Given => return Ok(true),
+        Confirmation::Ask => {}
     }
 
     write_out(format!("{question} [y/N] ").as_bytes())?;

@@ -1,10 +1,7 @@
 //! The restore on the first host: from the sources to the only member of a new cluster.
 
 use backup::{REVISION_MARGIN, Target};
-use cobra::{
-    exit::{Failure, Outcome, write_line},
-    flag::Flags,
-};
+use cobra::exit::{Failure, Outcome, write_line};
 use ctl::{
     Session, Shell,
     planner::{
@@ -19,44 +16,45 @@ use terminal::argument;
 use tokio::runtime::Handle;
 
 use crate::{
-    dialogue::{bad_args, confirm},
+    dialogue::{Confirmation, bad_args, confirm},
+    options::Options,
     stored,
 };
 
-pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
+pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: &Interrupt) -> Outcome {
     let runtime = Handle::current();
-    let is_copy = flags.bool("copy");
+    let is_copy = options.is_copy();
     let find_running = |sources: &mut Vec<Source>, host: &Host| match is_copy {
         true => Ok(()),
-        false => runtime.block_on(running::find(sources, &host.listed_urls, flags.bool("force"), session)),
+        false => runtime.block_on(running::find(sources, &host.listed_urls, options.is_forced, session)),
     };
 
     // The quick refusals come before any download. The default endpoint may belong to another cluster.
-    stored::kinds(flags)?;
+    stored::kinds(options)?;
     let mut sources = Source::of_host(&host.directory)?;
-    if !is_copy && (flags.changed("endpoints") || flags.changed("discovery-srv")) {
+    if !is_copy && options.has_endpoints {
         for endpoint in &session.config.endpoints {
             runtime.block_on(running::ask(endpoint, &mut sources, session))?;
         }
     }
-    sources.extend(stored::read_all(&host, flags, interrupt)?);
+    sources.extend(stored::read_all(&host, options, interrupt)?);
     find_running(&mut sources, &host)?;
 
-    let mut plan = choose(&host, sources, flags, |name| format!("--use {}", argument(name)))?;
+    let mut plan = choose(&host, sources, options, |name| format!("--use {}", argument(name)))?;
     plan.is_copy = is_copy;
     if !is_copy {
-        check_place(&plan, flags)?;
+        check_place(&plan, options)?;
         host.identify(&running::known_members(&plan.sources))?;
     }
     runtime.block_on(host.check_stopped())?;
 
     write_line(&report::plan(&host, &plan))?;
-    if !confirm("Restore?", flags)? {
+    if !confirm("Restore?", options.confirmation)? {
         return Ok(());
     }
 
     // Members may have come back while the question was open.
-    if !flags.bool("yes") {
+    if options.confirmation == Confirmation::Ask {
         let count = plan.sources.len();
         find_running(&mut plan.sources, &host)?;
         if plan.sources.len() > count {
@@ -65,7 +63,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interru
         runtime.block_on(host.check_stopped())?;
     }
 
-    let next_steps = report::next_steps(&host, &plan, flags);
+    let next_steps = report::next_steps(&host, &plan, options.connection);
     write(&host, plan)?;
     write_line(&next_steps)
 }
@@ -74,20 +72,20 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interru
 pub fn choose(
     host: &Host,
     sources: Vec<Source>,
-    flags: &Flags,
+    options: &Options<'_>,
     flag: fn(&str) -> String,
 ) -> Result<Plan, Failure> {
-    let is_earlier = backup::target(flags)? != Target::Latest;
+    let is_earlier = options.read.replay.target.resolve()? != Target::Latest;
     let among = if is_earlier {
         Among::Backups
-    } else if flags.bool("copy") && sources.iter().any(|source| source.kind < Kind::Replaced) {
+    } else if options.is_copy() && sources.iter().any(|source| source.kind < Kind::Replaced) {
         Among::Given
     } else {
         Among::All
     };
-    let choice = match flags.changed("use") {
-        true => Ok(named(host, &sources, flags.string("use"))),
-        false => choice::newest(&sources, among).map(Some),
+    let choice = match options.chosen_source {
+        Some(name) => Ok(named(host, &sources, name)),
+        None => choice::newest(&sources, among).map(Some),
     };
     write_line(&report::table(&sources, choice.ok().flatten()))?;
 
@@ -114,9 +112,9 @@ fn named(host: &Host, sources: &[Source], name: &str) -> Option<usize> {
 }
 
 /// Refuses if the cluster needs no restore, or needs it on another host.
-fn check_place(plan: &Plan, flags: &Flags) -> Outcome {
+fn check_place(plan: &Plan, options: &Options<'_>) -> Outcome {
     let chosen = plan.chosen();
-    let is_own_enough = matches!(chosen.kind, Kind::Own | Kind::Running) && !flags.changed("use");
+    let is_own_enough = matches!(chosen.kind, Kind::Own | Kind::Running) && options.chosen_source.is_none();
     let survivors: Vec<u64> =
         running::in_place(&plan.sources, is_own_enough).map(|it| it.facts.member_id).collect();
     running::check_minority(
@@ -127,24 +125,17 @@ fn check_place(plan: &Plan, flags: &Flags) -> Outcome {
     )?;
 
     match plan.data() {
-        Data { facts, remains: None, .. } => Err(refused(elsewhere(facts, flags))),
+        Data { facts, remains: None, .. } => Err(refused(elsewhere(facts, options))),
         _ => Ok(()),
     }
 }
 
 /// Sends the operator to the host of a running member. The sources come along, since only there can their keys be compared.
-fn elsewhere(survivor: &Survivor, flags: &Flags) -> String {
+fn elsewhere(survivor: &Survivor, options: &Options<'_>) -> String {
     let data_dir = survivor.data_dir.as_deref().unwrap_or("DIR");
     let mut words = report::command(data_dir, survivor.wal_dir.as_deref());
-    for flag in ["from", "identity"] {
-        words.extend(flags.strings(flag).iter().map(|value| format!(" --{flag} {}", argument(value))));
-    }
-    for flag in ["chain", "instance-credentials", "skip-hash-check", "force"] {
-        if flags.changed(flag) {
-            words += &format!(" --{flag}={}", argument(flags.text(flag)));
-        }
-    }
-    if flags.changed("use") {
+    words += &options.repeated_arguments;
+    if options.chosen_source.is_some() {
         words += &format!(" --use {}", argument(data_dir));
     }
 
@@ -152,7 +143,7 @@ fn elsewhere(survivor: &Survivor, flags: &Flags) -> String {
         survivor.peer(survivor.member_id).map_or_else(|| notation::hex(survivor.member_id), report::label);
     format!(
         "the chosen data is that of {member}. Stop that member, and run on its host:\n  {}\nCopy any files that it names there first.",
-        Shell::of_caller(flags).again(&words)
+        Shell::of_caller(options.connection).again(&words)
     )
 }
 

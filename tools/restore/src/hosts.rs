@@ -2,12 +2,8 @@
 
 use std::time::Duration;
 
-use backup::flags::HOSTS;
 use client::{CallOptions, Client, Config, metrics};
-use cobra::{
-    exit::{self, Failure},
-    flag::Flags,
-};
+use cobra::exit::{self, Failure};
 use notation::Url;
 
 /// Limits one question to a host, which is asked again after a pause.
@@ -34,12 +30,12 @@ pub enum HostState {
 impl<'a> ListedHost<'a> {
     /// # Errors
     /// An entry of `--hosts` is invalid, or `own_name` is not listed once.
-    pub fn all(flags: &'a Flags, own_name: &str) -> Result<Vec<ListedHost<'a>>, Failure> {
+    pub fn all(entries: &'a [String], own_name: &str) -> Result<Vec<ListedHost<'a>>, Failure> {
         let parse = |text: &'a String| {
             ListedHost::parse(text)
                 .ok_or_else(|| format!("--hosts: expected NAME=http://HOST:PORT, found {text:?}"))
         };
-        let hosts: Result<Vec<_>, _> = flags.strings(HOSTS.name).iter().map(parse).collect();
+        let hosts: Result<Vec<_>, _> = entries.iter().map(parse).collect();
         let hosts = hosts.map_err(exit::with(exit::BAD_ARGS))?;
 
         if hosts.iter().filter(|host| host.name == own_name).count() != 1 {

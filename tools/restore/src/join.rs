@@ -12,7 +12,6 @@ use client::{CallOptions, Client, ServerStream, method};
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, write_line},
-    flag::Flags,
 };
 use ctl::{
     Replacement, Session,
@@ -30,7 +29,8 @@ use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
 
 use crate::{
-    dialogue::{bad_args, confirm},
+    dialogue::{Confirmation, bad_args, confirm},
+    options::Options,
     stored,
 };
 
@@ -41,14 +41,15 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 struct Cluster<'a> {
     session: &'a Session,
     client: Client,
-    flags: &'a Flags,
+    options: &'a Options<'a>,
 }
 
-pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
-    if !flags.changed("endpoints") && !flags.changed("discovery-srv") {
+pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome {
+    if !options.has_endpoints {
         return Err(bad_args("--join needs the restored member's client URL in --endpoints"));
     }
-    let cluster = Cluster { session, client: Handle::current().block_on(session.client())?, flags };
+
+    let cluster = Cluster { session, client: Handle::current().block_on(session.client())?, options };
     let (cluster_id, members) = cluster.members()?;
     let old_ids = host.directory.log_ids();
     let joined = members.iter().find(|member| old_ids == Some((member.id, cluster_id)));
@@ -66,7 +67,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
                 false => write_line(&format!("{finding} Start it if it is down.")),
             };
         }
-        Some(_) if flags.bool("dry-run") => {
+        Some(_) if options.confirmation == Confirmation::DryRun => {
             return write_line("Dry run: this learner has its data, and waits for its promotion.");
         }
         Some(member) => {
@@ -88,7 +89,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
                 "{} joins the cluster {cluster_id:x}, at {urls}. Any old data is kept aside.",
                 host.label()
             ))?;
-            if !confirm("Join?", flags)? {
+            if !confirm("Join?", options.confirmation)? {
                 return Ok(());
             }
             cluster.take_in(&host, cluster_id)?
@@ -188,7 +189,7 @@ impl Cluster<'_> {
             let Some(text) = report::given_up(&cluster, name, data, loss) else { continue };
             write_line(&text)?;
 
-            if loss > Loss::Overruled && !self.flags.bool("force") && !choice::is_listed(&cluster, data) {
+            if loss > Loss::Overruled && !self.options.is_forced && !choice::is_listed(&cluster, data) {
                 let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
                 return Err(refused(format!(
                     "{} has newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
@@ -250,7 +251,7 @@ impl Cluster<'_> {
 
     /// Returns the cluster's data, and the source that keeps its file.
     fn snapshot(&self) -> Result<(Data, Source), Failure> {
-        let dir = follow::flags::work_dir(self.flags)?;
+        let dir = self.options.read.work_dir.check()?;
         let copy = Scratch::new(&dir).map_err(refused)?;
         Handle::current().block_on(self.download(&copy))?;
         let mut source = stored::file(&copy.path().display().to_string(), &dir)?;

@@ -9,6 +9,7 @@ mod dialogue;
 mod first;
 mod hosts;
 mod join;
+mod options;
 mod seed;
 mod settings;
 mod stored;

@@ -5,7 +5,7 @@ use std::{fs, path::Path, thread};
 
 use backup::{
     REVISION_MARGIN, Target,
-    flags::{CHAIN, FROM, TO_REVISION, TO_TIME},
+    flags::{CHAIN, FROM, HOSTS, TO_REVISION, TO_TIME},
 };
 use cobra::{
     complain,
@@ -22,17 +22,49 @@ use tokio::runtime::Handle;
 use crate::{
     dialogue::bad_args,
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
+    options::ReadOptions,
     stored,
 };
 
+struct SeedOptions<'a> {
+    from: &'a str,
+    read: ReadOptions,
+    target: Target,
+    /// The first given flag that needs a continuous backup.
+    backup_flag: Option<&'static str>,
+    name: &'a str,
+    data_dir: &'a str,
+    peer_url: Url,
+    hosts: Vec<ListedHost<'a>>,
+}
+
+impl SeedOptions<'_> {
+    fn parse(flags: &Flags) -> Result<SeedOptions<'_>, Failure> {
+        let read = ReadOptions::parse(flags);
+        let target = read.replay.target.resolve()?;
+        let name = flags.string("name");
+        let peer_url =
+            Url::parse(flags.string("peer-url")).map_err(|error| bad_args(format!("--peer-url: {error}")))?;
+        let hosts = ListedHost::all(flags.strings(HOSTS.name), name)?;
+
+        let of_backup = [TO_TIME.name, TO_REVISION.name, CHAIN.name, "skip-hash-check"];
+        Ok(SeedOptions {
+            from: flags.string(FROM.name),
+            read,
+            target,
+            backup_flag: of_backup.into_iter().find(|name| flags.changed(name)),
+            name,
+            data_dir: flags.string("data-dir"),
+            peer_url,
+            hosts,
+        })
+    }
+}
+
 pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
-    let target = backup::target(flags)?;
-    let name = flags.string("name");
-    let output = flags.string("data-dir");
-    let peer_url =
-        Url::parse(flags.string("peer-url")).map_err(|error| bad_args(format!("--peer-url: {error}")))?;
-    let hosts = ListedHost::all(flags, name)?;
-    let (last, others) = hosts.split_last().expect("this host is listed");
+    let options = SeedOptions::parse(flags)?;
+    let SeedOptions { name, data_dir: output, target, .. } = options;
+    let (last, others) = options.hosts.split_last().expect("this host is listed");
     let skip = |reason: String| write_line(&format!("Nothing is restored here: {reason}."));
 
     let directory = Directory { data: output.to_owned(), wal: None };
@@ -55,7 +87,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         return skip(format!("{member:?} has data"));
     }
 
-    let mut plan = Plan::new(vec![read(flags, interrupt)?], 0);
+    let mut plan = Plan::new(vec![read(&options, interrupt)?], 0);
     plan.is_earlier = target != Target::Latest;
     // A volume may have come back during a long download.
     if let Some(member) = find_member(others, interrupt)? {
@@ -65,7 +97,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let host = Host {
         directory,
         name: name.to_owned(),
-        peer_urls: vec![peer_url.to_string()],
+        peer_urls: vec![options.peer_url.to_string()],
         client_urls: Vec::new(),
         listed_urls: Vec::new(),
     };
@@ -75,15 +107,14 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
 }
 
 /// Reads the only source. Nobody is there to accept a part of it.
-fn read(flags: &Flags, interrupt: &Interrupt) -> Result<Source, Failure> {
-    let from = flags.string(FROM.name);
-    let of_backup = [TO_TIME.name, TO_REVISION.name, CHAIN.name, "skip-hash-check"];
+fn read(options: &SeedOptions<'_>, interrupt: &Interrupt) -> Result<Source, Failure> {
+    let from = options.from;
     let (source, code) = if !Path::new(from).is_file() {
-        (stored::store(from, flags, interrupt)?, backup::DAMAGED)
-    } else if let Some(name) = of_backup.iter().find(|name| flags.changed(name)) {
+        (stored::store(from, &options.read, interrupt)?, backup::DAMAGED)
+    } else if let Some(name) = options.backup_flag {
         return Err(bad_args(format!("--{name} needs a continuous backup in --from")));
     } else {
-        (stored::file(from, &follow::flags::work_dir(flags)?)?, exit::ERROR)
+        (stored::file(from, &options.read.work_dir.check()?)?, exit::ERROR)
     };
 
     match &source.damage {

@@ -2,11 +2,8 @@
 
 use std::{fs, os::unix::fs::FileExt as _, path::Path};
 
-use backup::{
-    Rebuilt, Target, Wanted,
-    flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
-};
-use cobra::{complain, exit::Failure, flag::Flags};
+use backup::{Rebuilt, Target};
+use cobra::{complain, exit::Failure};
 use ctl::planner::{Damage, Data, Directory, Host, Kind, Shipped, Source, refused, salvage};
 use disk::RealDisk;
 use follow::{Interrupt, Replica, Scratch};
@@ -15,11 +12,10 @@ use notation::os_error;
 use rustix::fs::{FlockOperation, flock};
 use terminal::{argument, line};
 
-use crate::dialogue::bad_args;
-
-/// The flags that only a continuous backup can use.
-pub const OF_BACKUP: [&str; 6] =
-    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
+use crate::{
+    dialogue::bad_args,
+    options::{Options, ReadOptions},
+};
 
 /// The first bytes of compressed files, each with the program that unpacks it.
 const PACKERS: [(&[u8], &str); 5] = [
@@ -31,7 +27,7 @@ const PACKERS: [(&[u8], &str); 5] = [
 ];
 
 /// Classifies the values of `--from`, and checks the flags that depend on them.
-pub fn kinds(flags: &Flags) -> Result<Vec<Kind>, Failure> {
+pub fn kinds(options: &Options<'_>) -> Result<Vec<Kind>, Failure> {
     let kind = |name: &String| match fs::metadata(name) {
         _ if name.contains("://") => Ok(Kind::Backup),
         Ok(found) if !found.is_dir() => Ok(Kind::File),
@@ -40,22 +36,24 @@ pub fn kinds(flags: &Flags) -> Result<Vec<Kind>, Failure> {
         Err(error) => Err(refused(format!("--from {}: {}", argument(name), os_error(&error)))),
     };
 
-    backup::target(flags)?;
-    let kinds = flags.strings("from").iter().map(kind).collect::<Result<Vec<_>, _>>()?;
-    match OF_BACKUP.iter().find(|flag| flags.changed(flag) && !kinds.contains(&Kind::Backup)) {
-        Some(flag) => Err(bad_args(format!("--{flag} needs a continuous backup in --from"))),
-        None => Ok(kinds),
+    options.read.replay.target.resolve()?;
+    let kinds = options.from.iter().map(kind).collect::<Result<Vec<_>, _>>()?;
+    match options.backup_flag {
+        Some(flag) if !kinds.contains(&Kind::Backup) => {
+            Err(bad_args(format!("--{flag} needs a continuous backup in --from")))
+        }
+        _ => Ok(kinds),
     }
 }
 
-pub fn read_all(host: &Host, flags: &Flags, interrupt: &Interrupt) -> Result<Vec<Source>, Failure> {
-    let given = flags.strings("from").iter().zip(kinds(flags)?);
+pub fn read_all(host: &Host, options: &Options<'_>, interrupt: &Interrupt) -> Result<Vec<Source>, Failure> {
+    let given = options.from.iter().zip(kinds(options)?);
     let mut sources = Vec::new();
     for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
         complain!("Reading {} ...", argument(name));
         sources.push(match kind {
-            Kind::File => file(name, &follow::flags::work_dir(flags)?)?,
-            Kind::Backup => store(name, flags, interrupt)?,
+            Kind::File => file(name, &options.read.work_dir.check()?)?,
+            Kind::Backup => store(name, &options.read, interrupt)?,
             _ => Source::directory(&Directory { data: name.clone(), wal: None }, kind)?,
         });
     }
@@ -89,10 +87,10 @@ pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
 }
 
 /// Rebuilds the wanted state. A damaged backup gives the latest state that works, unless a moment is wanted.
-pub fn store(url: &str, flags: &Flags, interrupt: &Interrupt) -> Result<Source, Failure> {
-    let dir = follow::flags::work_dir(flags)?;
-    let wanted = Wanted::by_flags(flags, &dir, interrupt)?;
-    let store = backup::Source::open(url, flags)?;
+pub fn store(url: &str, options: &ReadOptions, interrupt: &Interrupt) -> Result<Source, Failure> {
+    let dir = options.work_dir.check()?;
+    let wanted = options.replay.wanted(&dir, interrupt)?;
+    let store = backup::Source::open_with(url, &options.access)?;
     let unusable = |error: backup::Error| refused(format!("{}: {error}", argument(url)));
 
     let mut source = Source::new(url, Kind::Backup);

@@ -14,10 +14,7 @@ use std::{
     path::{self, Path},
 };
 
-use cobra::{
-    exit::{self, Failure, Outcome, write_line},
-    flag::Flags,
-};
+use cobra::exit::{self, Failure, Outcome, write_line};
 use ctl::{
     Session,
     planner::{Host, Kind, Source, refused, report},
@@ -28,16 +25,26 @@ use terminal::argument;
 use tokio::runtime::Handle;
 
 use self::census::{Census, Need};
-use crate::{dialogue::bad_args, first, stored};
+use crate::{
+    dialogue::bad_args,
+    first,
+    options::{Options, UnattendedOptions},
+    stored,
+};
 
-pub fn run(host: &Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
+pub fn run(
+    host: &Host,
+    request: &UnattendedOptions<'_>,
+    options: &Options<'_>,
+    session: &Session,
+    interrupt: &Interrupt,
+) -> Outcome {
     let skip = |reason: &str| write_line(&format!("Nothing is restored here: {reason}."));
-    let on = flags.string("on");
-    let record = flags.string("once");
+    let UnattendedOptions { on, record, .. } = *request;
     if [on, record, &host.name].contains(&"") || host.peer_urls.is_empty() {
         return Err(bad_args("--once needs a file, --on, --hosts, --name and --peer-urls"));
     }
-    let census = Census::new(host, flags, session)?;
+    let census = Census::new(host, request, session)?;
     if host.name != on {
         return skip(&format!("only {on:?} restores"));
     }
@@ -52,7 +59,7 @@ pub fn run(host: &Host, flags: &Flags, session: &Session, interrupt: &Interrupt)
         return skip(&format!("{} shows that this request is settled", argument(record)));
     }
 
-    match restore_if_lost(host, &census, flags, interrupt)? {
+    match restore_if_lost(host, &census, options, interrupt)? {
         Need::Restore => {}
         Need::Nothing(reason) => skip(reason)?,
     }
@@ -62,7 +69,7 @@ pub fn run(host: &Host, flags: &Flags, session: &Session, interrupt: &Interrupt)
 fn restore_if_lost(
     host: &Host,
     census: &Census<'_>,
-    flags: &Flags,
+    options: &Options<'_>,
     interrupt: &Interrupt,
 ) -> Result<Need, Failure> {
     let mut sources = Source::of_host(&host.directory)?;
@@ -70,20 +77,20 @@ fn restore_if_lost(
     if let need @ Need::Nothing(_) = census.take(&mut sources) {
         return Ok(need);
     }
-    sources.extend(stored::read_all(host, flags, interrupt)?);
+    sources.extend(stored::read_all(host, options, interrupt)?);
     // A member may have come back during a long download.
     if let need @ Need::Nothing(_) = census.take(&mut sources) {
         return Ok(need);
     }
 
-    let plan = first::choose(host, sources, flags, |name| {
+    let plan = first::choose(host, sources, options, |name| {
         let flag = format!("--use={name}");
         format!("{}    (in the Helm chart, add {flag:?} to recover.extraArgs)", argument(&flag))
     })?;
     let chosen = plan.chosen();
     let elsewhere = match chosen.kind {
         Kind::Running => Some(chosen.name.as_str()),
-        _ if flags.changed("use") => None,
+        _ if options.chosen_source.is_some() => None,
         _ => census.stopped_beyond(plan.data().facts.last),
     };
     if let Some(newer) = elsewhere {

@@ -8,34 +8,57 @@ use follow::Interrupt;
 use jiff::{SignedDuration, Timestamp};
 use terminal::counted;
 
-use super::{exits::bad_args, options};
+use super::{
+    exits::bad_args,
+    options::{RetentionOptions, StoreOptions},
+};
 use crate::{
     candidate::age,
     catalog::{Chain, histories},
     error::Error,
-    flags::FROM,
     format::name::ChainName,
     retention::{self, last_chains},
-    source::Source,
 };
 
 /// A chain with an object of at most this age is still being written.
 const ACTIVE: SignedDuration = SignedDuration::from_secs(15);
 
-pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
-    let has_rule = flags.changed("keep-for") || flags.changed("keep-chains");
-    if [has_rule, flags.changed("chain"), flags.changed("history")]
-        .iter()
-        .filter(|is_given| **is_given)
-        .count()
-        > 1
-    {
-        return Err(bad_args("give only one of --chain, --history and the --keep flags"));
+pub struct Options<'a> {
+    store: StoreOptions<'a>,
+    selection: Selection<'a>,
+    /// False in a dry run.
+    deletes: bool,
+}
+
+/// The chains to delete.
+enum Selection<'a> {
+    Chain(&'a str),
+    /// All chains of the history that has the chain of this name.
+    History(&'a str),
+    Expired(RetentionOptions<'a>),
+}
+
+impl Options<'_> {
+    pub fn parse(flags: &Flags) -> Result<Options<'_>, Failure> {
+        let given = |name| flags.changed(name).then(|| flags.string(name));
+        let has_rule = flags.changed("keep-for") || flags.changed("keep-chains");
+        let selection = match (given("chain"), given("history")) {
+            (None, None) => Selection::Expired(RetentionOptions::parse(flags)),
+            (Some(name), None) if !has_rule => Selection::Chain(name),
+            (None, Some(name)) if !has_rule => Selection::History(name),
+            _ => return Err(bad_args("give only one of --chain, --history and the --keep flags")),
+        };
+
+        Ok(Options { store: StoreOptions::parse(flags), selection, deletes: flags.bool("apply") })
     }
-    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
+}
+
+pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
+    let archive = options.store.open()?.archive;
     let now = Timestamp::now();
     let mut chains = Chain::load_all(&archive)?;
-    let doomed = select(flags, &chains, now)?;
+    let doomed = select(&options.selection, &chains, now)?;
+
     let last: Vec<ChainName> = histories(&chains).iter().flat_map(|history| last_chains(history)).collect();
     let mut lines = Vec::new();
     for chain in chains.iter().filter(|chain| doomed.contains(&chain.name)) {
@@ -51,43 +74,48 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
             format!("{}: up to revision {}, {}{warning}", chain.name, chain.revision(), age(chain.until())),
         ));
     }
+
     let mut restorable = chains.iter().filter(|chain| chain.is_restorable()).peekable();
     if restorable.peek().is_some() && restorable.all(|chain| doomed.contains(&chain.name)) {
         write_line("WITHOUT THESE CHAINS, NOTHING IN THE STORE CAN BE RESTORED.")?;
     }
+
     let count = counted(lines.len() as u64, "chain");
     for (chain, line) in lines {
-        if flags.bool("apply") {
+        if options.deletes {
             interrupt.check().map_err(Error::from)?;
-            if !flags.changed("chain") && !flags.changed("history") {
+            if matches!(options.selection, Selection::Expired(_)) {
                 retention::check_heir(&archive, &chains, chain, &doomed)?;
             }
             retention::delete(&archive, &mut chains, chain)?;
         }
         write_line(&line)?;
     }
-    write_line(&match (doomed.is_empty(), flags.bool("apply")) {
+
+    write_line(&match (doomed.is_empty(), options.deletes) {
         (true, _) => "No chain has expired.".to_owned(),
         (false, true) => format!("Deleted {count}."),
         (false, false) => format!("Nothing was changed. --apply deletes {count}."),
     })
 }
 
-fn select(flags: &Flags, chains: &[Chain], now: Timestamp) -> Result<Vec<ChainName>, Failure> {
-    let named = |flag| {
-        let text = flags.string(flag);
+fn select(selection: &Selection<'_>, chains: &[Chain], now: Timestamp) -> Result<Vec<ChainName>, Failure> {
+    let named = |flag: &str, text: &str| {
         let found = chains.iter().map(|chain| chain.name).find(|name| name.to_string() == text);
         found.ok_or_else(|| bad_args(format!("--{flag} takes the name of a chain, and the store has none named {text:?}; see `quorate backup list`")))
     };
-    if flags.changed("chain") {
-        return Ok(vec![named("chain")?]);
+
+    match selection {
+        Selection::Chain(text) => Ok(vec![named("chain", text)?]),
+        Selection::History(text) => {
+            let name = named("history", text)?;
+            let histories = histories(chains);
+            let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
+            Ok(eras.flat_map(|era| &era.chains).map(|chain| chain.name).collect())
+        }
+        Selection::Expired(rule) => {
+            let Some(retention) = rule.resolve()? else { return Ok(Vec::new()) };
+            Ok(histories(chains).iter().flat_map(|history| retention.expired(history, now)).collect())
+        }
     }
-    let histories = histories(chains);
-    if flags.changed("history") {
-        let name = named("history")?;
-        let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
-        return Ok(eras.flat_map(|era| &era.chains).map(|chain| chain.name).collect());
-    }
-    let Some(retention) = options::retention(flags)? else { return Ok(Vec::new()) };
-    Ok(histories.iter().flat_map(|history| retention.expired(history, now)).collect())
 }

@@ -9,14 +9,12 @@ use std::{
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, write_line},
-    flag::Flags,
 };
 use notation::os_error;
 
 use crate::format::keys::Keys;
 
-pub fn run(flags: &Flags) -> Outcome {
-    let path = flags.string("output");
+pub fn run(path: &str) -> Outcome {
     let (content, public) = Keys::generate();
     let failed =
         |error| Failure::new(exit::ERROR, format!("cannot write the key {path:?}: {}", os_error(&error)));

@@ -5,19 +5,17 @@ use std::cmp::Ordering;
 use cobra::{
     complain,
     exit::{Outcome, write_line, write_out},
-    flag::Flags,
     format::Format,
     table::Table,
 };
 use notation::si_size;
 use serde::Serialize;
 
+use super::options::StoreOptions;
 use crate::{
     catalog::Span,
-    flags::FROM,
     inventory::{ChainSummary, Inventory},
     moment::show,
-    source::Source,
 };
 
 #[derive(Serialize)]
@@ -52,14 +50,12 @@ struct ChainRow {
     kept: Option<&'static str>,
 }
 
-pub fn run(flags: &Flags) -> Outcome {
-    let format = Format::of(flags)?;
+pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
     if !matches!(format, Format::Simple | Format::Table | Format::Json) {
         return Err(format.unsupported());
     }
 
-    let Inventory { spans, gaps, chains, later_format, .. } =
-        Source::open(flags.string(FROM.name), flags)?.inventory(None)?;
+    let Inventory { spans, gaps, chains, later_format, .. } = store.open()?.inventory(None)?;
     if let Some(later) = later_format {
         complain!("{later:?} has a later format, which only a newer quorate lists.");
     }

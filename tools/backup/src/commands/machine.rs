@@ -10,31 +10,31 @@ use std::{
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
-use cobra::flag::Flags;
-use follow::{Log, Position, Tail, flags::DATA_DIR};
+use follow::{Log, Position, Tail};
 use jiff::Timestamp;
 use member::restart::recover::{Fate, RecoveryPoint};
 use notation::os_error;
 
-use super::exits::DAMAGED;
+use super::{exits::DAMAGED, writer_options::WriterOptions};
 use crate::{
-    flags::{IDENTITY, INSTANCE},
+    flags::INSTANCE,
     format::name::{Object, token},
-    writer::{Host, Recovery, Settings, Verification},
+    writer::{Host, Recovery, Verification},
 };
 
 /// A verification yields the processor to the member, and is the first process that the kernel kills for memory.
 const CHILD_NICENESS: i32 = 10;
 const CHILD_OOM_SCORE: &str = "1000";
 
-fn verify_arguments(flags: &Flags, settings: &Settings) -> Vec<OsString> {
-    let mut arguments: Vec<OsString> =
-        ["backup", "verify", "--from", flags.string("to")].map(OsString::from).into();
-    arguments.extend(["--work-dir".into(), settings.work_dir.clone().into()]);
-    for file in flags.strings(IDENTITY.name) {
+fn verify_arguments(options: &WriterOptions<'_>) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> = ["backup", "verify", "--from", options.url].map(OsString::from).into();
+    arguments.extend(["--work-dir".into(), options.settings.work_dir.clone().into()]);
+    for file in &options.access.identity_files {
         arguments.extend(["--identity", file].map(OsString::from));
     }
-    arguments.extend(flags.bool(INSTANCE.name).then(|| format!("--{}", INSTANCE.name).into()));
+    if options.access.may_ask_instance {
+        arguments.push(format!("--{}", INSTANCE.name).into());
+    }
     arguments
 }
 
@@ -53,12 +53,12 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn new(flags: &Flags, settings: &Settings, started: Instant) -> Machine {
+    pub fn new(options: &WriterOptions<'_>, started: Instant) -> Machine {
         Machine {
             started,
-            data_dir: flags.string(DATA_DIR.name).into(),
-            log: follow::flags::log(flags),
-            verify_arguments: verify_arguments(flags, settings),
+            data_dir: options.data_dir.into(),
+            log: options.log.clone(),
+            verify_arguments: verify_arguments(options),
         }
     }
 

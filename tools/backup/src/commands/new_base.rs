@@ -1,22 +1,18 @@
 //! `backup new-base`. The request is a note in the store, so it reaches whichever host writes.
 
-use cobra::{
-    exit::{Outcome, write_line},
-    flag::Flags,
-};
+use cobra::exit::{Outcome, write_line};
 use jiff::Timestamp;
 
+use super::options::StoreOptions;
 use crate::{
     candidate::age,
     catalog::{Chain, eras},
     error::Error,
-    flags::FROM,
     format::name::Note,
-    source::Source,
 };
 
-pub fn run(flags: &Flags) -> Outcome {
-    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
+pub fn run(store: &StoreOptions<'_>) -> Outcome {
+    let archive = store.open()?.archive;
     let now = Timestamp::now();
     let chains = Chain::load_all(&archive)?;
 

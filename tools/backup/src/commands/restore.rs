@@ -11,18 +11,33 @@ use jiff::Timestamp;
 use notation::os_error;
 use terminal::argument;
 
-use super::exits::DAMAGED;
+use super::{exits::DAMAGED, options::StoreOptions};
 use crate::{
     candidate::age,
     error::Error,
-    flags::FROM,
     moment::show,
     replay::Replayed,
-    source::{REVISION_MARGIN, Rebuilt, Source, Wanted},
+    source::{REVISION_MARGIN, Rebuilt, ReplayOptions},
 };
 
-pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
-    let output = flags.string("output");
+pub struct Options<'a> {
+    store: StoreOptions<'a>,
+    replay: ReplayOptions,
+    output: &'a str,
+}
+
+impl Options<'_> {
+    pub fn parse(flags: &Flags) -> Options<'_> {
+        Options {
+            store: StoreOptions::parse(flags),
+            replay: ReplayOptions::parse(flags),
+            output: flags.string("output"),
+        }
+    }
+}
+
+pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
+    let output = options.output;
     let path = Path::new(output);
     if path.file_name().is_none() || output.ends_with('/') || path.symlink_metadata().is_ok() {
         return Err(Failure::new(
@@ -33,8 +48,8 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
 
-    let wanted = Wanted::by_flags(flags, dir, interrupt)?;
-    let source = Source::open(flags.string(FROM.name), flags)?;
+    let wanted = options.replay.wanted(dir, interrupt)?;
+    let source = options.store.open()?;
     let Rebuilt { replayed, label, revision_max, hides_history } = match source.rebuild(wanted) {
         Err(error) if error.is_damage() => {
             let (part, _) = source.rebuild_intact_part(wanted)?;
@@ -58,6 +73,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         report += "WARNING: the store has older data that this state does not continue, as after hosts have come back empty. \
                    A restore without a target shows it.\n";
     }
+
     let voters: Vec<_> = state
         .members()
         .voters()
@@ -110,6 +126,7 @@ fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64)
             "  {restore} --name {name} --initial-advertise-peer-urls {url} --initial-cluster {cluster}\n"
         );
     }
+
     text + &format!(
         "\nUnder auto, run this on one host only:\n\n  {restore}\n\n\
          These flags raise the revision above all that the backup has seen, so that clients read their keys again:\n\n  {raise}\n\n\

@@ -7,38 +7,27 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cobra::{
-    exit::{self, Failure, Outcome},
-    flag::Flags,
-};
+use cobra::exit::{self, Failure, Outcome};
 use ctl::{Session, TOOL_LOGGER as LOGGER};
 use follow::{
     Interrupt, Remote,
     flags::{DATA_DIR, WAL_DIR},
 };
-use jiff::SignedDuration;
 use notation::os_error;
 
-use super::{exits::bad_args, machine::Machine, metrics_page, options, table::Invocation};
+use super::{
+    exits::bad_args, machine::Machine, metrics_page, table::Invocation, writer_options::WriterOptions,
+};
 use crate::{
     archive::Archive,
-    flags::IDENTITY,
-    location::{self, Location},
+    location::Location,
     store::{Cause, Directory},
-    writer::{Activity, Context, Pace, Reports, Settings, Writer},
+    writer::{Activity, Context, Pace, Reports, Writer},
 };
 
 const STEP_PAUSE: Duration = Duration::from_millis(100);
 /// The wait for the store after a signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(9);
-/// Small enough for one put, and for several to be in memory.
-const OBJECT_BYTES: usize = 16 << 20;
-/// A log of this size is replayed in a few minutes, so a small database needs no new base before it.
-const LOG_BYTES_MIN: u64 = 1 << 30;
-/// A chain needs some seconds to get its first hash.
-const BASE_INTERVAL_MIN: SignedDuration = SignedDuration::from_secs(10);
-/// The log objects of about an hour: the time that an operator has from a restore to the stop of the old cluster.
-const SWITCH_LOGS_MAX: usize = 720;
 /// The steps that `--keep-trying` waits before it opens everything again.
 const REOPEN_STEPS: usize = 20;
 
@@ -52,17 +41,20 @@ struct Process {
 }
 
 pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
+    // Each attempt parses the other flags, since `--keep-trying` outlasts their errors too.
+    let address = run.flags.string("listen-metrics");
+    let keeps_trying = run.flags.bool("keep-trying");
+
     let mut process =
         Process { reports: Arc::default(), started: Instant::now(), has_store: false, pace: Pace::default() };
-    let address = run.flags.string("listen-metrics");
     if !address.is_empty() {
         metrics_page::serve(address, process.reports.clone(), process.started)
             .map_err(|error| bad_args(format!("--listen-metrics {address:?}: {}", os_error(&error))))?;
     }
+
     while !interrupt.is_raised() {
         // A session adds the variables to the flags, and would refuse them a second time.
         let run = Invocation { path: run.path.clone(), flags: run.flags.clone(), args: Vec::new() };
-        let keeps_trying = run.flags.bool("keep-trying");
         match open(run, &mut process).and_then(|cx| write(cx, &mut process, interrupt)) {
             Err(Failure { message, .. }) if keeps_trying && !interrupt.is_raised() => {
                 process.reports.set_writing(false);
@@ -71,9 +63,12 @@ pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
                     &message.unwrap_or_default(),
                     process.started.elapsed(),
                 );
-                (0..REOPEN_STEPS)
-                    .take_while(|_| !interrupt.is_raised())
-                    .for_each(|_| thread::sleep(STEP_PAUSE));
+                for _ in 0..REOPEN_STEPS {
+                    if interrupt.is_raised() {
+                        break;
+                    }
+                    thread::sleep(STEP_PAUSE);
+                }
             }
             outcome => return outcome,
         }
@@ -84,19 +79,19 @@ pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
 /// A mistake in the settings is an error, but a store or a member that is only away is not.
 fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Failure> {
     let (session, password_file) = open_session(&mut run)?;
-    let flags = &run.flags;
-    follow::flags::check_data_dir(flags)?;
-    let log = follow::flags::log(flags);
-    let settings = settings(flags)?;
-    let archive = archive(flags, &settings)?;
-    if let Location::Directory(path) = Location::parse(flags.string("to"))?
+    let options = WriterOptions::parse(&run.flags)?;
+
+    let archive = archive(&options)?;
+    if let Location::Directory(path) = Location::parse(options.url)?
         && !process.has_store
     {
-        check_apart(Path::new(path), flags)?;
+        check_apart(Path::new(path), &options)?;
         Directory(path.into()).create().map_err(exit::with(exit::ERROR))?;
         process.has_store = true;
     }
-    let host = Box::new(Machine::new(flags, &settings, process.started));
+
+    let host = Box::new(Machine::new(&options, process.started));
+    let WriterOptions { url, log, settings, .. } = options;
     let member = Box::new(Remote::new(session, log.clone()).with_password_file(password_file));
     let cx = Context { host, member, log, archive, settings, reports: process.reports.clone() };
     if !cx.settings.is_write_only
@@ -105,10 +100,11 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
     {
         return Err(error.into());
     }
+
     cx.reports.on_success(Activity::Start);
     let is_encrypted = cx.archive.keys.id().is_some();
     let verifies = cx.settings.verifies;
-    log::info!(target: LOGGER, to = flags.string("to"), encrypted = is_encrypted, verifies; "started the backup");
+    log::info!(target: LOGGER, to = url, encrypted = is_encrypted, verifies; "started the backup");
     Ok(Arc::new(cx))
 }
 
@@ -120,11 +116,13 @@ fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Fail
     if run.flags.changed("password") || std::env::var_os("ETCDCTL_PASSWORD").is_some() {
         return Err(bad_args("--password-file excludes --password and ETCDCTL_PASSWORD"));
     }
+
     let path = PathBuf::from(run.flags.string("password-file"));
     let password = follow::read_password(&path).map_err(exit::with(exit::BAD_ARGS))?;
     // Without this flag, the session would prompt for the password.
     let flag = run.flags.lookup("password").expect("it is a connection flag");
     run.flags.set(flag, &password).map_err(bad_args)?;
+
     let session = Session::open(run)?;
     match &session.config.login {
         client::Login::Password { .. } => Ok((session, Some(path))),
@@ -143,12 +141,14 @@ fn write(cx: Arc<Context>, process: &mut Process, interrupt: &Interrupt) -> Outc
         }
         thread::sleep(STEP_PAUSE);
     }
+
     writer.stop();
     let deadline = Instant::now() + STOP_TIMEOUT;
     while !writer.is_idle() && Instant::now() < deadline {
         thread::sleep(STEP_PAUSE);
         writer.step();
     }
+
     if !writer.has_shipped_all() {
         return Err(Failure::new(
             exit::ERROR,
@@ -160,56 +160,35 @@ fn write(cx: Arc<Context>, process: &mut Process, interrupt: &Interrupt) -> Outc
 }
 
 /// Refuses a store that would be lost, or moved away, with the member's data.
-fn check_apart(store: &Path, flags: &Flags) -> Outcome {
+fn check_apart(store: &Path, options: &WriterOptions<'_>) -> Outcome {
     let real = |path: &Path| -> Option<PathBuf> {
         std::path::absolute(path).ok()?.ancestors().find_map(|dir| dir.canonicalize().ok())
     };
-    let holds_store = |name: &&str| {
-        Path::new(flags.string(name))
-            .canonicalize()
-            .is_ok_and(|dir| real(store).is_some_and(|store| store.starts_with(dir)))
+    let holds_store = |dir: &Path| {
+        dir.canonicalize().is_ok_and(|dir| real(store).is_some_and(|store| store.starts_with(dir)))
     };
-    match [DATA_DIR.name, WAL_DIR.name].into_iter().find(holds_store) {
-        Some(name) => {
-            Err(bad_args(format!("the store {store:?} lies inside --{name}, and would be lost with it")))
+
+    for (name, dir) in [(DATA_DIR.name, options.data_dir), (WAL_DIR.name, options.wal_dir)] {
+        if holds_store(dir) {
+            return Err(bad_args(format!(
+                "the store {store:?} lies inside --{name}, and would be lost with it"
+            )));
         }
-        None => Ok(()),
     }
+    Ok(())
 }
 
-fn settings(flags: &Flags) -> Result<Settings, Failure> {
-    let base_interval = options::duration(flags, "base-interval")?;
-    let is_write_only = flags.bool("write-only");
-    if base_interval < BASE_INTERVAL_MIN {
-        return Err(bad_args(format!("--base-interval must be at least {BASE_INTERVAL_MIN:#}")));
-    }
-    let needs_reading =
-        ["keep-for", "keep-chains", "verify", IDENTITY.name].into_iter().find(|name| flags.changed(name));
-    if let Some(name) = needs_reading.filter(|_| is_write_only) {
-        return Err(bad_args(format!("--{name} needs to read the store, which --write-only forbids")));
-    }
-    Ok(Settings {
-        work_dir: follow::flags::work_dir(flags)?,
-        base_interval,
-        log_bytes_min: LOG_BYTES_MIN,
-        object_bytes: OBJECT_BYTES,
-        retention: options::retention(flags)?,
-        switch_logs_max: SWITCH_LOGS_MAX,
-        may_drop_key: flags.bool("unencrypted"),
-        verifies: flags.bool("verify") || flags.changed(IDENTITY.name) && !flags.changed("verify"),
-        is_write_only,
-    })
-}
-
-fn archive(flags: &Flags, settings: &Settings) -> Result<Archive, Failure> {
-    let location = Location::parse(flags.string("to"))?;
-    let mut keys = location::keys(flags)?;
-    for recipient in flags.strings("recipient") {
+fn archive(options: &WriterOptions<'_>) -> Result<Archive, Failure> {
+    let WriterOptions { url, access, recipients, settings, .. } = options;
+    let location = Location::parse(url)?;
+    let mut keys = access.read_keys()?;
+    for recipient in recipients.unwrap_or_default() {
         keys.add_recipient(recipient).map_err(bad_args)?;
     }
-    let store = match (&location, keys.id(), flags.bool("unencrypted")) {
-        _ if flags.changed("recipient") && keys.id().is_none() => Err(bad_args("--recipient is empty")),
-        (_, Some(_), _) if settings.verifies && !flags.changed(IDENTITY.name) => {
+
+    let store = match (&location, keys.id(), settings.may_drop_key) {
+        (_, None, _) if recipients.is_some() => Err(bad_args("--recipient is empty")),
+        (_, Some(_), _) if settings.verifies && access.identity_files.is_empty() => {
             Err(bad_args("--verify needs the private key; pass --identity"))
         }
         (_, Some(_), true) => Err(bad_args("--unencrypted contradicts the key")),
@@ -217,7 +196,7 @@ fn archive(flags: &Flags, settings: &Settings) -> Result<Archive, Failure> {
             "a backup holds all secrets of the cluster: pass --recipient with a key from `quorate backup keygen`, \
              or --unencrypted",
         )),
-        _ => location.open(flags),
+        _ => location.open(access),
     }?;
     Ok(Archive { store, keys })
 }

@@ -7,20 +7,19 @@ use cobra::{
     exit::{self, Failure, Outcome, write_line},
     flag::Flags,
 };
-use follow::{Interrupt, Scratch};
-use jiff::Timestamp;
+use follow::{Interrupt, Scratch, flags::WorkDir};
+use jiff::{SignedDuration, Timestamp};
 
-use super::options;
+use super::options::{StoreOptions, duration};
 use crate::{
     archive::Archive,
     candidate::age,
     catalog::{Chain, Line, Target, choose},
     error::Error,
-    flags::{CHAIN, FROM},
+    flags::CHAIN,
     format::name::{Kind, Note},
     moment::show,
     replay::{Replay, Replayed},
-    source::Source,
 };
 
 const UNCONFIRMED: &str = "No majority of the members has confirmed these hashes: too few answered the writer, or it did not \
@@ -30,33 +29,63 @@ struct Verifier<'a> {
     archive: &'a Archive,
     chains: &'a [Chain],
     work_dir: &'a Path,
-    flags: &'a Flags,
+    options: &'a Options<'a>,
     interrupt: &'a Interrupt,
 }
 
-pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
-    if flags.bool("all") && flags.changed(CHAIN.name) {
-        return Err(Failure::new(exit::BAD_ARGS, "give --all or --chain, not both"));
+pub struct Options<'a> {
+    store: StoreOptions<'a>,
+    work_dir: WorkDir,
+    /// The value of `--chain`; empty with `verifies_all`.
+    selector: &'a str,
+    verifies_all: bool,
+    age_max: Option<SignedDuration>,
+    /// True if the result is written to the store.
+    records: bool,
+}
+
+impl Options<'_> {
+    pub fn parse(flags: &Flags) -> Result<Options<'_>, Failure> {
+        if flags.bool("all") && flags.changed(CHAIN.name) {
+            return Err(Failure::new(exit::BAD_ARGS, "give --all or --chain, not both"));
+        }
+
+        let age_max =
+            flags.changed("max-age").then(|| duration("max-age", flags.string("max-age"))).transpose()?;
+        Ok(Options {
+            store: StoreOptions::parse(flags),
+            work_dir: WorkDir::parse(flags),
+            selector: flags.string(CHAIN.name),
+            verifies_all: flags.bool("all"),
+            age_max,
+            records: flags.bool("record"),
+        })
     }
-    let age_max = flags.changed("max-age").then(|| options::duration(flags, "max-age")).transpose()?;
-    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
-    let work_dir = follow::flags::work_dir(flags)?;
-    let selector = flags.string(CHAIN.name);
+}
+
+pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
+    let archive = options.store.open()?.archive;
+    let work_dir = options.work_dir.check()?;
+    let selector = options.selector;
+
     let names = archive.chains()?;
     let names =
         names.into_iter().filter(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
     let chains = names.map(|name| Chain::load(&archive, name)).collect::<Result<Vec<_>, _>>()?;
+    // The age counts from the listing, so that a long verification does not add to it.
     let listed = Timestamp::now();
-    let verifier = Verifier { archive: &archive, chains: &chains, work_dir: &work_dir, flags, interrupt };
+
+    let verifier = Verifier { archive: &archive, chains: &chains, work_dir: &work_dir, options, interrupt };
     let finished: Vec<&Chain> = chains.iter().filter(|chain| !chain.is_unfinished()).collect();
-    let time = if flags.bool("all") && !finished.is_empty() {
+    let time = if options.verifies_all && !finished.is_empty() {
         verifier.verify_all(&finished)?;
         // Each chain may be sound while a restore without `--chain` fails.
         choose(&archive, &chains, Target::Latest, "")?.last().until
     } else {
         verifier.verify(selector)?
     };
-    match age_max {
+
+    match options.age_max {
         Some(age_max) if listed.duration_since(time).abs() > age_max => Err(Failure::new(
             exit::ERROR,
             format!(
@@ -78,6 +107,7 @@ impl Verifier<'_> {
                 codes.push(code);
             }
         }
+
         let failure =
             |code| Failure::new(code, format!("{} of {} chains are not verified", codes.len(), chains.len()));
         codes.iter().max().map_or(Ok(()), |code| Err(failure(*code)))
@@ -96,11 +126,14 @@ impl Verifier<'_> {
                 let is_broken = |chain: &&Chain| {
                     !chain.is_unfinished() && chain.lines().iter().any(|line| line.flaw.is_some())
                 };
-                self.chains.iter().filter(is_broken).for_each(|chain| self.record_failure(chain));
+                for chain in self.chains.iter().filter(is_broken) {
+                    self.record_failure(chain);
+                }
                 return Err(error.into());
             }
             line => line?,
         };
+
         let chain =
             self.chains.iter().find(|chain| chain.name == line.chain()).expect("the line is of these chains");
         let Replayed { replica, time, entries, hashes_compared, proved_revision, .. } =
@@ -112,11 +145,12 @@ impl Verifier<'_> {
         let name = chain.name;
         let revision = replica.revision();
         replica.into_snapshot().map_err(Error::from)?;
+
         let restored = format!("restored {entries} entries, up to revision {revision} at {}", show(time));
         if hashes_compared == 0 {
             // A chain that lasted only seconds has no hash. That is no damage, and no verification either.
             let text = format!("{name}: {restored}; not verified, since it has no hash to compare");
-            return if self.flags.bool("all") {
+            return if self.options.verifies_all {
                 write_line(&text).map(|()| time)
             } else if let Some(twin) = self.twin_of(&line) {
                 write_line(&text).and_then(|()| self.verify(&twin))
@@ -124,6 +158,7 @@ impl Verifier<'_> {
                 Err(Failure::new(exit::ERROR, text))
             };
         }
+
         let content = serde_json::json!({"revision": revision, "hashes": hashes_compared, "proved_revision": proved_revision});
         self.record_success(chain, &line, content.to_string()).map_err(|error| {
             Failure::new(
@@ -131,6 +166,7 @@ impl Verifier<'_> {
                 format!("{name} is sound, but {error}; --record=false verifies without a note in the store"),
             )
         })?;
+
         write_line(&format!(
             "{name}: verified; {restored}; hashes that match the cluster's: {hashes_compared}"
         ))?;
@@ -165,6 +201,7 @@ impl Verifier<'_> {
         let mut scratch = Scratch::new(self.work_dir)?;
         // The writer verifies beside a member, whose disk must not fill up. No part is larger than the first.
         scratch.limit_space((archive.read(&line.base[0])?.len() * line.base.len()) as u64)?;
+
         Replay {
             archive,
             line,
@@ -177,11 +214,13 @@ impl Verifier<'_> {
     }
 
     fn record_success(&self, chain: &Chain, line: &Line, content: String) -> Result<(), Error> {
-        if !self.flags.bool("record") {
+        if !self.options.records {
             return Ok(());
         }
+
         let kind = Kind::Verified { time: Timestamp::now(), at: line.tip().digest };
         self.archive.put(&self.archive.seal(chain.name, kind, content.into(), 0)?)?;
+
         // An operator has replaced the damaged object.
         if line.is_unsound && line.last().last.index == chain.end().index {
             self.archive.delete(
@@ -195,7 +234,7 @@ impl Verifier<'_> {
     fn record_failure(&self, chain: &Chain) {
         // Retention may have deleted the chain meanwhile.
         let exists = || self.archive.chains().is_ok_and(|names| names.contains(&chain.name));
-        if self.flags.bool("record")
+        if self.options.records
             && chain.unsound().is_none()
             && exists()
             && let Err(error) = self.archive.note(chain.name, Note::Unsound(Timestamp::now()))

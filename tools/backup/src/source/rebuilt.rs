@@ -10,7 +10,7 @@ use crate::{
     error::Error,
     label::Label,
     replay::Replayed,
-    source::Source,
+    source::{Source, TargetOptions},
 };
 
 /// A restored revision is this far above the highest that is known, for the writes that were never shipped.
@@ -32,17 +32,27 @@ pub struct Wanted<'a> {
     pub interrupt: &'a Interrupt,
 }
 
-impl<'a> Wanted<'a> {
-    pub fn by_flags(
-        flags: &'a Flags,
-        dir: &'a Path,
-        interrupt: &'a Interrupt,
-    ) -> Result<Wanted<'a>, Failure> {
-        let selector = flags.string(crate::flags::CHAIN.name);
-        Ok(Wanted {
-            target: super::target(flags)?,
-            selector,
+/// The flags that choose the state to restore.
+pub struct ReplayOptions {
+    pub target: TargetOptions,
+    selector: String,
+    checks_hash: bool,
+}
+
+impl ReplayOptions {
+    pub fn parse(flags: &Flags) -> ReplayOptions {
+        ReplayOptions {
+            target: TargetOptions::parse(flags),
+            selector: flags.string(crate::flags::CHAIN.name).to_owned(),
             checks_hash: !flags.bool("skip-hash-check"),
+        }
+    }
+
+    pub fn wanted<'a>(&'a self, dir: &'a Path, interrupt: &'a Interrupt) -> Result<Wanted<'a>, Failure> {
+        Ok(Wanted {
+            target: self.target.resolve()?,
+            selector: &self.selector,
+            checks_hash: self.checks_hash,
             dir,
             interrupt,
         })

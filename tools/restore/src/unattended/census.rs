@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cobra::{complain, exit::Failure, flag::Flags};
+use cobra::{complain, exit::Failure};
 use ctl::{
     Session,
     planner::{Data, Host, Kind, Source, running},
@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use crate::{
     dialogue::bad_args,
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
+    options::UnattendedOptions,
 };
 
 /// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
@@ -41,13 +42,17 @@ pub struct Census<'a> {
 }
 
 impl<'a> Census<'a> {
-    pub fn new(host: &Host, flags: &'a Flags, session: &'a Session) -> Result<Census<'a>, Failure> {
-        let mut others = ListedHost::all(flags, flags.string("on"))?;
+    pub fn new(
+        host: &Host,
+        request: &UnattendedOptions<'a>,
+        session: &'a Session,
+    ) -> Result<Census<'a>, Failure> {
+        let mut others = ListedHost::all(request.hosts, request.on)?;
         others.retain(|other| other.name != host.name);
         Ok(Census {
             others,
-            lost: flags.strings("lost"),
-            stopped: running::parse_survivors(flags.strings("survivor"))?,
+            lost: request.lost,
+            stopped: running::parse_survivors(request.survivors)?,
             peer_url: Url::parse(&host.peer_urls[0]).map_err(bad_args)?,
             session,
             started: Instant::now(),
