@@ -3,7 +3,7 @@
 //! [`Writer::step`] never waits for the store. It hands such work to the [`Host`] as jobs, and reads the time from it, so
 //! a test can drive the whole writer from a seed.
 //!
-//! Every host runs a writer, and [`lookout`] decides which of them writes. [`Phase`] is the state. It changes on the
+//! Every host runs a writer, and [`election`] decides which of them writes. [`Phase`] is the state. It changes on the
 //! election's [`Advice`], when a base snapshot has been taken, and when a line ends.
 
 mod bases;
@@ -11,14 +11,14 @@ mod chores;
 mod comparison;
 mod context;
 mod descent;
+mod election;
 mod health;
-mod lookout;
 mod phase;
 mod prober;
 mod reports;
+mod rounds;
 mod schedule;
 mod shipper;
-mod surveys;
 mod upload;
 
 use std::sync::Arc;
@@ -34,19 +34,19 @@ pub use reports::{Activity, Reports};
 use crate::{error::Error, format::name::ChainName};
 use bases::Bases;
 use context::discard;
+use election::{Advice, Role};
 use health::Health;
-use lookout::{Advice, Role};
 use phase::Phase;
 use prober::Prober;
+use rounds::ElectionRounds;
 use schedule::Schedule;
 use shipper::Shipper;
-use surveys::Surveys;
 
 pub struct Writer {
     cx: Arc<Context>,
     phase: Phase,
     prober: Prober,
-    surveys: Surveys,
+    rounds: ElectionRounds,
     bases: Bases,
     chores: Schedule,
     health: Health,
@@ -61,7 +61,7 @@ impl Writer {
             cx,
             phase: Phase::StandingBy,
             prober: Prober::default(),
-            surveys: Surveys::default(),
+            rounds: ElectionRounds::default(),
             bases: Bases::default(),
             chores: Schedule::default(),
             health: Health::default(),
@@ -86,7 +86,7 @@ impl Writer {
         self.ship(probe.as_ref());
 
         if !self.is_stopping {
-            self.finish_survey();
+            self.finish_round();
             self.finish_base();
             self.finish_chores();
             if probe.is_some() {
@@ -130,7 +130,7 @@ impl Writer {
         // Another host may have continued the line by now, and this member may come back with another history.
         if self.prober.has_lost_member(self.cx.host.uptime()) && !self.cx.settings.is_write_only {
             self.close();
-            self.surveys.request_now();
+            self.rounds.request_now();
         }
         probe
     }
@@ -146,7 +146,7 @@ impl Writer {
                 Ok(has_news) => {
                     if has_news {
                         self.chores.request_now();
-                        self.surveys.request_now();
+                        self.rounds.request_now();
                         self.bases.reset_pause();
                         self.may_resume = true;
                     }
@@ -160,7 +160,7 @@ impl Writer {
                         cx.reports.on_gap(shipper.tip(), &error.to_string());
                     }
                     self.may_resume = !shipper.is_stuck(probe);
-                    self.surveys.request_now();
+                    self.rounds.request_now();
                     ended.push(shipper.chain());
                 }
             }
@@ -190,7 +190,7 @@ impl Writer {
         self.bases.cancel(&self.cx);
         self.end_lines(self.phase.shippers().map(Shipper::chain).collect());
         self.may_resume = true;
-        self.surveys.request_soon(self.cx.host.uptime());
+        self.rounds.request_soon(self.cx.host.uptime());
     }
 
     fn role(&self) -> Role {
@@ -202,25 +202,25 @@ impl Writer {
     }
 
     fn start_jobs(&mut self) {
-        self.surveys.start_if_due(&self.cx, self.role());
+        self.rounds.start_if_due(&self.cx, self.role());
         self.chores.start_if_due(&self.cx, &self.phase);
 
         if let Phase::Writing(shipper) = &self.phase
             && shipper.wants_successor(&self.cx)
         {
-            self.bases.start_if_due(&self.cx, self.surveys.rival(), !shipper.is_sound());
+            self.bases.start_if_due(&self.cx, self.rounds.foreign_writer(), !shipper.is_sound());
         }
     }
 
-    fn finish_survey(&mut self) {
-        let Some(advice) = self.surveys.finish() else { return };
-        let outcome = advice.and_then(|advice| self.follow(advice));
-        if self.cx.check(Activity::Survey, outcome).is_none() {
-            self.surveys.request_soon(self.cx.host.uptime());
+    fn finish_round(&mut self) {
+        let Some(advice) = self.rounds.finish() else { return };
+        let outcome = advice.and_then(|advice| self.act_on(advice));
+        if self.cx.check(Activity::Listing, outcome).is_none() {
+            self.rounds.request_soon(self.cx.host.uptime());
         }
     }
 
-    fn follow(&mut self, advice: Advice) -> Result<(), Error> {
+    fn act_on(&mut self, advice: Advice) -> Result<(), Error> {
         let now = self.cx.host.uptime();
         match advice {
             Advice::Wait => {}
@@ -229,7 +229,7 @@ impl Writer {
                 self.stand_by();
                 return Err(Error::Occupied(chain.to_string()));
             }
-            Advice::Report { chain, finding, is_base_wanted } => {
+            Advice::KeepWriting { chain, finding, is_base_wanted } => {
                 self.health.on_listed(now);
                 if let Some(shipper) = self.phase.shipper_of(chain) {
                     self.health.on_finding(&self.cx, shipper, finding);
@@ -238,14 +238,14 @@ impl Writer {
                     }
                 }
             }
-            // The survey ran in the background, and this host may have begun to write meanwhile.
-            Advice::Resume(_) | Advice::Found if !self.is_idle() => {}
-            Advice::Resume(resumption) => {
+            // The election round ran in the background, and this host may have begun to write meanwhile.
+            Advice::ResumeChain(_) | Advice::StartChain if !self.is_idle() => {}
+            Advice::ResumeChain(resumption) => {
                 let shipper = Shipper::resume(&self.cx, *resumption, self.prober.marks());
                 log::info!(target: LOGGER, chain:% = shipper.chain(); "continuing the chain");
                 self.phase.add(shipper);
             }
-            Advice::Found => self.bases.start_if_due(&self.cx, self.surveys.rival(), false),
+            Advice::StartChain => self.bases.start_if_due(&self.cx, self.rounds.foreign_writer(), false),
         }
         Ok(())
     }
@@ -253,7 +253,7 @@ impl Writer {
     fn finish_base(&mut self) {
         let Some(taken) = self.bases.finish(&self.cx) else { return };
         if matches!(taken, Err(Error::Contradicted)) {
-            self.give_way();
+            self.step_down();
         }
 
         let Some(founding) = self.cx.check(Activity::Snapshot, taken) else { return };
@@ -268,7 +268,7 @@ impl Writer {
 
     /// Stops writing, because this member's data differs from its peers' and must not become a base. Another host then
     /// finds the line stale, and takes over. If none does, this host resumes.
-    fn give_way(&mut self) {
+    fn step_down(&mut self) {
         // Hosts that may not list the store never stand by for each other.
         if self.is_idle() || self.cx.settings.is_write_only {
             return;
@@ -276,7 +276,7 @@ impl Writer {
 
         let now = self.cx.host.uptime();
         self.close();
-        self.surveys.suspend(now);
+        self.rounds.suspend(now);
         self.bases.postpone(now);
     }
 
@@ -293,7 +293,7 @@ impl Writer {
         let Some(shipper) = self.phase.shippers().rfind(|shipper| shipper.is_whole()) else { return };
 
         if self.health.on_tip(shipper.tip().digest, self.cx.host.uptime()) {
-            self.surveys.request_now();
+            self.rounds.request_now();
         }
         self.health.report(&self.cx, shipper);
     }

@@ -36,9 +36,9 @@ impl Bases {
         self.job.is_none()
     }
 
-    pub fn start_if_due(&mut self, cx: &Arc<Context>, rival: Option<ChainName>, is_suspect: bool) {
+    pub fn start_if_due(&mut self, cx: &Arc<Context>, foreign_writer: Option<ChainName>, is_suspect: bool) {
         if self.is_idle() && cx.host.uptime() >= self.pace.due {
-            self.job = Some(Job::start(cx, move |cx| descent::found(cx, rival, is_suspect)));
+            self.job = Some(Job::start(cx, move |cx| descent::found(cx, foreign_writer, is_suspect)));
         }
     }
 

@@ -38,7 +38,7 @@ pub struct Own {
 }
 
 pub fn run(cx: &Context, own: &Own) -> Finding {
-    let Some(mut chains) = cx.check(Activity::Survey, Chain::load_all(&cx.archive)) else {
+    let Some(mut chains) = cx.check(Activity::Listing, Chain::load_all(&cx.archive)) else {
         return Finding::Unknown;
     };
 

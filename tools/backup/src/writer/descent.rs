@@ -78,9 +78,9 @@ struct Start {
     revision: i64,
 }
 
-/// Takes a base. `rival` is a chain that this host has seen another cluster write while its own was running.
+/// Takes a base. `foreign_writer` is a chain that this host has seen another cluster write while its own was running.
 /// `is_suspect` says that this host's present chain is unsound.
-pub fn found(cx: &Context, rival: Option<ChainName>, is_suspect: bool) -> Result<Founding, Error> {
+pub fn found(cx: &Context, foreign_writer: Option<ChainName>, is_suspect: bool) -> Result<Founding, Error> {
     let chains = if cx.settings.is_write_only { Vec::new() } else { Chain::load_all(&cx.archive)? };
     check_source(&*cx.member, is_suspect || chains.iter().any(Chain::differs))?;
 
@@ -108,7 +108,7 @@ pub fn found(cx: &Context, rival: Option<ChainName>, is_suspect: bool) -> Result
         if let Some(label) = label
             && followed.iter().all(|era| era.is_unfinished())
         {
-            notes.extend(replaced(cx, &chains, &label, rival));
+            notes.extend(replaced(cx, &chains, &label, foreign_writer));
         }
     }
     notes.extend(identity.tokens().map(Note::Directory));
@@ -213,10 +213,10 @@ fn is_in_log(cx: &Context, line: &Line, probe: &Probe, anchors: &[usize]) -> boo
 }
 
 /// Returns the notes for the eras that a restored cluster replaces: those that have ended soon after the restore.
-fn replaced(cx: &Context, chains: &[Chain], label: &Label, rival: Option<ChainName>) -> Vec<Note> {
+fn replaced(cx: &Context, chains: &[Chain], label: &Label, foreign_writer: Option<ChainName>) -> Vec<Note> {
     let holds = |era: &Era<'_>, chain: Option<ChainName>| chain.is_some_and(|chain| era.holds(chain));
     let has_ended =
-        |era: &&Era<'_>| label.logs_since(era) <= cx.settings.switch_logs_max && !holds(era, rival);
+        |era: &&Era<'_>| label.logs_since(era) <= cx.settings.switch_logs_max && !holds(era, foreign_writer);
     let (source, others): (Vec<_>, Vec<_>) = histories(chains)
         .into_iter()
         .partition(|history| history.iter().any(|era| holds(era, label.source())));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ctl::TOOL_LOGGER as LOGGER;
 
-use super::{chores::Finding, context::Context, lookout::STALE, shipper::Shipper};
+use super::{chores::Finding, context::Context, election::WRITER_TIMEOUT, shipper::Shipper};
 use crate::format::name::Digest;
 
 /// The metric follows the writer's chain for this long after a listing has last shown its base.
@@ -42,7 +42,7 @@ impl Health {
             return false;
         }
 
-        let has_stood_still = self.last_stored.is_none_or(|last| now > last.at + STALE);
+        let has_stood_still = self.last_stored.is_none_or(|last| now > last.at + WRITER_TIMEOUT);
         if has_stood_still {
             self.confirmed_until = now;
         }

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use follow::Probe;
 
-use super::{context::Context, lookout::STALE, reports::Activity};
+use super::{context::Context, election::WRITER_TIMEOUT, reports::Activity};
 use crate::format::payload::Mark;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ impl Prober {
 
     /// True if the member has been silent for so long that the other hosts take this one's line for stale.
     pub fn has_lost_member(&self, now: Duration) -> bool {
-        now > self.last_success + STALE
+        now > self.last_success + WRITER_TIMEOUT
     }
 
     pub fn probe(&mut self, cx: &Context) -> Option<Probe> {

@@ -31,7 +31,7 @@ pub enum Activity {
     Snapshot,
     Hash,
     Upload,
-    Survey,
+    Listing,
     Retention,
     Verification,
     Note,

@@ -10,7 +10,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use follow::{ApplyChecks, Base, Lost, Position, Probe, Tail};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{context::Context, descent::Founding, lookout::Resumption, reports::Activity, upload::Upload};
+use super::{context::Context, descent::Founding, election::Resumption, reports::Activity, upload::Upload};
 use crate::{
     catalog::HOLE,
     error::Error,

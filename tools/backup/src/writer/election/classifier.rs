@@ -15,19 +15,19 @@ use crate::{
 };
 
 /// A writer that was found to be of this cluster is checked again after this time. A check reads an entire log segment.
-const TRUST: Duration = Duration::from_secs(600);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The cluster whose entries a line holds.
-enum Kin {
-    Own,
-    Foreign,
+enum ChainOwner {
+    ThisCluster,
+    OtherCluster,
     /// The member's log lacks the line's last entry.
     Unknown,
 }
 
 /// An active writer beside another member of this cluster.
 #[derive(Clone, Copy)]
-pub struct Peer {
+pub struct PeerWriter {
     pub chain: ChainName,
     pub member_id: u64,
     /// True if the chain can be restored.
@@ -38,41 +38,41 @@ pub struct Peer {
 
 /// The active writers other than this host.
 #[derive(Default)]
-pub struct Active {
-    pub peers: Vec<Peer>,
+pub struct ActiveWriters {
+    pub peers: Vec<PeerWriter>,
     /// The latest time that the peers can restore. A time in the future counts only if its object has just appeared.
     pub shipped: Option<Timestamp>,
     /// True if another cluster may be writing.
     pub has_foreign: bool,
     /// The oldest foreign chain that has just got a new object.
-    pub growing: Option<ChainName>,
-    /// True if a line is of [`Kin::Unknown`].
+    pub growing_foreign: Option<ChainName>,
+    /// True if a line is of [`ChainOwner::Unknown`].
     pub has_unknown: bool,
 }
 
 #[derive(Default)]
-pub struct Kinship {
+pub struct ChainClassifier {
     /// The writers, by chain and member ID, that are known to be of this cluster, and until when.
     trusted: HashMap<(ChainName, u64), Duration>,
 }
 
-impl Kinship {
-    pub fn active_lines(
+impl ChainClassifier {
+    pub fn active_writers(
         &mut self,
         cx: &Context,
         listing: &Listing,
         probe: &Probe,
         own: Option<ChainName>,
-    ) -> Result<Active, Error> {
+    ) -> Result<ActiveWriters, Error> {
         let now = cx.host.uptime();
         // In a first listing, only an object's own timestamp tells its age, so a writer with a slow clock looks stale.
         // The chain that ends last is therefore classified in any case.
-        let unseen = if listing.scope == Scope::Recent { None } else { listing.furthest() };
+        let maybe_active = if listing.scope == Scope::Recent { None } else { listing.furthest() };
         self.trusted.retain(|_, until| now < *until);
 
-        let mut active = Active::default();
+        let mut active = ActiveWriters::default();
         let tips = listing.chains.values().flat_map(|watched| watched.tips.values());
-        for tip in tips.filter(|tip| now < tip.stale || unseen == Some(tip.object.chain)) {
+        for tip in tips.filter(|tip| now < tip.stale_at || maybe_active == Some(tip.object.chain)) {
             let name = tip.object.chain;
             let end = tip.object.stretch();
             let is_own_member = end.writer == probe.member_id;
@@ -80,19 +80,19 @@ impl Kinship {
                 continue;
             }
 
-            match self.kin(cx, tip.object, probe)? {
-                Kin::Foreign => {
+            match self.owner(cx, tip.object, probe)? {
+                ChainOwner::OtherCluster => {
                     active.has_foreign = true;
-                    active.growing = active.growing.or(tip.is_new.then_some(name));
+                    active.growing_foreign = active.growing_foreign.or(tip.is_new.then_some(name));
                 }
                 // Neither this host's own earlier objects nor a stale writer are a reason to stand by.
-                _ if is_own_member || now >= tip.stale => {}
-                Kin::Unknown => active.has_unknown = true,
-                Kin::Own => {
+                _ if is_own_member || now >= tip.stale_at => {}
+                ChainOwner::Unknown => active.has_unknown = true,
+                ChainOwner::ThisCluster => {
                     let chain = &listing.chains[&name].chain;
                     let is_sound = chain.base().is_ok() && chain.unsound().is_none();
                     let is_linked = chain.notes().any(|note| matches!(note, Note::Follows(_)));
-                    active.peers.push(Peer { chain: name, member_id: end.writer, is_sound, is_linked });
+                    active.peers.push(PeerWriter { chain: name, member_id: end.writer, is_sound, is_linked });
                     if is_sound && (tip.is_new || end.until.duration_since(probe.time) <= HOLE) {
                         active.shipped = active.shipped.max(Some(end.until));
                     }
@@ -102,25 +102,25 @@ impl Kinship {
         Ok(active)
     }
 
-    fn kin(&mut self, cx: &Context, tip: Object, probe: &Probe) -> Result<Kin, Error> {
+    fn owner(&mut self, cx: &Context, tip: Object, probe: &Probe) -> Result<ChainOwner, Error> {
         let last = tip.stretch().last;
         let key = (tip.chain, tip.stretch().writer);
         if tip.chain.cluster_id != probe.cluster_id || last.index > probe.commit {
             self.trusted.remove(&key);
-            return Ok(Kin::Foreign);
+            return Ok(ChainOwner::OtherCluster);
         }
 
         if self.trusted.contains_key(&key) {
-            return Ok(Kin::Own);
+            return Ok(ChainOwner::ThisCluster);
         }
 
         match Tail::after(&cx.log, last) {
             Ok(_) => {
-                self.trusted.insert(key, cx.host.uptime() + TRUST);
-                Ok(Kin::Own)
+                self.trusted.insert(key, cx.host.uptime() + RECHECK_INTERVAL);
+                Ok(ChainOwner::ThisCluster)
             }
-            Err(follow::Error::Lost(Lost::Diverged(_))) => Ok(Kin::Foreign),
-            Err(follow::Error::Lost(_)) => Ok(Kin::Unknown),
+            Err(follow::Error::Lost(Lost::Diverged(_))) => Ok(ChainOwner::OtherCluster),
+            Err(follow::Error::Lost(_)) => Ok(ChainOwner::Unknown),
             Err(error) => Err(error.into()),
         }
     }

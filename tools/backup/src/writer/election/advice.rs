@@ -1,4 +1,4 @@
-//! The result of a survey, on which the writer acts.
+//! The result of a round, on which the writer acts.
 
 use follow::Tail;
 
@@ -10,13 +10,13 @@ pub enum Advice {
     /// Do not write, because another host of this cluster does.
     StandBy,
     /// Become the writer, and append to an existing chain.
-    Resume(Box<Resumption>),
+    ResumeChain(Box<Resumption>),
     /// Stay the writer. Has the state of its chain, and whether an operator has asked for a new base.
-    Report { chain: ChainName, finding: Finding, is_base_wanted: bool },
+    KeepWriting { chain: ChainName, finding: Finding, is_base_wanted: bool },
     /// Leave the store to the cluster that writes this chain.
     Yield(ChainName),
     /// Become the writer, with a new base snapshot.
-    Found,
+    StartChain,
 }
 
 /// The line to continue, and the member's entries after it.

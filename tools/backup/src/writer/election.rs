@@ -2,21 +2,22 @@
 //!
 //! There is no lock, and the hosts exchange no messages. Each lists the store in *rounds*, and applies the same rules. A
 //! writer stores a log object every few seconds, which serves as its heartbeat: it is *active* until none has appeared
-//! for [`STALE`], by the observer's own clock. Two writers at once cost only space, since no object is ever overwritten.
+//! for [`WRITER_TIMEOUT`], by the observer's own clock. Two writers at once cost only space, since no object is ever
+//! overwritten.
 //!
 //! 1. A standby stays one while a writer of its cluster is active. Otherwise it takes over.
 //! 2. Between two writers of one cluster, a restorable chain wins, and then the lower member ID.
 //! 3. A standby does not take over while another cluster writes to the store.
 //! 4. Between the writers of two clusters, the older chain wins.
 //!
-//! A round refreshes the [`Listing`], asks [`Kinship`] which cluster each active writer belongs to, and passes
+//! A round refreshes the [`Listing`], asks [`ChainClassifier`] which cluster each active writer belongs to, and passes
 //! that to [`decide`], which has the rules. [`Takeover`] then chooses between resuming a chain and starting one.
 
 mod advice;
+mod classifier;
 mod decision;
-mod kinship;
+mod foreign_writer;
 mod listing;
-mod rival;
 mod takeover;
 mod watched;
 
@@ -26,7 +27,7 @@ use notation::hex;
 
 pub use advice::{Advice, Resumption};
 pub use decision::Role;
-pub use watched::STALE;
+pub use watched::WRITER_TIMEOUT;
 
 use super::{
     chores::Finding,
@@ -39,21 +40,21 @@ use crate::{
     error::Error,
     format::name::{ChainName, Note},
 };
-use decision::{Decision, Facts, decide, prevailing_peer};
-use kinship::{Active, Kinship};
+use classifier::{ActiveWriters, ChainClassifier};
+use decision::{Decision, ElectionFacts, decide, prevailing_peer};
+use foreign_writer::ForeignWriter;
 use listing::{Listing, Scope};
-use rival::Rival;
 use takeover::Takeover;
 
 /// The state that one host keeps from round to round.
 #[derive(Default)]
-pub struct Lookout {
+pub struct WriterElection {
     listing: Listing,
-    kinship: Kinship,
+    classifier: ChainClassifier,
     takeover: Takeover,
-    /// See [`Facts::unsure_surveys`].
-    unsure_surveys: u64,
-    rival: Option<Rival>,
+    /// See [`ElectionFacts::unsure_rounds`].
+    unsure_rounds: u64,
+    foreign_writer: Option<ForeignWriter>,
     /// The member ID of the writer for which this host stands by, so that only a change is logged.
     deferring_to: Option<u64>,
     noted: Option<NoteInputs>,
@@ -67,28 +68,31 @@ struct NoteInputs {
     identity: Identity,
 }
 
-impl Lookout {
+impl WriterElection {
     /// A chain of another cluster that has run beside this one.
-    pub fn rival(&self) -> Option<ChainName> {
-        self.rival.as_ref().filter(|rival| rival.is_lasting()).map(|rival| rival.chain)
+    pub fn foreign_writer(&self) -> Option<ChainName> {
+        self.foreign_writer
+            .as_ref()
+            .filter(|foreign_writer| foreign_writer.is_lasting())
+            .map(|foreign_writer| foreign_writer.chain)
     }
 
     /// Runs one round. It blocks on the store and the member.
-    pub fn survey(&mut self, cx: &Context, role: Role) -> Result<Advice, Error> {
+    pub fn run_round(&mut self, cx: &Context, role: Role) -> Result<Advice, Error> {
         // A host that may not list the store cannot see other writers, so it always writes its own chains.
         if cx.settings.is_write_only {
-            return Ok(Advice::Found);
+            return Ok(Advice::StartChain);
         }
 
         let Some((probe, active)) = self.observe(cx, role)? else { return Ok(Advice::Wait) };
-        self.rival = Rival::observe(self.rival.take(), active.growing, cx);
-        self.unsure_surveys = if active.has_unknown { self.unsure_surveys + 1 } else { 0 };
-        let decision = decide(&Facts {
+        self.foreign_writer = ForeignWriter::observe(self.foreign_writer.take(), active.growing_foreign, cx);
+        self.unsure_rounds = if active.has_unknown { self.unsure_rounds + 1 } else { 0 };
+        let decision = decide(&ElectionFacts {
             role,
             member_id: probe.member_id,
             active: &active,
-            unsure_surveys: self.unsure_surveys,
-            rival: self.rival.as_ref(),
+            unsure_rounds: self.unsure_rounds,
+            foreign_writer: self.foreign_writer.as_ref(),
             now: cx.host.uptime(),
         });
 
@@ -115,7 +119,7 @@ impl Lookout {
     }
 
     /// Lists as much of the store as the decision needs. Returns `None` if the member does not respond.
-    fn observe(&mut self, cx: &Context, role: Role) -> Result<Option<(Probe, Active)>, Error> {
+    fn observe(&mut self, cx: &Context, role: Role) -> Result<Option<(Probe, ActiveWriters)>, Error> {
         if self.listing.scope == Scope::Newest {
             let Some((probe, active)) = self.list(cx, role)? else { return Ok(None) };
             // The newest chain is enough to stand by. But if it names no predecessor, the older chains are needed too:
@@ -133,12 +137,12 @@ impl Lookout {
         Ok(observed)
     }
 
-    fn list(&mut self, cx: &Context, role: Role) -> Result<Option<(Probe, Active)>, Error> {
+    fn list(&mut self, cx: &Context, role: Role) -> Result<Option<(Probe, ActiveWriters)>, Error> {
         self.listing.refresh(cx, role.chain())?;
         // Probe after listing. The commit index then covers every listed entry of this cluster, so an entry beyond it
         // must be another cluster's.
         let Ok(probe) = cx.member.probe() else { return Ok(None) };
-        let active = self.kinship.active_lines(cx, &self.listing, &probe, role.chain())?;
+        let active = self.classifier.active_writers(cx, &self.listing, &probe, role.chain())?;
         Ok(Some((probe, active)))
     }
 
@@ -176,6 +180,6 @@ impl Lookout {
 
         let is_base_wanted =
             chain.is_some_and(|chain| chain.notes().any(|note| matches!(note, Note::BaseWanted(_))));
-        Advice::Report { chain: name, finding, is_base_wanted }
+        Advice::KeepWriting { chain: name, finding, is_base_wanted }
     }
 }

@@ -1,10 +1,10 @@
-//! Decides which host writes, from the facts of one survey. It reads neither the store nor the member.
+//! Decides which host writes, from the facts of one round. It reads neither the store nor the member.
 
 use std::time::Duration;
 
 use super::{
-    kinship::{Active, Peer},
-    rival::Rival,
+    classifier::{ActiveWriters, PeerWriter},
+    foreign_writer::ForeignWriter,
 };
 use crate::format::name::ChainName;
 
@@ -27,19 +27,19 @@ impl Role {
     }
 }
 
-pub struct Facts<'a> {
+pub struct ElectionFacts<'a> {
     pub role: Role,
     pub member_id: u64,
-    pub active: &'a Active,
-    /// The surveys in a row, with this one, that have found a line whose last entry the member's log lacks.
-    pub unsure_surveys: u64,
-    pub rival: Option<&'a Rival>,
+    pub active: &'a ActiveWriters,
+    /// The rounds in a row, with this one, that have found a line whose last entry the member's log lacks.
+    pub unsure_rounds: u64,
+    pub foreign_writer: Option<&'a ForeignWriter>,
     pub now: Duration,
 }
 
 pub enum Decision {
     Wait,
-    StandBy(Peer),
+    StandBy(PeerWriter),
     /// Leave the store to the cluster that writes this chain.
     Yield(ChainName),
     /// Go on with this whole chain.
@@ -49,27 +49,29 @@ pub enum Decision {
     },
 }
 
-pub fn decide(facts: &Facts<'_>) -> Decision {
-    let Facts { role, member_id, active, unsure_surveys, rival, now } = *facts;
+pub fn decide(facts: &ElectionFacts<'_>) -> Decision {
+    let ElectionFacts { role, member_id, active, unsure_rounds, foreign_writer, now } = *facts;
     if let Some(peer) = prevailing_peer(active, role, member_id) {
         return Decision::StandBy(peer);
     }
 
     match role {
-        Role::Writer { chain, is_whole } => match rival {
+        Role::Writer { chain, is_whole } => match foreign_writer {
             // Chain names sort by their start, so the cluster with the older chain keeps the store.
-            Some(rival) if rival.is_writing(now) && rival.chain < chain => Decision::Yield(rival.chain),
+            Some(foreign_writer) if foreign_writer.is_writing(now) && foreign_writer.chain < chain => {
+                Decision::Yield(foreign_writer.chain)
+            }
             _ if is_whole => Decision::KeepWriting(chain),
             // The base is still being uploaded.
             _ => Decision::Wait,
         },
-        Role::Standby { may_resume } => match rival {
-            Some(rival) if rival.keeps_store(now) => Decision::Yield(rival.chain),
-            // Another cluster's object is recent. The next surveys show whether that cluster still writes, or has just
+        Role::Standby { may_resume } => match foreign_writer {
+            Some(foreign_writer) if foreign_writer.keeps_store(now) => Decision::Yield(foreign_writer.chain),
+            // Another cluster's object is recent. The next rounds show whether that cluster still writes, or has just
             // been replaced by a restore.
             _ if active.has_foreign => Decision::Wait,
             // A member that has just received a snapshot cannot find a line's last entry, but will find the next.
-            _ if unsure_surveys == 1 => Decision::Wait,
+            _ if unsure_rounds == 1 => Decision::Wait,
             _ => Decision::TakeOver { may_resume },
         },
     }
@@ -77,7 +79,7 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
 
 /// Returns the writer of this cluster for which this host must stand by; of several, the one with the newest chain. A
 /// standby defers to any. Between two writers, a restorable chain wins, and then the lower member ID.
-pub fn prevailing_peer(active: &Active, role: Role, member_id: u64) -> Option<Peer> {
+pub fn prevailing_peer(active: &ActiveWriters, role: Role, member_id: u64) -> Option<PeerWriter> {
     active.peers.iter().copied().rfind(|peer| match role {
         Role::Standby { .. } => true,
         Role::Writer { is_whole, .. } if is_whole != peer.is_sound => peer.is_sound,

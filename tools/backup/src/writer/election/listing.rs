@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::watched::Watched;
+use super::watched::WatchedChain;
 use crate::{
     catalog::{CHAINS_RECENT, Chain},
     error::Error,
@@ -16,7 +16,7 @@ pub enum Scope {
     /// Only the newest chain, which is enough to stand by.
     #[default]
     Newest,
-    /// The recent chains, for the first time. Only the next survey shows whether a cluster with a slow clock writes.
+    /// The recent chains, for the first time. Only the next round shows whether a cluster with a slow clock writes.
     Widened,
     Recent,
 }
@@ -24,8 +24,8 @@ pub enum Scope {
 #[derive(Default)]
 pub struct Listing {
     pub scope: Scope,
-    pub chains: BTreeMap<ChainName, Watched>,
-    /// Counts the surveys, which list the older abandoned chains in turn.
+    pub chains: BTreeMap<ChainName, WatchedChain>,
+    /// Counts the rounds, which list the older abandoned chains in turn.
     turn: usize,
 }
 
@@ -68,14 +68,14 @@ impl Listing {
                     abandoned.push(name)
                 }
                 Some(watched) => watched.refresh(cx, is_urgent)?,
-                None => _ = self.chains.insert(name, Watched::load(cx, name)?),
+                None => _ = self.chains.insert(name, WatchedChain::load(cx, name)?),
             }
             if !self.chains[&name].chain.is_unfinished() {
                 finished += 1;
             }
         }
 
-        // There may be any number of abandoned chains, so each survey lists only one of them.
+        // There may be any number of abandoned chains, so each round lists only one of them.
         self.turn += 1;
         let due = self.turn.checked_rem(abandoned.len()).and_then(|at| self.chains.get_mut(&abandoned[at]));
         if let Some(watched) = due {

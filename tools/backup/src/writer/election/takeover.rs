@@ -16,20 +16,20 @@ use super::{
 use crate::{catalog::HOLE, error::Error, format::name::Digest, moment::show, writer::context::Context};
 
 /// A host whose log lacks the end of a line leaves it to the others for this long. A new base would leave a gap.
-const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
-/// It also waits for this many surveys. After an outage of the store or of all hosts, the others have had no time yet.
-const TAKEOVER_SURVEYS: u32 = 3;
+const TAKEOVER_DELAY: SignedDuration = SignedDuration::from_secs(50);
+/// It also waits for this many rounds. After an outage of the store or of all hosts, the others have had no time yet.
+const TAKEOVER_ROUNDS: u32 = 3;
 
 #[derive(Default)]
 pub struct Takeover {
     waiting: Option<Deferral>,
 }
 
-/// A tip that this host cannot continue, and the number of surveys for which it has left it to the others.
+/// A tip that this host cannot continue, and the number of rounds for which it has left it to the others.
 #[derive(Clone, Copy)]
 struct Deferral {
     tip: Digest,
-    surveys: u32,
+    rounds: u32,
 }
 
 impl Takeover {
@@ -46,7 +46,7 @@ impl Takeover {
         let own = own.filter(|watched| !watched.chain.differs());
         let lines = own.filter_map(|watched| Some((watched.chain.best_line()?, watched)));
         let Some((known, watched)) = lines.max_by_key(|(line, _)| line.reach()) else {
-            return Ok(Advice::Found);
+            return Ok(Advice::StartChain);
         };
 
         // Objects may have been deleted since they were listed, or written with earlier times.
@@ -60,7 +60,7 @@ impl Takeover {
             .filter(|line| !line.is_unsound && chain.lines().iter().all(|line| line.flaw.is_none()))
         else {
             cx.reports.on_gap(known.tip(), "the chain is damaged");
-            return Ok(Advice::Found);
+            return Ok(Advice::StartChain);
         };
 
         let tip = line.tip();
@@ -72,11 +72,12 @@ impl Takeover {
             );
         }
 
-        let surveys = match self.waiting {
-            Some(waiting) if waiting.tip == tip.digest => waiting.surveys,
+        let rounds = match self.waiting {
+            Some(waiting) if waiting.tip == tip.digest => waiting.rounds,
             _ => 0,
         };
-        let is_early = surveys < TAKEOVER_SURVEYS || probe.time.duration_since(last.until).abs() < TAKEOVER;
+        let is_early =
+            rounds < TAKEOVER_ROUNDS || probe.time.duration_since(last.until).abs() < TAKEOVER_DELAY;
 
         // Resume after the last object that ends with a request ID. Index and term alone can repeat after a restore.
         let anchor = line.anchors().next();
@@ -87,10 +88,10 @@ impl Takeover {
                 Ok((tail, _)) => {
                     let resumption =
                         Resumption { line: chain.line(anchor), tail, member_id: probe.member_id };
-                    return Ok(Advice::Resume(Box::new(resumption)));
+                    return Ok(Advice::ResumeChain(Box::new(resumption)));
                 }
                 Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_early => {
-                    self.waiting = Some(Deferral { tip: tip.digest, surveys: surveys + 1 });
+                    self.waiting = Some(Deferral { tip: tip.digest, rounds: rounds + 1 });
                     return Ok(Advice::Wait);
                 }
                 Err(follow::Error::Lost(lost)) => lost.to_string(),
@@ -100,6 +101,6 @@ impl Takeover {
         };
 
         cx.reports.on_gap(tip, &reason);
-        Ok(Advice::Found)
+        Ok(Advice::StartChain)
     }
 }

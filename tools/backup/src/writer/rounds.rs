@@ -1,33 +1,33 @@
-//! Runs the [`Lookout`] in the background, one survey at a time.
+//! Runs the [`WriterElection`] in the background, one round at a time.
 
 use std::{sync::Arc, time::Duration};
 
 use super::{
     context::{Context, Job},
-    lookout::{Advice, Lookout, Role},
+    election::{Advice, Role, WriterElection},
 };
 use crate::{error::Error, format::name::ChainName};
 
 /// A writer lists the store less often than a standby, since it only checks its chain, and looks for a second writer.
 const STANDBY_INTERVAL: Duration = Duration::from_secs(10);
 const WRITER_INTERVAL: Duration = Duration::from_secs(30);
-/// A writer that steps down skips its surveys for this long. Another host takes over within 45 s.
+/// A writer that steps down skips its rounds for this long. Another host takes over within 45 s.
 const SUSPENSION: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-pub struct Surveys {
+pub struct ElectionRounds {
     /// The job takes it, and hands it back.
-    lookout: Lookout,
-    job: Option<Job<(Lookout, Result<Advice, Error>)>>,
+    election: WriterElection,
+    job: Option<Job<(WriterElection, Result<Advice, Error>)>>,
     due: Duration,
     suspended_until: Duration,
-    rival: Option<ChainName>,
+    foreign_writer: Option<ChainName>,
 }
 
-impl Surveys {
-    /// See [`Lookout::rival`].
-    pub fn rival(&self) -> Option<ChainName> {
-        self.rival
+impl ElectionRounds {
+    /// See [`WriterElection::foreign_writer`].
+    pub fn foreign_writer(&self) -> Option<ChainName> {
+        self.foreign_writer
     }
 
     pub fn request_now(&mut self) {
@@ -53,17 +53,17 @@ impl Surveys {
             Role::Writer { .. } => now + WRITER_INTERVAL,
         };
 
-        let mut lookout = std::mem::take(&mut self.lookout);
+        let mut election = std::mem::take(&mut self.election);
         self.job = Some(Job::start(cx, move |cx| {
-            let advice = lookout.survey(cx, role);
-            (lookout, advice)
+            let advice = election.run_round(cx, role);
+            (election, advice)
         }));
     }
 
     pub fn finish(&mut self) -> Option<Result<Advice, Error>> {
-        let (lookout, advice) = Job::finish(&mut self.job)?;
-        self.rival = lookout.rival();
-        self.lookout = lookout;
+        let (election, advice) = Job::finish(&mut self.job)?;
+        self.foreign_writer = election.foreign_writer();
+        self.election = election;
         Some(advice)
     }
 }

@@ -11,18 +11,19 @@ use crate::{
     writer::context::Context,
 };
 
-/// A line without a new object for this long is stale. With two surveys, another host takes over within 45 s.
-pub const STALE: Duration = Duration::from_secs(20);
-/// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th survey. Stores charge for listings.
+/// A line without a new object for this long is stale. With two rounds, another host takes over within 45 s.
+pub const WRITER_TIMEOUT: Duration = Duration::from_secs(20);
+/// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th round. Stores charge
+/// for listings.
 const COLD: u32 = 12;
 const COLD_PERIOD: u32 = 30;
 
-pub struct Watched {
+pub struct WatchedChain {
     pub chain: Chain,
     pub tips: BTreeMap<Digest, Tip>,
     /// The time in the tips that have appeared last. It falls if a writer's clock is set back.
     time: Timestamp,
-    /// Surveys since the last change.
+    /// Rounds since the last change.
     quiet: u32,
 }
 
@@ -31,13 +32,13 @@ pub struct Watched {
 pub struct Tip {
     pub object: Object,
     /// The uptime at which its writer no longer counts as active.
-    pub stale: Duration,
+    pub stale_at: Duration,
     /// True if it has appeared between the last two listings.
     pub is_new: bool,
 }
 
-impl Watched {
-    pub fn load(cx: &Context, name: ChainName) -> Result<Watched, Error> {
+impl WatchedChain {
+    pub fn load(cx: &Context, name: ChainName) -> Result<WatchedChain, Error> {
         let chain = Chain::load(&cx.archive, name)?;
         // Only this first listing relies on the writer's clock. Later tips are timed from when they appear.
         let tip = |object: Object| {
@@ -46,7 +47,7 @@ impl Watched {
                 object.digest,
                 Tip {
                     object,
-                    stale: cx.host.uptime() + STALE.saturating_sub(age.unsigned_abs()),
+                    stale_at: cx.host.uptime() + WRITER_TIMEOUT.saturating_sub(age.unsigned_abs()),
                     is_new: false,
                 },
             )
@@ -55,7 +56,12 @@ impl Watched {
 
         let furthest =
             tips.values().map(|tip| tip.object.stretch()).max_by_key(|end| (end.last.index, end.until));
-        Ok(Watched { chain, tips, time: furthest.map_or(Timestamp::UNIX_EPOCH, |end| end.until), quiet: 0 })
+        Ok(WatchedChain {
+            chain,
+            tips,
+            time: furthest.map_or(Timestamp::UNIX_EPOCH, |end| end.until),
+            quiet: 0,
+        })
     }
 
     /// Lists the end, unless the chain is cold, and the base if the chain is being written.
@@ -66,7 +72,7 @@ impl Watched {
         }
 
         self.chain.list_end(&cx.archive, self.time)?;
-        if self.note_tips(cx.host.uptime()) || is_urgent || self.chain.base().is_err() {
+        if self.update_tips(cx.host.uptime()) || is_urgent || self.chain.base().is_err() {
             self.chain.list_base(&cx.archive)?;
         }
         Ok(())
@@ -74,23 +80,27 @@ impl Watched {
 
     /// True if the chain is unfinished, and all its lines are stale. Its writer may still come back.
     pub fn seems_abandoned(&self, now: Duration) -> bool {
-        self.chain.is_unfinished() && self.tips.values().all(|tip| now >= tip.stale)
+        self.chain.is_unfinished() && self.tips.values().all(|tip| now >= tip.stale_at)
     }
 
     /// Lists all objects anew. Returns true if that shows a new tip.
     pub fn reload(&mut self, cx: &Context) -> Result<bool, Error> {
         self.chain = Chain::load(&cx.archive, self.chain.name)?;
-        Ok(self.note_tips(cx.host.uptime()))
+        Ok(self.update_tips(cx.host.uptime()))
     }
 
     /// Returns true if a new tip has appeared.
-    fn note_tips(&mut self, now: Duration) -> bool {
+    fn update_tips(&mut self, now: Duration) -> bool {
         let known = std::mem::take(&mut self.tips);
         for object in self.chain.tips() {
-            let stale = known.get(&object.digest).map(|tip| tip.stale);
+            let stale_at = known.get(&object.digest).map(|tip| tip.stale_at);
             self.tips.insert(
                 object.digest,
-                Tip { object, stale: stale.unwrap_or(now + STALE), is_new: stale.is_none() },
+                Tip {
+                    object,
+                    stale_at: stale_at.unwrap_or(now + WRITER_TIMEOUT),
+                    is_new: stale_at.is_none(),
+                },
             );
         }
 
