@@ -33,7 +33,8 @@ pub struct ChainSummary {
     pub stored_bytes: u64,
     pub verified: Option<Timestamp>,
     pub problem: Option<String>,
-    /// The number of its history; 1 is the one that was written last. `None` for an unfinished chain of unknown descent.
+    /// The number of its history; 1 is the one that was written last. `None` for an unfinished chain of unknown
+    /// ancestry.
     pub history: Option<usize>,
     /// True if it may hold the newest state of its history.
     pub is_last: bool,

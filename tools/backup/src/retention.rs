@@ -74,7 +74,7 @@ pub fn last_chains(history: &[Era<'_>]) -> Vec<ChainName> {
 
 /// The last check before a rule deletes the chain `name`: its history keeps a restorable chain that is not `expired`. The listing
 /// in `chains` may be minutes old, so this lists that chain again.
-pub fn check_heir(
+pub fn check_other_chain_remains(
     archive: &Archive,
     chains: &[Chain],
     name: ChainName,
@@ -86,8 +86,10 @@ pub fn check_heir(
 
     let histories = histories(chains);
     let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
-    for heir in eras.flat_map(|era| era.chains.iter().rev()).filter(|chain| !expired.contains(&chain.name)) {
-        if Chain::load(archive, heir.name)?.is_restorable() {
+    for remaining in
+        eras.flat_map(|era| era.chains.iter().rev()).filter(|chain| !expired.contains(&chain.name))
+    {
+        if Chain::load(archive, remaining.name)?.is_restorable() {
             return Ok(());
         }
     }
@@ -100,15 +102,15 @@ pub fn check_heir(
 /// the other chains have got those that keep them together.
 pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Result<(), Error> {
     let Some(at) = chains.iter().position(|chain| chain.name == name) else { return Ok(()) };
-    let delete = |chain: &Chain, is_doomed: fn(Kind) -> bool| {
-        archive.delete(name, chain.objects().filter(|object| is_doomed(object.kind)))
+    let delete = |chain: &Chain, is_selected: fn(Kind) -> bool| {
+        archive.delete(name, chain.objects().filter(|object| is_selected(object.kind)))
     };
 
     delete(&chains[at], |kind| matches!(kind, Kind::Base { .. }))?;
 
-    for (heir, note) in inheritance(chains, name) {
-        let stored = archive.note(heir, note)?;
-        for chain in chains.iter_mut().filter(|chain| chain.name == heir) {
+    for (remaining, note) in relinking_notes(chains, name) {
+        let stored = archive.note(remaining, note)?;
+        for chain in chains.iter_mut().filter(|chain| chain.name == remaining) {
             chain.add(vec![stored]);
         }
     }
@@ -119,22 +121,22 @@ pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Re
     Ok(())
 }
 
-/// Two chains may be linked only through the notes of `doomed`. Returns the notes that keep such links after its
+/// Two chains may be linked only through the notes of `to_delete`. Returns the notes that keep such links after its
 /// deletion, each with the chain that must get it.
-fn inheritance(chains: &[Chain], doomed: ChainName) -> Vec<(ChainName, Note)> {
+fn relinking_notes(chains: &[Chain], to_delete: ChainName) -> Vec<(ChainName, Note)> {
     let before = eras(chains);
-    let after = eras(chains.iter().filter(|chain| chain.name != doomed));
-    let split = before.iter().find(|era| era.holds(doomed)).expect("each chain has an era");
-    // Only the doomed chain's era changes.
+    let after = eras(chains.iter().filter(|chain| chain.name != to_delete));
+    let split = before.iter().find(|era| era.holds(to_delete)).expect("each chain has an era");
+    // Only the deleted chain's era changes.
     let after: Vec<_> =
         after.iter().map(|era| (era, split.holds(era.newest().name).then_some(split))).collect();
 
     let mut notes = Vec::new();
-    for (at, (heir, heir_was)) in after.iter().enumerate() {
-        for (older, older_was) in after[..at].iter().filter(|(_, was)| heir_was.or(*was).is_some()) {
-            let relation = heir_was.unwrap_or(heir).relation(older_was.unwrap_or(older));
-            if heir.relation(older) < relation {
-                notes.extend(older.note_for(relation).map(|note| (heir.newest().name, note)));
+    for (at, (remaining, remaining_was)) in after.iter().enumerate() {
+        for (older, older_was) in after[..at].iter().filter(|(_, was)| remaining_was.or(*was).is_some()) {
+            let relation = remaining_was.unwrap_or(remaining).relation(older_was.unwrap_or(older));
+            if remaining.relation(older) < relation {
+                notes.extend(older.note_for(relation).map(|note| (remaining.newest().name, note)));
             }
         }
     }

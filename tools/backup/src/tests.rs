@@ -1,9 +1,9 @@
 //! Tests of whole writers and restores, against a simulated cluster and a store in memory.
 
+mod ancestry;
 mod cluster;
 mod damage;
 mod days;
-mod descent;
 mod golden;
 mod histories;
 mod memory;

@@ -6,11 +6,11 @@
 //! Every host runs a writer, and [`election`] decides which of them writes. [`Phase`] is the state. It changes on the
 //! election's [`Advice`], when a base snapshot has been taken, and when a line ends.
 
+mod ancestry;
 mod bases;
 mod chores;
 mod comparison;
 mod context;
-mod descent;
 mod election;
 mod health;
 mod phase;
@@ -256,9 +256,9 @@ impl Writer {
             self.step_down();
         }
 
-        let Some(founding) = self.cx.check(Activity::Snapshot, taken) else { return };
-        let follow::Base { revision, bytes, origin, .. } = founding.base;
-        let shipper = Shipper::found(&self.cx, founding, self.prober.marks());
+        let Some(new_chain) = self.cx.check(Activity::Snapshot, taken) else { return };
+        let follow::Base { revision, bytes, origin, .. } = new_chain.base;
+        let shipper = Shipper::start(&self.cx, new_chain, self.prober.marks());
         log::info!(
             target: LOGGER, chain:% = shipper.chain(), revision, bytes, member:% = hex(origin.member_id);
             "beginning a chain"

@@ -57,11 +57,11 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     let archive = options.store.open()?.archive;
     let now = Timestamp::now();
     let mut chains = Chain::load_all(&archive)?;
-    let doomed = select(&options.selection, &chains, now)?;
+    let to_delete = select(&options.selection, &chains, now)?;
 
     let last: Vec<ChainName> = histories(&chains).iter().flat_map(|history| last_chains(history)).collect();
     let mut lines = Vec::new();
-    for chain in chains.iter().filter(|chain| doomed.contains(&chain.name)) {
+    for chain in chains.iter().filter(|chain| to_delete.contains(&chain.name)) {
         if now.duration_since(chain.until()).abs() < ACTIVE {
             return Err(Failure::new(
                 exit::ERROR,
@@ -76,7 +76,7 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     }
 
     let mut restorable = chains.iter().filter(|chain| chain.is_restorable()).peekable();
-    if restorable.peek().is_some() && restorable.all(|chain| doomed.contains(&chain.name)) {
+    if restorable.peek().is_some() && restorable.all(|chain| to_delete.contains(&chain.name)) {
         write_line("WITHOUT THESE CHAINS, NOTHING IN THE STORE CAN BE RESTORED.")?;
     }
 
@@ -85,14 +85,14 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         if options.deletes {
             interrupt.check().map_err(Error::from)?;
             if matches!(options.selection, Selection::Expired(_)) {
-                retention::check_heir(&archive, &chains, chain, &doomed)?;
+                retention::check_other_chain_remains(&archive, &chains, chain, &to_delete)?;
             }
             retention::delete(&archive, &mut chains, chain)?;
         }
         write_line(&line)?;
     }
 
-    write_line(&match (doomed.is_empty(), options.deletes) {
+    write_line(&match (to_delete.is_empty(), options.deletes) {
         (true, _) => "No chain has expired.".to_owned(),
         (false, true) => format!("Deleted {count}."),
         (false, false) => format!("Nothing was changed. --apply deletes {count}."),

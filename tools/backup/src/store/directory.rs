@@ -94,11 +94,11 @@ impl Store for Directory {
         Ok(found)
     }
 
-    fn delete(&self, folder: &str, doomed: &[String]) -> Result<(), Error> {
+    fn delete(&self, folder: &str, to_delete: &[String]) -> Result<(), Error> {
         let folder = self.0.join(folder);
         let mut partial = if_present(names(&folder)).map_err(failed("list", &folder))?.unwrap_or_default();
         partial.retain(|name| name.ends_with(PARTIAL) && folder.join(name).is_file());
-        for name in doomed.iter().chain(&partial) {
+        for name in to_delete.iter().chain(&partial) {
             if_present(fs::remove_file(folder.join(name))).map_err(failed("delete in", &folder))?;
         }
 

@@ -118,7 +118,7 @@ fn an_expired_chain_stays_if_its_heirs_are_lost_after_the_listing() {
     let archive = world.archive();
     let chains = Chain::load_all(&archive).unwrap();
     let oldest = chains[0].name;
-    let check = || crate::retention::check_heir(&archive, &chains, oldest, &[oldest]);
+    let check = || crate::retention::check_other_chain_remains(&archive, &chains, oldest, &[oldest]);
     check().unwrap();
     world.store.content().objects.retain(|(folder, _), _| *folder == oldest.to_string());
     assert!(matches!(check(), Err(Error::LastChain(_))));

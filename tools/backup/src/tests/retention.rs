@@ -50,15 +50,15 @@ fn a_gap_counts_until_the_history_has_been_written_for_the_whole_length_after_it
 
 #[test]
 fn a_deletion_writes_a_note_only_if_the_history_would_fall_apart_without_it() {
-    for (doomed, notes) in [(0, 0), (1, 1)] {
+    for (to_delete, notes) in [(0, 0), (1, 1)] {
         let mut chains = vec![chain(1, 5, Note::Follows(0)), chain(1000, 7, Note::Follows(0))];
         let token = chains[1].name.token();
         let end = chains[1].end();
         chains.push(chain(2000, 1, Note::Replaces { token, end, is_source: true }));
         let store = Memory::new(0);
-        let name = chains[doomed].name;
+        let name = chains[to_delete].name;
         let archive = Archive { store: Box::new(store.clone()), keys: Default::default() };
         delete(&archive, &mut chains, name).unwrap();
-        assert_eq!((histories(&chains).len(), store.content().objects.len()), (1, notes), "{doomed}");
+        assert_eq!((histories(&chains).len(), store.content().objects.len()), (1, notes), "{to_delete}");
     }
 }

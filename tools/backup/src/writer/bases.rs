@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
+    ancestry::{self, NewChain},
     context::{Context, Job, discard},
-    descent::{self, Founding},
 };
 use crate::{error::Error, format::name::ChainName};
 
@@ -28,7 +28,7 @@ impl Default for Pace {
 #[derive(Default)]
 pub struct Bases {
     pub pace: Pace,
-    job: Option<Job<Result<Founding, Error>>>,
+    job: Option<Job<Result<NewChain, Error>>>,
 }
 
 impl Bases {
@@ -38,11 +38,12 @@ impl Bases {
 
     pub fn start_if_due(&mut self, cx: &Arc<Context>, foreign_writer: Option<ChainName>, is_suspect: bool) {
         if self.is_idle() && cx.host.uptime() >= self.pace.due {
-            self.job = Some(Job::start(cx, move |cx| descent::found(cx, foreign_writer, is_suspect)));
+            self.job =
+                Some(Job::start(cx, move |cx| ancestry::prepare_chain(cx, foreign_writer, is_suspect)));
         }
     }
 
-    pub fn finish(&mut self, cx: &Context) -> Option<Result<Founding, Error>> {
+    pub fn finish(&mut self, cx: &Context) -> Option<Result<NewChain, Error>> {
         let taken = Job::finish(&mut self.job)?;
         self.pace.due = cx.host.uptime() + self.pace.pause;
         // The listing comes before the snapshot, so its failure has cost the member nothing.

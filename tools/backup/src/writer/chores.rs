@@ -93,7 +93,7 @@ fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own
     }
 
     for &chain in &expired {
-        let deleted = retention::check_heir(&cx.archive, chains, chain, &expired)
+        let deleted = retention::check_other_chain_remains(&cx.archive, chains, chain, &expired)
             .and_then(|()| retention::delete(&cx.archive, chains, chain));
         if cx.check(Activity::Retention, deleted).is_some() {
             log::info!(target: LOGGER, chain:% = chain; "deleted an expired chain");

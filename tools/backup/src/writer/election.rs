@@ -30,9 +30,9 @@ pub use decision::Role;
 pub use watched::WRITER_TIMEOUT;
 
 use super::{
+    ancestry::{self, ClusterTokens},
     chores::Finding,
     context::Context,
-    descent::{self, Identity},
     reports::Activity,
 };
 use crate::{
@@ -65,7 +65,7 @@ pub struct WriterElection {
 struct NoteInputs {
     chain: ChainName,
     newest_chain: ChainName,
-    identity: Identity,
+    cluster: ClusterTokens,
 }
 
 impl WriterElection {
@@ -102,7 +102,7 @@ impl WriterElection {
             Decision::Wait => Ok(Advice::Wait),
             Decision::Yield(chain) => Ok(Advice::Yield(chain)),
             Decision::StandBy(peer) => {
-                self.add_notes(cx, peer.chain, &probe, &Identity::of_host(cx));
+                self.add_notes(cx, peer.chain, &probe, &ClusterTokens::of_host(cx));
                 self.deferring_to = Some(peer.member_id);
                 if self.deferring_to != deferred_to {
                     log::info!(target: LOGGER, writer:% = hex(peer.member_id), chain:% = peer.chain; "standing by");
@@ -111,7 +111,7 @@ impl WriterElection {
                 Ok(Advice::StandBy)
             }
             Decision::KeepWriting(chain) => {
-                self.add_notes(cx, chain, &probe, &Identity::of_cluster(cx));
+                self.add_notes(cx, chain, &probe, &ClusterTokens::of_cluster(cx));
                 Ok(self.report(chain))
             }
             Decision::TakeOver { may_resume } => self.takeover.advise(cx, &mut self.listing, may_resume),
@@ -154,16 +154,16 @@ impl WriterElection {
     }
 
     /// Links `own`, the chain that this cluster is writing, to the predecessors for which this host has evidence.
-    fn add_notes(&mut self, cx: &Context, own: ChainName, probe: &Probe, identity: &Identity) {
+    fn add_notes(&mut self, cx: &Context, own: ChainName, probe: &Probe, cluster: &ClusterTokens) {
         let chains: Vec<&Chain> = self.listing.iter().filter(|chain| !chain.is_unfinished()).collect();
         let state = chains.last().map(|newest| NoteInputs {
             chain: own,
             newest_chain: newest.name,
-            identity: identity.clone(),
+            cluster: cluster.clone(),
         });
         if state != self.noted
             && let Some(chain) = chains.iter().find(|chain| chain.name == own)
-            && let Some(notes) = descent::missing_notes(cx, &chains, chain, probe, identity)
+            && let Some(notes) = ancestry::missing_notes(cx, &chains, chain, probe, cluster)
             && notes.iter().all(|note| cx.check(Activity::Note, cx.archive.note(own, *note)).is_some())
         {
             self.noted = state;

@@ -10,7 +10,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use follow::{ApplyChecks, Base, Lost, Position, Probe, Tail};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{context::Context, descent::Founding, election::Resumption, reports::Activity, upload::Upload};
+use super::{ancestry::NewChain, context::Context, election::Resumption, reports::Activity, upload::Upload};
 use crate::{
     catalog::HOLE,
     error::Error,
@@ -42,7 +42,7 @@ struct Stall {
 pub struct Shipper {
     chain: ChainName,
     /// The time of the base, by its writer's clock.
-    founded: Timestamp,
+    base_time: Timestamp,
     member_id: u64,
     tail: Tail,
     /// True if the tail has stopped before the end of the log.
@@ -77,8 +77,8 @@ pub struct Shipper {
 
 impl Shipper {
     /// Begins a chain.
-    pub fn found(cx: &Arc<Context>, founding: Founding, marks: &VecDeque<Mark>) -> Shipper {
-        let Founding { base, tail, started, notes } = founding;
+    pub fn start(cx: &Arc<Context>, new_chain: NewChain, marks: &VecDeque<Mark>) -> Shipper {
+        let NewChain { base, tail, started, notes } = new_chain;
         let cluster_id = base.origin.cluster_id;
         let writer = base.origin.member_id;
         let chain = ChainName { started, cluster_id, key: cx.archive.keys.id(), random: cx.host.random() };
@@ -111,7 +111,7 @@ impl Shipper {
             Extras::after(&line, member_id, cx),
         );
         Shipper {
-            founded: line.first().from,
+            base_time: line.first().from,
             tip: Some(line.tip()),
             is_resumed: true,
             log_bytes: line.logs.iter().map(|log| log.stored_bytes).sum(),
@@ -130,7 +130,7 @@ impl Shipper {
         let is_later = |mark: &&Mark| mark.index >= sealed.last.index && mark.time() > sealed.until;
         Shipper {
             chain,
-            founded: sealed.from,
+            base_time: sealed.from,
             member_id,
             tail,
             has_backlog: true,
@@ -187,7 +187,7 @@ impl Shipper {
     }
 
     pub fn wants_successor(&self, cx: &Context) -> bool {
-        let is_old = cx.host.now().duration_since(self.founded).abs() >= cx.settings.base_interval;
+        let is_old = cx.host.now().duration_since(self.base_time).abs() >= cx.settings.base_interval;
         let is_long = self.log_bytes > self.extras.base_bytes().max(cx.settings.log_bytes_min);
         self.is_whole()
             && self.closing.is_none()

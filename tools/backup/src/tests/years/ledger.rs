@@ -67,11 +67,11 @@ impl Ledger {
         self.restores.get(&life).map_or(life, |restore| self.ancestor(restore.source))
     }
 
-    /// True if an operator has restored `heir`, and `other` has ended soon after.
-    fn supersedes(&self, heir: Life, other: Life) -> bool {
+    /// True if an operator has restored `remaining`, and `other` has ended soon after.
+    fn supersedes(&self, remaining: Life, other: Life) -> bool {
         let has_ended =
             |restore: &Restore| self.logs[&other] - restore.logs.get(&other).unwrap_or(&0) <= SWITCH_LOGS_MAX;
-        heir != other && self.restores.get(&heir).is_some_and(has_ended)
+        remaining != other && self.restores.get(&remaining).is_some_and(has_ended)
     }
 
     /// Returns the chains that have got an object.
@@ -106,8 +106,9 @@ impl Ledger {
             }
         }
         for (life, index) in before {
-            let continues =
-                |heir: &Life| self.ancestor(*heir) == self.ancestor(life) && self.supersedes(*heir, life);
+            let continues = |remaining: &Life| {
+                self.ancestor(*remaining) == self.ancestor(life) && self.supersedes(*remaining, life)
+            };
             if self.reach.get(&life) < Some(&index) && !self.reach.keys().any(continues) {
                 return Err((Violation::Deleted, format!("entry {index} of {life:?}")));
             }

@@ -29,7 +29,7 @@ const LINES_SOUGHT: usize = 3;
 const ANCHORS_SOUGHT: [usize; 4] = [0, 1, 4, 16];
 
 /// All that a shipper needs to start a chain.
-pub struct Founding {
+pub struct NewChain {
     pub base: Base,
     pub tail: Tail,
     /// See [`ChainName::started`].
@@ -39,32 +39,32 @@ pub struct Founding {
 
 /// The tokens by which a later writer recognizes this cluster. Each is stored as a [`Note::Directory`].
 #[derive(Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct ClusterTokens {
     directory: Option<u64>,
     witnesses: Vec<u64>,
 }
 
-impl Identity {
-    pub fn of_host(cx: &Context) -> Identity {
-        Identity { directory: cx.host.directory(), witnesses: Vec::new() }
+impl ClusterTokens {
+    pub fn of_host(cx: &Context) -> ClusterTokens {
+        ClusterTokens { directory: cx.host.directory(), witnesses: Vec::new() }
     }
 
     /// Asks the other members too.
-    pub fn of_cluster(cx: &Context) -> Identity {
+    pub fn of_cluster(cx: &Context) -> ClusterTokens {
         let identify = |Witness { cluster_id, member_id, started_ms }| {
             token(&format!("process {cluster_id:x} {member_id:x} {started_ms}"))
         };
         let witnesses = cx.member.witnesses().into_iter().map(identify).collect();
-        Identity { witnesses, ..Identity::of_host(cx) }
+        ClusterTokens { witnesses, ..ClusterTokens::of_host(cx) }
     }
 
     fn tokens(&self) -> impl Iterator<Item = u64> {
         self.directory.iter().chain(&self.witnesses).copied()
     }
 
-    fn missing_in(&self, chain: &Chain) -> Identity {
+    fn missing_in(&self, chain: &Chain) -> ClusterTokens {
         let is_missing = |token: &u64| !chain.has(Note::Directory(*token));
-        Identity {
+        ClusterTokens {
             directory: self.directory.filter(is_missing),
             witnesses: self.witnesses.iter().copied().filter(is_missing).collect(),
         }
@@ -80,17 +80,21 @@ struct Start {
 
 /// Takes a base. `foreign_writer` is a chain that this host has seen another cluster write while its own was running.
 /// `is_suspect` says that this host's present chain is unsound.
-pub fn found(cx: &Context, foreign_writer: Option<ChainName>, is_suspect: bool) -> Result<Founding, Error> {
+pub fn prepare_chain(
+    cx: &Context,
+    foreign_writer: Option<ChainName>,
+    is_suspect: bool,
+) -> Result<NewChain, Error> {
     let chains = if cx.settings.is_write_only { Vec::new() } else { Chain::load_all(&cx.archive)? };
     check_source(&*cx.member, is_suspect || chains.iter().any(Chain::differs))?;
 
     let eras = eras(&chains);
     let mut end = cx.log.end()?;
     let probe = cx.member.probe()?;
-    let identity = Identity::of_cluster(cx);
+    let cluster = ClusterTokens::of_cluster(cx);
     let recoveries = cx.host.recoveries();
     let start = Start { index: probe.commit, revision: probe.revision };
-    let followed = followed(cx, &eras, &probe, &identity, start);
+    let followed = followed(cx, &eras, &probe, &cluster, start);
 
     // Fails if a restore has replaced the log meanwhile. The evidence above would then be about another cluster than
     // the base.
@@ -100,9 +104,9 @@ pub fn found(cx: &Context, foreign_writer: Option<ChainName>, is_suspect: bool) 
     let mut notes: Vec<Note> = followed.iter().filter_map(|era| era.note_for(Relation::Same)).collect();
     let label = base.label.as_deref().and_then(Label::decode);
     if cx.settings.is_write_only {
-        notes.extend(identity.tokens().map(Note::Follows));
-        notes.extend(recoveries.iter().map(|recovery| recovered_unseen(recovery, base.time)));
-        notes.extend(label.iter().flat_map(|label| replaced_unseen(label, base.time)));
+        notes.extend(cluster.tokens().map(Note::Follows));
+        notes.extend(recoveries.iter().map(|recovery| recovered_write_only(recovery, base.time)));
+        notes.extend(label.iter().flat_map(|label| replaced_write_only(label, base.time)));
     } else {
         notes.extend(recovered(&eras, &recoveries));
         if let Some(label) = label
@@ -111,12 +115,12 @@ pub fn found(cx: &Context, foreign_writer: Option<ChainName>, is_suspect: bool) 
             notes.extend(replaced(cx, &chains, &label, foreign_writer));
         }
     }
-    notes.extend(identity.tokens().map(Note::Directory));
+    notes.extend(cluster.tokens().map(Note::Directory));
     notes.push(Note::Traced);
 
     let earliest = eras.last().and_then(|era| era.end.time.checked_add(SignedDuration::from_millis(1)).ok());
     let started = earliest.map_or(base.time, |earliest| earliest.max(base.time));
-    Ok(Founding { base, tail, started, notes })
+    Ok(NewChain { base, tail, started, notes })
 }
 
 /// Returns the notes that `own` lacks, or `None` if the member's log does not prove that chain to be its cluster's.
@@ -125,27 +129,27 @@ pub fn missing_notes(
     recent: &[&Chain],
     own: &Chain,
     probe: &Probe,
-    identity: &Identity,
+    cluster: &ClusterTokens,
 ) -> Option<Vec<Note>> {
     let mut end = cx.log.end().ok()?;
     let line = own.lines().into_iter().find(|line| is_in_log(cx, line, probe, &[0]))?;
 
-    let identity = identity.missing_in(own);
+    let cluster = cluster.missing_in(own);
     let start = Start { index: line.first().last.index, revision: line.first().revision };
-    let mut notes: Vec<Note> = followed(cx, &eras(recent.iter().copied()), probe, &identity, start)
+    let mut notes: Vec<Note> = followed(cx, &eras(recent.iter().copied()), probe, &cluster, start)
         .into_iter()
         .filter(|era| !era.holds(own.name))
         .filter_map(|era| era.note_for(Relation::Same))
         .collect();
 
-    let recoveries = if identity.directory.is_some() { cx.host.recoveries() } else { Vec::new() };
+    let recoveries = if cluster.directory.is_some() { cx.host.recoveries() } else { Vec::new() };
     if !recoveries.is_empty() {
         // Any chain may hold entries that the recovery has dropped, and not only a recent one.
         let all = Chain::load_all(&cx.archive).ok()?;
         notes.extend(recovered(&eras(&all), &recoveries));
     }
 
-    notes.extend(identity.tokens().map(Note::Directory));
+    notes.extend(cluster.tokens().map(Note::Directory));
     // The evidence is void if the member's log was replaced meanwhile.
     end.advance().ok().map(|()| notes)
 }
@@ -155,16 +159,16 @@ fn followed<'a>(
     cx: &Context,
     eras: &'a [Era<'a>],
     probe: &Probe,
-    identity: &Identity,
+    cluster: &ClusterTokens,
     start: Start,
 ) -> Vec<&'a Era<'a>> {
     // A directory that was emptied in place keeps its token, but its revision falls.
     let previous = |token| {
         newest_with(eras, token).filter(|chain| chain.root().is_some() && chain.revision() <= start.revision)
     };
-    let witnessed = identity.witnesses.iter().copied().filter_map(previous);
+    let witnessed = cluster.witnesses.iter().copied().filter_map(previous);
     let mut known: Vec<&Chain> = witnessed.filter(|chain| chain.end().index <= start.index).collect();
-    known.extend(identity.directory.and_then(previous));
+    known.extend(cluster.directory.and_then(previous));
 
     let is_followed = |era: &&Era<'_>| {
         let mut lines = era.lines();
@@ -198,7 +202,7 @@ fn recovered(eras: &[Era<'_>], recoveries: &[Recovery]) -> Option<Note> {
 }
 
 /// Like [`recovered`], for a writer that may not list the store. The note is void if the era goes beyond the survivor's log.
-fn recovered_unseen(recovery: &Recovery, time: Timestamp) -> Note {
+fn recovered_write_only(recovery: &Recovery, time: Timestamp) -> Note {
     let end = End { time, index: recovery.last.index };
     Note::Replaces { token: recovery.directory, end, is_source: true }
 }
@@ -239,7 +243,7 @@ fn replaced(cx: &Context, chains: &[Chain], label: &Label, foreign_writer: Optio
 }
 
 /// Like [`replaced`], for a writer that may not list the store.
-fn replaced_unseen(label: &Label, time: Timestamp) -> Vec<Note> {
+fn replaced_write_only(label: &Label, time: Timestamp) -> Vec<Note> {
     let note = |chain: ChainName| Note::Replaces {
         token: chain.token(),
         end: End { time, index: u64::MAX },
