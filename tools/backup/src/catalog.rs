@@ -146,7 +146,7 @@ impl Chain {
 
     /// True if the base is still on its way, or its writer has given up.
     pub fn is_unfinished(&self) -> bool {
-        self.logs().next().is_none() || matches!(self.base(), Err(Flaw::NoPart { was_whole: false, .. }))
+        self.logs().next().is_none() || matches!(self.base(), Err(Flaw::NoPart { was_complete: false, .. }))
     }
 
     /// The time of the last verification.
@@ -169,11 +169,11 @@ impl Chain {
 
         let parts = count.unwrap_or(1).max(1);
         // The parts are written in order, and before any hash.
-        let was_whole = found.contains_key(&parts)
+        let was_complete = found.contains_key(&parts)
             || self.objects().any(|object| matches!(object.kind, Kind::Hash { .. }));
         match (1..=parts).find(|part| !found.contains_key(part)) {
             None => Ok(found.into_values().collect()),
-            Some(part) => Err(Flaw::NoPart { part, was_whole }),
+            Some(part) => Err(Flaw::NoPart { part, was_complete }),
         }
     }
 

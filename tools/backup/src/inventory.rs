@@ -99,7 +99,7 @@ fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool)
         lines.iter().filter(|line| line.flaw.is_none() && !line.is_unsound).max_by_key(|line| line.reach());
     let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
     let (state, problem) = match (flawed, chain.describe_unsound()) {
-        (Some((_, Flaw::NoPart { was_whole: false, .. })), None) => ("unfinished", None),
+        (Some((_, Flaw::NoPart { was_complete: false, .. })), None) => ("unfinished", None),
         (Some((line, flaw)), _) => ("damaged", Some(line.describe(flaw))),
         (None, Some(problem)) => ("damaged", Some(problem)),
         (None, None) => (if best.is_some() { "restorable" } else { "unfinished" }, None),

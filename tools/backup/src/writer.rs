@@ -8,11 +8,11 @@
 
 mod ancestry;
 mod bases;
-mod chores;
 mod comparison;
 mod context;
 mod election;
 mod health;
+mod maintenance;
 mod phase;
 mod prober;
 mod reports;
@@ -27,7 +27,7 @@ use ctl::TOOL_LOGGER as LOGGER;
 use follow::Probe;
 use notation::hex;
 
-pub use bases::Pace;
+pub use bases::SnapshotBackoff;
 pub use context::{Context, Host, Recovery, Settings, Verification};
 pub use reports::{Activity, Reports};
 
@@ -48,7 +48,7 @@ pub struct Writer {
     prober: Prober,
     rounds: ElectionRounds,
     bases: Bases,
-    chores: Schedule,
+    maintenance: Schedule,
     health: Health,
     /// False after a resumed line has failed without progress. Resuming it would fail again, so a new chain is needed.
     may_resume: bool,
@@ -63,7 +63,7 @@ impl Writer {
             prober: Prober::default(),
             rounds: ElectionRounds::default(),
             bases: Bases::default(),
-            chores: Schedule::default(),
+            maintenance: Schedule::default(),
             health: Health::default(),
             may_resume: true,
             is_stopping: false,
@@ -71,13 +71,13 @@ impl Writer {
     }
 
     /// Takes over the pause between snapshots, so that a store that refuses every base does not keep the member busy.
-    pub fn with_pace(mut self, pace: Pace) -> Writer {
-        self.bases.pace = pace;
+    pub fn with_backoff(mut self, backoff: SnapshotBackoff) -> Writer {
+        self.bases.backoff = backoff;
         self
     }
 
-    pub fn pace(&self) -> Pace {
-        self.bases.pace
+    pub fn backoff(&self) -> SnapshotBackoff {
+        self.bases.backoff
     }
 
     /// Call this several times a second.
@@ -88,7 +88,7 @@ impl Writer {
         if !self.is_stopping {
             self.finish_round();
             self.finish_base();
-            self.finish_chores();
+            self.finish_maintenance();
             if probe.is_some() {
                 self.start_jobs();
             }
@@ -99,7 +99,7 @@ impl Writer {
 
     /// Ships what is committed now, and a hash of it. Go on stepping until [`Writer::is_idle`].
     pub fn stop(&mut self) {
-        let unfinished = self.phase.shippers().filter(|shipper| !shipper.may_be_whole());
+        let unfinished = self.phase.shippers().filter(|shipper| !shipper.may_be_complete());
         self.end_lines(unfinished.map(Shipper::chain).collect());
 
         if !self.is_idle() {
@@ -107,7 +107,7 @@ impl Writer {
             self.ship(probe.as_ref());
             if probe.is_some() {
                 for shipper in self.phase.shippers_mut() {
-                    shipper.conclude(&self.cx);
+                    shipper.close_with_hash(&self.cx);
                 }
             }
         }
@@ -145,7 +145,7 @@ impl Writer {
             match shipper.step(cx, probe, may_complete) {
                 Ok(has_news) => {
                     if has_news {
-                        self.chores.request_now();
+                        self.maintenance.request_now();
                         self.rounds.request_now();
                         self.bases.reset_pause();
                         self.may_resume = true;
@@ -156,7 +156,7 @@ impl Writer {
                 }
                 Err(error) => {
                     log::warn!(target: LOGGER, chain:% = shipper.chain(), error:% = error; "cannot continue the chain");
-                    if cx.settings.is_write_only && shipper.is_whole() {
+                    if cx.settings.is_write_only && shipper.is_complete() {
                         cx.reports.on_gap(shipper.tip(), &error.to_string());
                     }
                     self.may_resume = !shipper.is_stuck(probe);
@@ -168,9 +168,9 @@ impl Writer {
 
         self.end_lines(ended);
         if let Phase::HandingOver { old, new, .. } = &mut self.phase
-            && new.is_whole()
+            && new.is_complete()
         {
-            old.conclude(&self.cx);
+            old.close_with_hash(&self.cx);
         }
     }
 
@@ -194,16 +194,16 @@ impl Writer {
     }
 
     fn role(&self) -> Role {
-        // During a handover, the old chain represents this host until the new one is whole.
-        match self.phase.shippers().max_by_key(|shipper| shipper.is_whole()) {
-            Some(shipper) => Role::Writer { chain: shipper.chain(), is_whole: shipper.is_whole() },
+        // During a handover, the old chain represents this host until the new one is complete.
+        match self.phase.shippers().max_by_key(|shipper| shipper.is_complete()) {
+            Some(shipper) => Role::Writer { chain: shipper.chain(), is_complete: shipper.is_complete() },
             None => Role::Standby { may_resume: self.may_resume && self.bases.is_idle() },
         }
     }
 
     fn start_jobs(&mut self) {
         self.rounds.start_if_due(&self.cx, self.role());
-        self.chores.start_if_due(&self.cx, &self.phase);
+        self.maintenance.start_if_due(&self.cx, &self.phase);
 
         if let Phase::Writing(shipper) = &self.phase
             && shipper.wants_successor(&self.cx)
@@ -229,12 +229,12 @@ impl Writer {
                 self.stand_by();
                 return Err(Error::Occupied(chain.to_string()));
             }
-            Advice::KeepWriting { chain, finding, is_base_wanted } => {
+            Advice::KeepWriting { chain, chain_health, is_base_wanted } => {
                 self.health.on_listed(now);
                 if let Some(shipper) = self.phase.shipper_of(chain) {
-                    self.health.on_finding(&self.cx, shipper, finding);
+                    self.health.on_checked(&self.cx, shipper, chain_health);
                     if is_base_wanted {
-                        shipper.retire_by(now);
+                        shipper.request_successor(now);
                     }
                 }
             }
@@ -280,17 +280,17 @@ impl Writer {
         self.bases.postpone(now);
     }
 
-    fn finish_chores(&mut self) {
-        if let Some((chain, finding)) = self.chores.finish(self.cx.host.uptime())
+    fn finish_maintenance(&mut self) {
+        if let Some((chain, chain_health)) = self.maintenance.finish(self.cx.host.uptime())
             && let Some(shipper) = self.phase.shipper_of(chain)
         {
-            self.health.on_finding(&self.cx, shipper, finding);
+            self.health.on_checked(&self.cx, shipper, chain_health);
         }
     }
 
     fn report(&mut self) {
         self.cx.reports.set_writing(!self.is_idle());
-        let Some(shipper) = self.phase.shippers().rfind(|shipper| shipper.is_whole()) else { return };
+        let Some(shipper) = self.phase.shippers().rfind(|shipper| shipper.is_complete()) else { return };
 
         if self.health.on_tip(shipper.tip().digest, self.cx.host.uptime()) {
             self.rounds.request_now();

@@ -165,7 +165,9 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
 
     let is_newer = |(line, flaw): &(&Line, Flaw)| match flaw {
         // The previous chain goes on while a base is written, but its last object may be a moment older.
-        Flaw::NoPart { was_whole: false, .. } => line.last().until.duration_since(newest.reach().time) > HOLE,
+        Flaw::NoPart { was_complete: false, .. } => {
+            line.last().until.duration_since(newest.reach().time) > HOLE
+        }
         _ => line.reach() > newest.reach() || is_further(line),
     };
     let mut newer = lines.iter().filter_map(|line| Some((line, line.flaw?))).filter(is_newer);

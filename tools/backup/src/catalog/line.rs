@@ -15,8 +15,8 @@ pub const HOLE: SignedDuration = SignedDuration::from_secs(10);
 /// Why a line cannot be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// Without `was_whole`, the base may still be on its way, or its writer has stopped.
-    NoPart { part: u32, was_whole: bool },
+    /// Without `was_complete`, the base may still be on its way, or its writer has stopped.
+    NoPart { part: u32, was_complete: bool },
     /// The object before the first of `logs` is missing.
     NoPredecessor,
 }
@@ -139,7 +139,7 @@ impl Line {
     pub fn describe(&self, flaw: Flaw) -> String {
         let chain = self.chain();
         match flaw {
-            Flaw::NoPart { part, was_whole: true } => format!("{chain}/base-{part:06}-… is missing"),
+            Flaw::NoPart { part, was_complete: true } => format!("{chain}/base-{part:06}-… is missing"),
             Flaw::NoPart { part, .. } => format!("{chain}/base-{part:06}-… is missing, or was never written"),
             Flaw::NoPredecessor => {
                 let Stretch { from, previous, .. } = self.first();

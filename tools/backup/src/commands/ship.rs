@@ -22,7 +22,7 @@ use crate::{
     archive::Archive,
     location::Location,
     store::{Cause, Directory},
-    writer::{Activity, Context, Pace, Reports, Writer},
+    writer::{Activity, Context, Reports, SnapshotBackoff, Writer},
 };
 
 const STEP_PAUSE: Duration = Duration::from_millis(100);
@@ -37,7 +37,7 @@ struct Process {
     started: Instant,
     /// True once a store in a directory has been created. See [`Directory::create`].
     has_store: bool,
-    pace: Pace,
+    backoff: SnapshotBackoff,
 }
 
 pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
@@ -45,8 +45,12 @@ pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
     let address = run.flags.string("listen-metrics");
     let keeps_trying = run.flags.bool("keep-trying");
 
-    let mut process =
-        Process { reports: Arc::default(), started: Instant::now(), has_store: false, pace: Pace::default() };
+    let mut process = Process {
+        reports: Arc::default(),
+        started: Instant::now(),
+        has_store: false,
+        backoff: SnapshotBackoff::default(),
+    };
     if !address.is_empty() {
         metrics_page::serve(address, process.reports.clone(), process.started)
             .map_err(|error| bad_args(format!("--listen-metrics {address:?}: {}", os_error(&error))))?;
@@ -132,11 +136,11 @@ fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Fail
 
 /// Returns after a signal, or when the writer is stuck.
 fn write(cx: Arc<Context>, process: &mut Process, interrupt: &Interrupt) -> Outcome {
-    let mut writer = Writer::new(cx.clone()).with_pace(process.pace);
+    let mut writer = Writer::new(cx.clone()).with_backoff(process.backoff);
     while !interrupt.is_raised() {
         writer.step();
         if let Some(reason) = cx.reports.take_stuck() {
-            process.pace = writer.pace();
+            process.backoff = writer.backoff();
             return Err(Failure::new(exit::ERROR, format!("the backup cannot go on: {reason}")));
         }
         thread::sleep(STEP_PAUSE);

@@ -134,7 +134,7 @@ fn a_writer_lists_each_of_them_once_and_then_as_often_as_if_they_were_few() {
         world.run(120, 0);
         (at_start, world.store.content().listings)
     });
-    // The chores list every chain too.
+    // Maintenance lists every chain too.
     assert!(many.0 <= few.0 + 2 * 30, "{few:?}, {many:?}");
     assert_eq!(many.1, few.1, "{few:?}, {many:?}");
 }

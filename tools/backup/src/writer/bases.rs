@@ -8,26 +8,26 @@ use super::{
 };
 use crate::{error::Error, format::name::ChainName};
 
-/// The pause between two snapshots doubles within these bounds until a base is whole.
+/// The pause between two snapshots doubles within these bounds until a base is complete.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
 /// The uptime from which the next snapshot may be taken, and the pause after it.
 #[derive(Clone, Copy)]
-pub struct Pace {
+pub struct SnapshotBackoff {
     due: Duration,
     pause: Duration,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
-        Pace { due: Duration::ZERO, pause: PAUSE_MIN }
+impl Default for SnapshotBackoff {
+    fn default() -> SnapshotBackoff {
+        SnapshotBackoff { due: Duration::ZERO, pause: PAUSE_MIN }
     }
 }
 
 #[derive(Default)]
 pub struct Bases {
-    pub pace: Pace,
+    pub backoff: SnapshotBackoff,
     job: Option<Job<Result<NewChain, Error>>>,
 }
 
@@ -37,7 +37,7 @@ impl Bases {
     }
 
     pub fn start_if_due(&mut self, cx: &Arc<Context>, foreign_writer: Option<ChainName>, is_suspect: bool) {
-        if self.is_idle() && cx.host.uptime() >= self.pace.due {
+        if self.is_idle() && cx.host.uptime() >= self.backoff.due {
             self.job =
                 Some(Job::start(cx, move |cx| ancestry::prepare_chain(cx, foreign_writer, is_suspect)));
         }
@@ -45,16 +45,16 @@ impl Bases {
 
     pub fn finish(&mut self, cx: &Context) -> Option<Result<NewChain, Error>> {
         let taken = Job::finish(&mut self.job)?;
-        self.pace.due = cx.host.uptime() + self.pace.pause;
+        self.backoff.due = cx.host.uptime() + self.backoff.pause;
         // The listing comes before the snapshot, so its failure has cost the member nothing.
         if !matches!(taken, Err(Error::Store(_))) {
-            self.pace.pause = (self.pace.pause * 2).min(PAUSE_MAX);
+            self.backoff.pause = (self.backoff.pause * 2).min(PAUSE_MAX);
         }
         Some(taken)
     }
 
     pub fn postpone(&mut self, now: Duration) {
-        self.pace.due = now + PAUSE_MAX;
+        self.backoff.due = now + PAUSE_MAX;
     }
 
     pub fn cancel(&mut self, cx: &Context) {
@@ -64,6 +64,6 @@ impl Bases {
     }
 
     pub fn reset_pause(&mut self) {
-        self.pace.pause = PAUSE_MIN;
+        self.backoff.pause = PAUSE_MIN;
     }
 }

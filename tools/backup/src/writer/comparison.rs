@@ -8,7 +8,7 @@ use follow::{Hash, Member};
 use crate::error::Error;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum HashVerdict {
     /// A majority of the voters has the member's hash.
     Agreed,
     /// No peer has given another hash, but too few have given this one.
@@ -19,30 +19,30 @@ pub enum Verdict {
 }
 
 /// Like [`Member::hash`], with a verdict. Without `asks_peers`, that rests only on the member's own knowledge.
-pub fn judged_hash(
+pub fn compared_hash(
     member: &dyn Member,
     revision: i64,
     asks_peers: bool,
-) -> Result<Option<(Hash, Verdict)>, Error> {
+) -> Result<Option<(Hash, HashVerdict)>, Error> {
     let Some(own) = member.hash(revision)? else { return Ok(None) };
-    let verdict = if asks_peers { compare(member, own)? } else { Verdict::Unknown };
-    let is_open = matches!(verdict, Verdict::Unknown | Verdict::Disputed);
-    Ok(Some((own, if is_open && member.is_outvoted()? { Verdict::Outvoted } else { verdict })))
+    let verdict = if asks_peers { compare(member, own)? } else { HashVerdict::Unknown };
+    let is_open = matches!(verdict, HashVerdict::Unknown | HashVerdict::Disputed);
+    Ok(Some((own, if is_open && member.is_outvoted()? { HashVerdict::Outvoted } else { verdict })))
 }
 
 /// Fails if the member must give no base.
 pub fn check_source(member: &dyn Member, asks_peers: bool) -> Result<(), Error> {
     let is_outvoted = member.is_outvoted()?
-        || asks_peers && matches!(judged_hash(member, 0, true)?, Some((_, Verdict::Outvoted)));
+        || asks_peers && matches!(compared_hash(member, 0, true)?, Some((_, HashVerdict::Outvoted)));
     if is_outvoted { Err(Error::Contradicted) } else { Ok(()) }
 }
 
-fn compare(member: &dyn Member, own: Hash) -> Result<Verdict, Error> {
+fn compare(member: &dyn Member, own: Hash) -> Result<HashVerdict, Error> {
     // Only 0 avoids the hash that a compaction at the current revision has stored.
     let revision = if own.revision == own.compact_revision { 0 } else { own.revision };
     let peers = member.peer_hashes(revision)?;
     let verdict = count_votes(own, &peers);
-    if matches!(verdict, Verdict::Agreed | Verdict::Unknown) {
+    if matches!(verdict, HashVerdict::Agreed | HashVerdict::Unknown) {
         return Ok(verdict);
     }
 
@@ -52,23 +52,23 @@ fn compare(member: &dyn Member, own: Hash) -> Result<Verdict, Error> {
     let mut pairs = peers.into_iter().chain([Some(own)]).zip(repeated);
     let is_changing =
         pairs.any(|pair| matches!(pair, (Some(first), Some(second)) if conflicts(first, second)));
-    Ok(if is_changing { Verdict::Unknown } else { verdict })
+    Ok(if is_changing { HashVerdict::Unknown } else { verdict })
 }
 
-fn count_votes(own: Hash, peers: &[Option<Hash>]) -> Verdict {
+fn count_votes(own: Hash, peers: &[Option<Hash>]) -> HashVerdict {
     let voters = peers.len() + 1;
     let hashes = || peers.iter().flatten().copied().chain([own]);
     let has_majority = |hash| hashes().filter(|other| *other == hash).count() > voters / 2;
     let conflicting = || hashes().filter(|other| conflicts(own, *other));
 
     if has_majority(own) {
-        Verdict::Agreed
+        HashVerdict::Agreed
     } else if conflicting().any(has_majority) {
-        Verdict::Outvoted
+        HashVerdict::Outvoted
     } else if conflicting().next().is_some() {
-        Verdict::Disputed
+        HashVerdict::Disputed
     } else {
-        Verdict::Unknown
+        HashVerdict::Unknown
     }
 }
 

@@ -31,8 +31,8 @@ pub use watched::WRITER_TIMEOUT;
 
 use super::{
     ancestry::{self, ClusterTokens},
-    chores::Finding,
     context::Context,
+    maintenance::ChainHealth,
     reports::Activity,
 };
 use crate::{
@@ -172,14 +172,14 @@ impl WriterElection {
 
     fn report(&self, name: ChainName) -> Advice {
         let chain = self.listing.iter().find(|chain| chain.name == name && chain.base().is_ok());
-        let finding = match chain {
-            None => Finding::Incomplete,
-            Some(chain) if chain.unsound().is_some() => Finding::Damaged,
-            Some(_) => Finding::Sound,
+        let chain_health = match chain {
+            None => ChainHealth::ObjectsMissing,
+            Some(chain) if chain.unsound().is_some() => ChainHealth::Damaged,
+            Some(_) => ChainHealth::Sound,
         };
 
         let is_base_wanted =
             chain.is_some_and(|chain| chain.notes().any(|note| matches!(note, Note::BaseWanted(_))));
-        Advice::KeepWriting { chain: name, finding, is_base_wanted }
+        Advice::KeepWriting { chain: name, chain_health, is_base_wanted }
     }
 }

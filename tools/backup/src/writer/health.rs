@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ctl::TOOL_LOGGER as LOGGER;
 
-use super::{chores::Finding, context::Context, election::WRITER_TIMEOUT, shipper::Shipper};
+use super::{context::Context, election::WRITER_TIMEOUT, maintenance::ChainHealth, shipper::Shipper};
 use crate::format::name::Digest;
 
 /// The metric follows the writer's chain for this long after a listing has last shown its base.
@@ -59,15 +59,15 @@ impl Health {
         }
     }
 
-    pub fn on_finding(&mut self, cx: &Context, shipper: &mut Shipper, finding: Finding) {
+    pub fn on_checked(&mut self, cx: &Context, shipper: &mut Shipper, chain_health: ChainHealth) {
         if !shipper.is_sound() {
             return;
         }
 
-        let (last, pause, reason) = match finding {
-            Finding::Sound | Finding::Unknown => return,
-            Finding::Damaged => (&mut self.last_damage, DAMAGE_PAUSE, "a verification has failed"),
-            Finding::Incomplete => {
+        let (last, pause, reason) = match chain_health {
+            ChainHealth::Sound | ChainHealth::Unknown => return,
+            ChainHealth::Damaged => (&mut self.last_damage, DAMAGE_PAUSE, "a verification has failed"),
+            ChainHealth::ObjectsMissing => {
                 (&mut self.last_loss, LOSS_PAUSE, "objects of the chain have disappeared from the store")
             }
         };
@@ -75,8 +75,8 @@ impl Health {
         let now = cx.host.uptime();
         let due = last.replace(now).map_or(now, |last| now.max(last + pause));
         cx.reports.on_gap(shipper.tip(), reason);
-        shipper.condemn();
-        shipper.retire_by(due);
+        shipper.set_damaged();
+        shipper.request_successor(due);
 
         if due > now {
             log::warn!(

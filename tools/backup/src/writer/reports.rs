@@ -20,7 +20,7 @@ use crate::{
 /// A failure that lasts is logged again after this time.
 const REMINDER: Duration = Duration::from_secs(60);
 /// The writer is stuck once an activity has needed a restart for this long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// A failed upload is recent for this long, which is longer than the pause before the next attempt.
 const RECENT: Duration = Duration::from_secs(30);
 
@@ -83,7 +83,7 @@ struct Figures {
     /// For each activity that is failing, the time of its last log line.
     logged: [Option<Duration>; ACTIVITIES.len()],
     /// For each activity, the time since which its errors need a restart.
-    hopeless: [Option<Duration>; ACTIVITIES.len()],
+    needs_restart_since: [Option<Duration>; ACTIVITIES.len()],
     stuck: Option<String>,
     /// The time of the last failed upload, and its reason.
     refused: Option<(Duration, Refusal)>,
@@ -110,7 +110,7 @@ impl Reports {
     pub fn take_stuck(&self) -> Option<String> {
         let mut figures = self.figures();
         let reason = figures.stuck.take()?;
-        figures.hopeless = Default::default();
+        figures.needs_restart_since = Default::default();
         figures.shipped = None;
         Some(reason)
     }
@@ -146,7 +146,7 @@ impl Reports {
     }
 
     pub fn on_success(&self, activity: Activity) {
-        self.figures().hopeless[activity as usize] = None;
+        self.figures().needs_restart_since[activity as usize] = None;
         if self.figures().logged[activity as usize].take().is_some() {
             log::info!(target: LOGGER, "{} works again", ACTIVITIES[activity as usize].description);
         }
@@ -166,9 +166,9 @@ impl Reports {
         }
 
         let stops_shipping = !matches!(activity, Activity::Hash | Activity::Retention | Activity::Note);
-        figures.hopeless[at] =
-            (stops_shipping && error.needs_restart()).then(|| figures.hopeless[at].unwrap_or(now));
-        if figures.hopeless[at].is_some_and(|since| now >= since + PATIENCE) {
+        figures.needs_restart_since[at] =
+            (stops_shipping && error.needs_restart()).then(|| figures.needs_restart_since[at].unwrap_or(now));
+        if figures.needs_restart_since[at].is_some_and(|since| now >= since + STUCK_TIMEOUT) {
             figures.stuck = Some(error.to_string());
         }
     }

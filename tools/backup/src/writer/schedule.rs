@@ -1,10 +1,10 @@
-//! Decides when [`chores`] runs.
+//! Decides when [`maintenance`] runs.
 
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    chores::{self, Finding, Own},
     context::{Context, Job},
+    maintenance::{self, ChainHealth, OwnChain},
     phase::Phase,
     reports::Refusal,
 };
@@ -17,7 +17,7 @@ const FULL_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub struct Schedule {
-    job: Option<Job<(ChainName, Finding)>>,
+    job: Option<Job<(ChainName, ChainHealth)>>,
     due: Duration,
     due_if_full: Duration,
 }
@@ -27,12 +27,12 @@ impl Schedule {
         self.due = Duration::ZERO;
     }
 
-    /// Maintenance waits until a new chain is whole, unless uploads fail: retention may have to free space for it.
+    /// Maintenance waits until a new chain is complete, unless uploads fail: retention may have to free space for it.
     pub fn start_if_due(&mut self, cx: &Arc<Context>, phase: &Phase) {
         let now = cx.host.uptime();
         let refusal = cx.reports.refusal(now);
         let shipper = match phase {
-            Phase::Writing(only) if only.is_whole() || refusal.is_some() => only,
+            Phase::Writing(only) if only.is_complete() || refusal.is_some() => only,
             Phase::HandingOver { new, .. } if refusal.is_some() => new,
             _ => return,
         };
@@ -44,17 +44,17 @@ impl Schedule {
         }
 
         let tip = shipper.is_sound().then(|| shipper.tip());
-        let own = Own { chain: shipper.chain(), notes: shipper.notes().to_vec(), tip, is_store_full };
+        let own = OwnChain { chain: shipper.chain(), notes: shipper.notes().to_vec(), tip, is_store_full };
         self.due = now + INTERVAL;
         self.due_if_full = now + FULL_INTERVAL;
-        self.job = Some(Job::start(cx, move |cx| (own.chain, chores::run(cx, &own))));
+        self.job = Some(Job::start(cx, move |cx| (own.chain, maintenance::run(cx, &own))));
     }
 
-    pub fn finish(&mut self, now: Duration) -> Option<(ChainName, Finding)> {
-        let (chain, finding) = Job::finish(&mut self.job)?;
-        if finding == Finding::Unknown {
+    pub fn finish(&mut self, now: Duration) -> Option<(ChainName, ChainHealth)> {
+        let (chain, chain_health) = Job::finish(&mut self.job)?;
+        if chain_health == ChainHealth::Unknown {
             self.due = self.due.min(now + RETRY_PAUSE);
         }
-        Some((chain, finding))
+        Some((chain, chain_health))
     }
 }

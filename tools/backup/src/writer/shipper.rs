@@ -159,18 +159,18 @@ impl Shipper {
     }
 
     /// # Panics
-    /// The chain is not whole.
+    /// The chain is not complete.
     pub fn tip(&self) -> Object {
         self.tip.expect("a whole chain has a log object")
     }
 
     /// True once the base and a log object are stored, so that the chain can be restored.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.tip.is_some() && self.extras.is_base_stored()
     }
 
-    /// True if the store may already show the chain as whole, since the last part of its base is on its way.
-    pub fn may_be_whole(&self) -> bool {
+    /// True if the store may already show the chain as complete, since the last part of its base is on its way.
+    pub fn may_be_complete(&self) -> bool {
         self.extras.parts_left() <= 1
     }
 
@@ -189,14 +189,14 @@ impl Shipper {
     pub fn wants_successor(&self, cx: &Context) -> bool {
         let is_old = cx.host.now().duration_since(self.base_time).abs() >= cx.settings.base_interval;
         let is_long = self.log_bytes > self.extras.base_bytes().max(cx.settings.log_bytes_min);
-        self.is_whole()
+        self.is_complete()
             && self.closing.is_none()
             && (is_old || is_long || self.successor_due.is_some_and(|due| cx.host.uptime() >= due))
     }
 
     /// True if the chain can be restored, as far as is known.
     pub fn is_sound(&self) -> bool {
-        self.is_whole() && !self.is_damaged
+        self.is_complete() && !self.is_damaged
     }
 
     /// The latest time that can be restored. A line that was found ending in the future has an unknown age.
@@ -204,11 +204,11 @@ impl Shipper {
         self.tip.map(|tip| tip.stretch().until).filter(|until| self.marks_stored > 0 || *until <= now)
     }
 
-    pub fn condemn(&mut self) {
+    pub fn set_damaged(&mut self) {
         self.is_damaged = true;
     }
 
-    pub fn retire_by(&mut self, due: Duration) {
+    pub fn request_successor(&mut self, due: Duration) {
         self.successor_due = Some(self.successor_due.map_or(due, |earlier| earlier.min(due)));
     }
 
@@ -232,7 +232,7 @@ impl Shipper {
     }
 
     /// Like [`Shipper::close`], and records a hash at the end. The member must have just answered.
-    pub fn conclude(&mut self, cx: &Arc<Context>) {
+    pub fn close_with_hash(&mut self, cx: &Arc<Context>) {
         if self.closing.is_none() && self.is_sound() {
             self.extras
                 .end(cx, self.marks.iter().map(|mark| mark.revision).fold(self.sealed.revision, i64::max));
@@ -261,7 +261,7 @@ impl Shipper {
         self.tip.map_or(self.first_index, |tip| tip.stretch().last.index)
     }
 
-    /// Returns true if the chain has become whole, or has a new hash.
+    /// Returns true if the chain has become complete, or has a new hash.
     /// The last part of the base waits until `may_complete`.
     ///
     /// # Errors
@@ -272,7 +272,7 @@ impl Shipper {
         probe: Option<&Probe>,
         may_complete: bool,
     ) -> Result<bool, Error> {
-        let was_whole = self.is_whole();
+        let was_complete = self.is_complete();
         if let Some(probe) = probe {
             self.on_probe(probe)?;
         }
@@ -293,15 +293,15 @@ impl Shipper {
 
         let has_hash = self.extras.step(cx, self.chain, self.tip, probe, may_complete)?;
         if self.extras.is_base_outvoted() {
-            self.condemn();
-            self.retire_by(cx.host.uptime());
+            self.set_damaged();
+            self.request_successor(cx.host.uptime());
         }
 
         let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
         if self.upload.is_idle() && (is_full || self.closing.is_some() || cx.host.uptime() >= self.ship_due) {
             self.seal(cx, is_full);
         }
-        Ok(has_hash || self.is_whole() != was_whole)
+        Ok(has_hash || self.is_complete() != was_complete)
     }
 
     fn on_probe(&mut self, probe: &Probe) -> Result<(), Lost> {
@@ -324,7 +324,7 @@ impl Shipper {
 
         // A forced start replaces entries that a probe has called committed.
         if let Some(last) = self.tail.take_overwritten() {
-            self.extras.void_hash();
+            self.extras.discard_hash();
             for mark in self.marks.iter_mut().filter(|mark| mark.index <= last) {
                 mark.revision = 0;
                 mark.exact = false;

@@ -2,7 +2,7 @@
 
 use follow::Tail;
 
-use crate::{catalog::Line, format::name::ChainName, writer::chores::Finding};
+use crate::{catalog::Line, format::name::ChainName, writer::maintenance::ChainHealth};
 
 pub enum Advice {
     /// Change nothing.
@@ -12,7 +12,7 @@ pub enum Advice {
     /// Become the writer, and append to an existing chain.
     ResumeChain(Box<Resumption>),
     /// Stay the writer. Has the state of its chain, and whether an operator has asked for a new base.
-    KeepWriting { chain: ChainName, finding: Finding, is_base_wanted: bool },
+    KeepWriting { chain: ChainName, chain_health: ChainHealth, is_base_wanted: bool },
     /// Leave the store to the cluster that writes this chain.
     Yield(ChainName),
     /// Become the writer, with a new base snapshot.

@@ -14,8 +14,9 @@ pub enum Role {
         /// False if this host can take over only with a new chain.
         may_resume: bool,
     },
-    /// `chain` is its newest whole one, if it has one. A chain is whole once its base and a log object are stored.
-    Writer { chain: ChainName, is_whole: bool },
+    /// `chain` is its newest complete one, if it has one. A chain is complete once its base and a log object are
+    /// stored.
+    Writer { chain: ChainName, is_complete: bool },
 }
 
 impl Role {
@@ -42,7 +43,7 @@ pub enum Decision {
     StandBy(PeerWriter),
     /// Leave the store to the cluster that writes this chain.
     Yield(ChainName),
-    /// Go on with this whole chain.
+    /// Go on with this complete chain.
     KeepWriting(ChainName),
     TakeOver {
         may_resume: bool,
@@ -56,12 +57,12 @@ pub fn decide(facts: &ElectionFacts<'_>) -> Decision {
     }
 
     match role {
-        Role::Writer { chain, is_whole } => match foreign_writer {
+        Role::Writer { chain, is_complete } => match foreign_writer {
             // Chain names sort by their start, so the cluster with the older chain keeps the store.
             Some(foreign_writer) if foreign_writer.is_writing(now) && foreign_writer.chain < chain => {
                 Decision::Yield(foreign_writer.chain)
             }
-            _ if is_whole => Decision::KeepWriting(chain),
+            _ if is_complete => Decision::KeepWriting(chain),
             // The base is still being uploaded.
             _ => Decision::Wait,
         },
@@ -82,7 +83,7 @@ pub fn decide(facts: &ElectionFacts<'_>) -> Decision {
 pub fn prevailing_peer(active: &ActiveWriters, role: Role, member_id: u64) -> Option<PeerWriter> {
     active.peers.iter().copied().rfind(|peer| match role {
         Role::Standby { .. } => true,
-        Role::Writer { is_whole, .. } if is_whole != peer.is_sound => peer.is_sound,
+        Role::Writer { is_complete, .. } if is_complete != peer.is_sound => peer.is_sound,
         Role::Writer { .. } => peer.member_id < member_id,
     })
 }

@@ -11,7 +11,7 @@ use crate::{
     error::Error,
     format::name::{ChainName, Kind, Note, Object},
     writer::{
-        comparison::{Verdict, judged_hash},
+        comparison::{HashVerdict, compared_hash},
         context::{Context, Job, discard},
         reports::Activity,
         upload::Upload,
@@ -22,7 +22,7 @@ use crate::{
 const HASH_INTERVAL: Duration = Duration::from_secs(3600);
 const HASH_RETRY_PAUSE: Duration = Duration::from_secs(30);
 
-type HashJob = Job<Result<Option<(Hash, Verdict)>, Error>>;
+type HashJob = Job<Result<Option<(Hash, HashVerdict)>, Error>>;
 
 #[derive(Default)]
 pub struct Extras {
@@ -41,7 +41,7 @@ pub struct Extras {
     /// True if another member gave the base. A fault of this member then says nothing about it.
     is_base_foreign: bool,
     /// The verdict that the chain has as a note, which may not be stored yet.
-    noted: Option<Verdict>,
+    noted: Option<HashVerdict>,
 }
 
 /// A hash that waits until all entries that it covers are stored.
@@ -74,7 +74,7 @@ impl Extras {
             base_bytes: line.base.iter().map(|part| part.stored_bytes).sum(),
             hash_due,
             is_base_foreign: line.first().writer != member_id,
-            noted: line.is_agreed.then_some(Verdict::Agreed),
+            noted: line.is_agreed.then_some(HashVerdict::Agreed),
             ..Extras::default()
         }
     }
@@ -87,11 +87,11 @@ impl Extras {
     pub fn end(&mut self, cx: &Arc<Context>, revision: i64) {
         self.hash = None;
         self.is_ending = true;
-        self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, revision, false)));
+        self.asking = Some(Job::start(cx, move |cx| compared_hash(&*cx.member, revision, false)));
     }
 
     /// Drops a hash that is on its way, since it may cover entries that the log has replaced. The next one is due at once.
-    pub fn void_hash(&mut self) {
+    pub fn discard_hash(&mut self) {
         if self.asking.is_some() || self.hash.is_some() {
             self.asking = None;
             self.hash = None;
@@ -106,7 +106,7 @@ impl Extras {
 
     /// True only once the note is stored, because the line may end at once.
     pub fn is_base_outvoted(&self) -> bool {
-        self.noted == Some(Verdict::Outvoted) && self.has_stored_all()
+        self.noted == Some(HashVerdict::Outvoted) && self.has_stored_all()
     }
 
     fn has_stored_all(&self) -> bool {
@@ -179,12 +179,16 @@ impl Extras {
     }
 
     /// Notes the verdict on the base. Refuses a contradicted hash, which would fail the verification of a right chain.
-    fn accept(&mut self, cx: &Context, hash: Hash, verdict: Verdict) -> Result<Hash, Error> {
+    fn accept(&mut self, cx: &Context, hash: Hash, verdict: HashVerdict) -> Result<Hash, Error> {
         let (note, outcome) = match verdict {
-            Verdict::Unknown => return Ok(hash),
-            Verdict::Agreed => (Note::Agreed, Ok(hash)),
-            Verdict::Disputed | Verdict::Outvoted if self.is_base_foreign => return Err(Error::Contradicted),
-            Verdict::Disputed | Verdict::Outvoted => (Note::Differs(cx.host.now()), Err(Error::Contradicted)),
+            HashVerdict::Unknown => return Ok(hash),
+            HashVerdict::Agreed => (Note::Agreed, Ok(hash)),
+            HashVerdict::Disputed | HashVerdict::Outvoted if self.is_base_foreign => {
+                return Err(Error::Contradicted);
+            }
+            HashVerdict::Disputed | HashVerdict::Outvoted => {
+                (Note::Differs(cx.host.now()), Err(Error::Contradicted))
+            }
         };
 
         if self.noted.is_none() {
@@ -203,7 +207,7 @@ impl Extras {
                 Some(pending) => pending.index = pending.index.or(Some(commit)),
                 None if !self.is_ending && self.asking.is_none() && now >= self.hash_due => {
                     let asks_peers = self.noted.is_none();
-                    self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, 0, asks_peers)));
+                    self.asking = Some(Job::start(cx, move |cx| compared_hash(&*cx.member, 0, asks_peers)));
                 }
                 None => {}
             }

@@ -17,36 +17,36 @@ const CHAINS_VERIFIED: usize = 3;
 
 /// The state of the writer's own line, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Finding {
+pub enum ChainHealth {
     Sound,
     /// Some of the work has failed, for a reason outside the chains.
     Unknown,
     /// A verification has failed.
     Damaged,
     /// The store has lost objects of the line.
-    Incomplete,
+    ObjectsMissing,
 }
 
 /// The writer's newest chain.
-pub struct Own {
+pub struct OwnChain {
     pub chain: ChainName,
     /// The chain's notes, which a full store may have refused.
     pub notes: Vec<Note>,
-    /// The end of its line, once the chain is whole.
+    /// The end of its line, once the chain is complete.
     pub tip: Option<Object>,
     pub is_store_full: bool,
 }
 
-pub fn run(cx: &Context, own: &Own) -> Finding {
+pub fn run(cx: &Context, own: &OwnChain) -> ChainHealth {
     let Some(mut chains) = cx.check(Activity::Listing, Chain::load_all(&cx.archive)) else {
-        return Finding::Unknown;
+        return ChainHealth::Unknown;
     };
 
     let holds = |chain: &Chain, tip: Object| {
         chain.objects().any(|object| *object == tip) && chain.line(tip).flaw.is_none()
     };
-    let is_incomplete = own.tip.is_some_and(|tip| !chains.iter().any(|chain| holds(chain, tip)));
-    if is_incomplete {
+    let has_lost_objects = own.tip.is_some_and(|tip| !chains.iter().any(|chain| holds(chain, tip)));
+    if has_lost_objects {
         // A standby lists only the base and the end of a chain, so it learns of a loss in between from this note.
         cx.check(Activity::Note, cx.archive.note(own.chain, Note::Unsound(cx.host.now())));
     }
@@ -56,13 +56,13 @@ pub fn run(cx: &Context, own: &Own) -> Finding {
     }
 
     match own.tip {
-        _ if is_incomplete => Finding::Incomplete,
+        _ if has_lost_objects => ChainHealth::ObjectsMissing,
         Some(tip) if cx.settings.verifies => verify(cx, unverified(&chains, tip), tip),
-        _ => Finding::Sound,
+        _ => ChainHealth::Sound,
     }
 }
 
-fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own) {
+fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &OwnChain) {
     // Count the notes that a full store has refused. Without them, this chain would have no link to the old ones, and
     // retention could free no space.
     let mut noted =
@@ -102,14 +102,14 @@ fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own
 }
 
 /// `tip` is the end of the writer's line.
-fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> Finding {
-    let mut finding = Finding::Sound;
+fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> ChainHealth {
+    let mut chain_health = ChainHealth::Sound;
     for end in ends {
         let verification = cx.host.verify(end);
-        finding = finding.max(match verification {
-            Verification::Damaged(_) if end.chain == tip.chain => Finding::Damaged,
-            Verification::Failed(_) => Finding::Unknown,
-            _ => Finding::Sound,
+        chain_health = chain_health.max(match verification {
+            Verification::Damaged(_) if end.chain == tip.chain => ChainHealth::Damaged,
+            Verification::Failed(_) => ChainHealth::Unknown,
+            _ => ChainHealth::Sound,
         });
 
         if let Verification::Damaged(reason) | Verification::Failed(reason) = verification {
@@ -124,7 +124,7 @@ fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> Finding {
             log::info!(target: LOGGER, chain:% = end.chain, revision = end.stretch().revision; "verified the chain");
         }
     }
-    finding
+    chain_health
 }
 
 /// A line that has a hash to compare.
