@@ -5,12 +5,12 @@ use terminal::counted;
 
 use crate::{format::name::Object, moment::show};
 
-/// Digits of a digest that select a line.
+/// Digits of a digest that select a branch.
 const SELECTOR_DIGITS: usize = 8;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
-    /// The last log object of its line.
+    /// The last log object of its branch.
     pub tip: Object,
     /// Only a replay tells the number of keys.
     pub keys: Option<u64>,
@@ -33,7 +33,7 @@ impl Candidate {
         );
 
         for candidate in candidates {
-            let last = candidate.tip.stretch();
+            let last = candidate.tip.range();
             let keys = candidate.keys.map(|keys| format!(", {}", counted(keys, "key")));
             text += &format!(
                 "\n  --chain {}    cluster {:x}, revision {}{}, as of {} ({})",

@@ -1,8 +1,8 @@
 //! The contents of a store, as far as the names tell them.
 
+mod branch;
 mod choice;
 mod history;
-mod line;
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -11,9 +11,9 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 
+pub use branch::{Flaw, HOLE, LogBranch, Span, spans};
 pub use choice::{Target, choose, is_only_newest};
 pub use history::{Era, Relation, eras, histories};
-pub use line::{Flaw, HOLE, Line, Span, spans};
 
 use crate::{
     archive::Archive,
@@ -94,22 +94,22 @@ impl Chain {
 
     /// The latest time that a log object covers.
     pub fn until(&self) -> Timestamp {
-        self.logs().map(|log| log.stretch().until).max().unwrap_or(self.name.started)
+        self.logs().map(|log| log.range().until).max().unwrap_or(self.name.started)
     }
 
     pub fn end(&self) -> End {
-        let index = self.logs().map(|log| log.stretch().last.index).max().unwrap_or(0);
+        let index = self.logs().map(|log| log.range().last.index).max().unwrap_or(0);
         End { time: self.until().max(self.name.started), index }
     }
 
     /// The highest revision in any name.
     pub fn revision(&self) -> i64 {
-        self.logs().map(|log| log.stretch().revision).max().unwrap_or(0)
+        self.logs().map(|log| log.range().revision).max().unwrap_or(0)
     }
 
     /// The first log object, which describes the base.
     pub fn root(&self) -> Option<Object> {
-        self.logs().find(|log| log.stretch().previous == Digest::NONE).copied()
+        self.logs().find(|log| log.range().previous == Digest::NONE).copied()
     }
 
     pub fn notes(&self) -> impl Iterator<Item = Note> {
@@ -141,7 +141,7 @@ impl Chain {
     }
 
     pub fn is_restorable(&self) -> bool {
-        self.unsound().is_none() && self.best_line().is_some()
+        self.unsound().is_none() && self.best_branch().is_some()
     }
 
     /// True if the base is still on its way, or its writer has given up.
@@ -179,29 +179,29 @@ impl Chain {
 
     /// Returns the log objects that have no successor.
     pub fn tips(&self) -> Vec<Object> {
-        let continued: HashSet<Digest> = self.logs().map(|log| log.stretch().previous).collect();
+        let continued: HashSet<Digest> = self.logs().map(|log| log.range().previous).collect();
         self.logs().filter(|log| !continued.contains(&log.digest)).copied().collect()
     }
 
-    /// Returns one line for each tip.
-    pub fn lines(&self) -> Vec<Line> {
-        self.tips().into_iter().map(|tip| self.line(tip)).collect()
+    /// Returns one branch for each tip.
+    pub fn branches(&self) -> Vec<LogBranch> {
+        self.tips().into_iter().map(|tip| self.branch(tip)).collect()
     }
 
-    /// Returns the restorable line that reaches furthest.
-    pub fn best_line(&self) -> Option<Line> {
-        self.lines().into_iter().filter(|line| line.flaw.is_none()).max_by_key(Line::reach)
+    /// Returns the restorable branch that reaches furthest.
+    pub fn best_branch(&self) -> Option<LogBranch> {
+        self.branches().into_iter().filter(|branch| branch.flaw.is_none()).max_by_key(LogBranch::reach)
     }
 
     /// Follows the predecessors of `tip` as far as they exist.
-    pub fn line(&self, tip: Object) -> Line {
-        let before = |log: &Object| self.objects.get(&log.stretch().previous).copied().filter(is_log);
+    pub fn branch(&self, tip: Object) -> LogBranch {
+        let before = |log: &Object| self.objects.get(&log.range().previous).copied().filter(is_log);
         // Forged names could form a circle.
         let mut logs: Vec<Object> =
             std::iter::successors(Some(tip), before).take(self.objects.len().max(1)).collect();
         logs.reverse();
 
-        let is_rooted = logs[0].stretch().previous == Digest::NONE;
+        let is_rooted = logs[0].range().previous == Digest::NONE;
         let (base, flaw) = match self.base() {
             Ok(base) => (base, (!is_rooted).then_some(Flaw::NoPredecessor)),
             Err(flaw) => (Vec::new(), Some(flaw)),
@@ -209,7 +209,7 @@ impl Chain {
 
         let proofs =
             self.objects().filter(|object| matches!(object.kind, Kind::Hash { .. } | Kind::Verified { .. }));
-        Line {
+        LogBranch {
             base,
             logs,
             proofs: proofs.copied().collect(),

@@ -54,7 +54,7 @@ pub enum Error {
         "the expired chain {0} stays, because no other chain of its history can be restored any more; see `quorate backup list`"
     )]
     LastChain(String),
-    /// No line, or more than one, holds the target. The text lists the choices.
+    /// No branch, or more than one, holds the target. The text lists the choices.
     #[error("{0}")]
     Target(String),
 }

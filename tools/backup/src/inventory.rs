@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Era, Flaw, HOLE, Line, Span, histories},
+    catalog::{self, Chain, Era, Flaw, HOLE, LogBranch, Span, histories},
     error::Error,
     retention::last_chains,
 };
@@ -48,18 +48,18 @@ impl Inventory {
     ) -> Result<Inventory, Error> {
         let (chains, others): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|chain| cluster_id.is_none_or(|id| id == chain.name.cluster_id));
-        let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
-        let spans = catalog::spans(lines.iter().flatten());
+        let branches: Vec<Vec<LogBranch>> = chains.iter().map(Chain::branches).collect();
+        let spans = catalog::spans(branches.iter().flatten());
 
         let mut histories = histories(&chains);
         histories.retain(|history| !history.iter().all(Era::is_unfinished));
         let last: Vec<_> = histories.iter().flat_map(|history| last_chains(history)).collect();
 
-        let summary = |(chain, lines): (&Chain, &Vec<Line>)| {
+        let summary = |(chain, branches): (&Chain, &Vec<LogBranch>)| {
             let newer = histories.iter().position(|history| history.iter().any(|era| era.holds(chain.name)));
-            summary(chain, lines, newer.map(|count| count + 1), last.contains(&chain.name))
+            summary(chain, branches, newer.map(|count| count + 1), last.contains(&chain.name))
         };
-        let chains = chains.iter().zip(&lines).map(summary).collect();
+        let chains = chains.iter().zip(&branches).map(summary).collect();
         Ok(Inventory {
             gaps: gaps(&spans),
             spans,
@@ -94,19 +94,21 @@ fn gaps(spans: &[Span]) -> Vec<Span> {
     gaps
 }
 
-fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool) -> ChainSummary {
-    let best =
-        lines.iter().filter(|line| line.flaw.is_none() && !line.is_unsound).max_by_key(|line| line.reach());
-    let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
+fn summary(chain: &Chain, branches: &[LogBranch], history: Option<usize>, is_last: bool) -> ChainSummary {
+    let best = branches
+        .iter()
+        .filter(|branch| branch.flaw.is_none() && !branch.is_unsound)
+        .max_by_key(|branch| branch.reach());
+    let flawed = branches.iter().find_map(|branch| Some((branch, branch.flaw?)));
     let (state, problem) = match (flawed, chain.describe_unsound()) {
         (Some((_, Flaw::NoPart { was_complete: false, .. })), None) => ("unfinished", None),
-        (Some((line, flaw)), _) => ("damaged", Some(line.describe(flaw))),
+        (Some((branch, flaw)), _) => ("damaged", Some(branch.describe(flaw))),
         (None, Some(problem)) => ("damaged", Some(problem)),
         (None, None) => (if best.is_some() { "restorable" } else { "unfinished" }, None),
     };
 
     let cluster_id = chain.name.cluster_id;
-    let span = best.map(|line| (line.first(), line.last())).map(|(first, last)| Span {
+    let span = best.map(|branch| (branch.first(), branch.last())).map(|(first, last)| Span {
         from: first.from,
         until: last.until,
         first_revision: first.revision,

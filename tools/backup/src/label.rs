@@ -59,7 +59,7 @@ impl Label {
             (Some(count), _) => chain.logs().count().saturating_sub(*count),
             // A chain that the label has left out had at least the objects from before the listed ones began.
             (None, Some(oldest)) if self.eras.is_none() && chain.name < oldest => {
-                chain.logs().filter(|log| log.stretch().until > oldest.started).count()
+                chain.logs().filter(|log| log.range().until > oldest.started).count()
             }
             (None, _) => chain.logs().count(),
         };

@@ -1,18 +1,18 @@
 //! `quorate backup`: ships a member's log to a store, and restores any moment of it. `README.md` has the format.
 //!
 //! A *chain* is a folder with one base snapshot and log objects. Each log object names its predecessor's digest, and a
-//! path from the first to a last one is a *line*. Objects never change, and no two have the same name, so writers need
-//! no lock: two that continue one chain at once only make two lines.
+//! path from the first to a last one is a *branch*. Objects never change, and no two have the same name, so writers
+//! need no lock: two that continue one chain at once only make two branches.
 //!
 //! The backup ships the log and not watch events, because entries hold leases and users too, and the state machine replays
 //! them without a clock. Names hold the metadata and a digest of the content. So a host needs no local state, and a second
 //! writer only costs space.
 //!
 //! Invariants:
-//! - A line holds only committed entries, of one history, without a gap.
+//! - A branch holds only committed entries, of one history, without a gap.
 //! - Two chains are of one history only on evidence, and nothing is deleted for the sake of another history.
 //! - A restore reads only objects whose digest it has checked.
-//! - Standing by, continuing a line and retention need only the names, and so no private key.
+//! - Standing by, continuing a branch and retention need only the names, and so no private key.
 //!
 //! Start at [`writer`] and [`replay`].
 

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, Line, Target, choose, eras},
+    catalog::{Chain, LogBranch, Target, choose, eras},
     error::Error,
     format::name::Object,
 };
@@ -54,7 +54,7 @@ impl Prospect {
 
 impl LatestState {
     fn at(tip: Object, listed: &RangeInclusive<Timestamp>) -> LatestState {
-        let end = tip.stretch();
+        let end = tip.range();
         let seen = end.until.max(*listed.start()).min(*listed.end());
         LatestState {
             chain: tip.chain.to_string(),
@@ -80,19 +80,20 @@ fn hidden_damage(archive: &Archive, chains: &[Chain], tips: &[Object]) -> Option
     chains.iter().find(|chain| chain.name == chosen)?.describe_unsound()
 }
 
-/// Only their entries tell whether two lines of one era agree. If these are encrypted, the newest line stands for its era.
+/// Only their entries tell whether two branches of one era agree. If these are encrypted, the newest branch stands for
+/// its era.
 fn latest_tips(archive: &Archive, chains: &[Chain]) -> Result<Vec<Object>, Error> {
     let mut tips: Vec<Object> = match choose(archive, chains, Target::Latest, "") {
-        Ok(line) => return Ok(vec![line.tip()]),
+        Ok(branch) => return Ok(vec![branch.tip()]),
         Err(Error::Choice(candidates)) => candidates.iter().map(|candidate| candidate.tip).collect(),
         Err(Error::NoKey { .. }) => {
-            let newest = chains.iter().filter_map(Chain::best_line).max_by_key(Line::reach);
-            newest.iter().map(Line::tip).collect()
+            let newest = chains.iter().filter_map(Chain::best_branch).max_by_key(LogBranch::reach);
+            newest.iter().map(LogBranch::tip).collect()
         }
         Err(error) => return Err(error),
     };
 
-    tips.sort_by_key(|tip| Reverse(tip.stretch().until.max(tip.chain.started)));
+    tips.sort_by_key(|tip| Reverse(tip.range().until.max(tip.chain.started)));
     let eras = eras(chains);
     tips.dedup_by(|older, newer| {
         older.chain.key.is_some() && eras.iter().any(|era| era.holds(older.chain) && era.holds(newer.chain))

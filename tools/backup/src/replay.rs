@@ -1,4 +1,5 @@
-//! Rebuilds the state at a target: writes a line's base to a file, applies its entries, and compares its revisions and hashes.
+//! Rebuilds the state at a target: writes a branch's base to a file, applies its entries, and compares its revisions
+//! and hashes.
 
 use std::ops::ControlFlow;
 
@@ -9,7 +10,7 @@ use terminal::Progress;
 
 use crate::{
     archive::{Archive, damaged},
-    catalog::{Line, Target},
+    catalog::{LogBranch, Target},
     error::Error,
     format::{
         name::{ChainName, Object},
@@ -19,8 +20,8 @@ use crate::{
 
 pub struct Replay<'a> {
     pub archive: &'a Archive,
-    /// A line that [`crate::catalog::choose`] has returned for `target`.
-    pub line: &'a Line,
+    /// A branch that [`crate::catalog::choose`] has returned for `target`.
+    pub branch: &'a LogBranch,
     pub target: Target,
     /// The hash objects to compare. Each comparison reads the whole database.
     pub hashes: &'a [Object],
@@ -42,9 +43,9 @@ pub struct Replayed {
 
 impl Replay<'_> {
     pub fn run(&self, scratch: Scratch) -> Result<Replayed, Error> {
-        if self.checks_revisions && self.line.differs {
-            let chain = self.line.chain().to_string();
-            return Err(Error::BaseDiffers { chain, member_id: self.line.first().writer });
+        if self.checks_revisions && self.branch.differs {
+            let chain = self.branch.chain().to_string();
+            return Err(Error::BaseDiffers { chain, member_id: self.branch.first().writer });
         }
 
         let mark = if let Target::Time(time) = self.target { Some(self.mark_before(time)?) } else { None };
@@ -57,9 +58,9 @@ impl Replay<'_> {
         let mut replica = self.base(scratch)?;
         let first_index = replica.index();
         let mut time = mark.map(Mark::time);
-        let mut progress = Progress::bytes("replaying the log", stored_bytes(&self.line.logs));
+        let mut progress = Progress::bytes("replaying the log", stored_bytes(&self.branch.logs));
 
-        self.archive.read_each(&self.line.logs, |object, content| {
+        self.archive.read_each(&self.branch.logs, |object, content| {
             self.interrupt.check()?;
             let Payload { header, entries } =
                 Payload::decode(content).map_err(|reason| damaged(object, reason))?;
@@ -91,7 +92,7 @@ impl Replay<'_> {
                 return Ok(ControlFlow::Break(()));
             }
 
-            if replica.index() != object.stretch().last.index {
+            if replica.index() != object.range().last.index {
                 return Err(damaged(object, format!("it ends with entry {}", replica.index())));
             }
             progress.add(object.stored_bytes);
@@ -101,14 +102,14 @@ impl Replay<'_> {
 
         let is_exact = !matches!(self.target, Target::Revision(revision) if revision != replica.revision());
         if self.target != Target::Latest && !(is_reached(&replica) && is_exact) {
-            return Err(damaged(&self.line.tip(), format!("it ends at revision {}", replica.revision())));
+            return Err(damaged(&self.branch.tip(), format!("it ends at revision {}", replica.revision())));
         }
 
-        let time = time.unwrap_or(self.line.last().until);
+        let time = time.unwrap_or(self.branch.last().until);
         let entries = replica.index() - first_index;
         Ok(Replayed {
             replica,
-            chain: self.line.chain(),
+            chain: self.branch.chain(),
             time,
             entries,
             hashes_compared: comparisons.count,
@@ -116,30 +117,30 @@ impl Replay<'_> {
         })
     }
 
-    /// Finds the last mark at or before `time`. Objects without marks may lie between it and the line's end.
+    /// Finds the last mark at or before `time`. Objects without marks may lie between it and the branch's end.
     fn mark_before(&self, time: Timestamp) -> Result<Mark, Error> {
-        for object in self.line.logs.iter().rev().filter(|log| log.stretch().from <= time) {
+        for object in self.branch.logs.iter().rev().filter(|log| log.range().from <= time) {
             if let Some(mark) =
                 self.archive.read_log(object)?.header.marks.iter().rfind(|mark| mark.time() <= time)
             {
                 return Ok(*mark);
             }
         }
-        Err(damaged(&self.line.logs[0], "it has no time"))
+        Err(damaged(&self.branch.logs[0], "it has no time"))
     }
 
     fn base(&self, scratch: Scratch) -> Result<Replica, Error> {
-        let root = &self.line.logs[0];
+        let root = &self.branch.logs[0];
         let recorded = self.archive.read_log(root)?.header.base_sha256;
 
-        let mut progress = Progress::bytes("reading the base", stored_bytes(&self.line.base));
+        let mut progress = Progress::bytes("reading the base", stored_bytes(&self.branch.base));
         let mut hash = Sha256::new();
-        self.archive.read_each(&self.line.base, |part, content| {
+        self.archive.read_each(&self.branch.base, |part, content| {
             self.interrupt.check()?;
             scratch.append(&content)?;
             // The last part holds the whole checksum, because the sizes of a database and of a part are multiples of it.
             let checksum_bytes =
-                if Some(part) == self.line.base.last() { CHECKSUM_BYTES as usize } else { 0 };
+                if Some(part) == self.branch.base.last() { CHECKSUM_BYTES as usize } else { 0 };
             hash.update(&content[..content.len().saturating_sub(checksum_bytes)]);
             progress.add(part.stored_bytes);
             Ok(ControlFlow::Continue(()))

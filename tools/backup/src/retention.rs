@@ -40,7 +40,7 @@ impl Retention {
     pub fn follows_gap(&self, history: &[Era<'_>], now: Timestamp, length: SignedDuration) -> bool {
         let logs = history.iter().flat_map(|era| &era.chains).flat_map(|chain| chain.logs());
         let mut times: Vec<Timestamp> =
-            logs.map(|log| log.stretch().until).filter(|time| *time < now).chain([now]).collect();
+            logs.map(|log| log.range().until).filter(|time| *time < now).chain([now]).collect();
         times.sort_unstable();
 
         let pauses: Vec<SignedDuration> =
@@ -61,8 +61,12 @@ pub fn last_chains(history: &[Era<'_>]) -> Vec<ChainName> {
             if reached < Some(chain.end().index) {
                 last.push(chain.name);
             }
-            reached = reached
-                .max(chain.best_line().filter(|line| !line.is_unsound).map(|line| line.last().last.index));
+            reached = reached.max(
+                chain
+                    .best_branch()
+                    .filter(|branch| !branch.is_unsound)
+                    .map(|branch| branch.last().last.index),
+            );
         }
 
         if reached.is_some() {
@@ -148,7 +152,7 @@ mod tests {
     use follow::Position;
 
     use super::*;
-    use crate::format::name::{Digest, Object, Stretch};
+    use crate::format::name::{Digest, LogRange, Object};
 
     fn day(number: u32) -> Timestamp {
         Timestamp::from_second(i64::from(number) * 86_400).unwrap()
@@ -160,7 +164,7 @@ mod tests {
         let mut chain = Chain::empty(ChainName { started: time, cluster_id: 1, key: None, random });
         let kinds = [
             (letter != 'x').then_some(Kind::Base { part: 1, parts: 1 }),
-            Some(Kind::Log(Stretch {
+            Some(Kind::Log(LogRange {
                 from: time,
                 until: time,
                 revision: 1,

@@ -13,7 +13,7 @@ use jiff::{Timestamp, Zoned};
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, Line, Target, choose},
+    catalog::{Chain, LogBranch, Target, choose},
     error::Error,
     flags::{TO_REVISION, TO_TIME},
     inventory::Inventory,
@@ -88,22 +88,22 @@ impl Source {
         scratch: Scratch,
         interrupt: &Interrupt,
     ) -> Result<Replayed, Error> {
-        let line = choose(&self.archive, chains, target, selector)?;
-        self.replay_line(&line, target, checks_hash, scratch, interrupt)
+        let branch = choose(&self.archive, chains, target, selector)?;
+        self.replay_branch(&branch, target, checks_hash, scratch, interrupt)
     }
 
-    pub(crate) fn replay_line(
+    pub(crate) fn replay_branch(
         &self,
-        line: &Line,
+        branch: &LogBranch,
         target: Target,
         checks_hash: bool,
         scratch: Scratch,
         interrupt: &Interrupt,
     ) -> Result<Replayed, Error> {
-        let hashes = if checks_hash { line.hashes() } else { Vec::new() };
+        let hashes = if checks_hash { branch.hashes() } else { Vec::new() };
         // The last one may lie just beyond the target.
         let hashes = &hashes[hashes.len().saturating_sub(2)..];
-        Replay { archive: &self.archive, line, target, hashes, checks_revisions: checks_hash, interrupt }
+        Replay { archive: &self.archive, branch, target, hashes, checks_revisions: checks_hash, interrupt }
             .run(scratch)
     }
 }

@@ -4,7 +4,7 @@
 //! a test can drive the whole writer from a seed.
 //!
 //! Every host runs a writer, and [`election`] decides which of them writes. [`Phase`] is the state. It changes on the
-//! election's [`Advice`], when a base snapshot has been taken, and when a line ends.
+//! election's [`Advice`], when a base snapshot has been taken, and when a branch ends.
 
 mod ancestry;
 mod bases;
@@ -50,7 +50,8 @@ pub struct Writer {
     bases: Bases,
     maintenance: Schedule,
     health: Health,
-    /// False after a resumed line has failed without progress. Resuming it would fail again, so a new chain is needed.
+    /// False after a resumed branch has failed without progress. Resuming it would fail again, so a new chain is
+    /// needed.
     may_resume: bool,
     is_stopping: bool,
 }
@@ -100,7 +101,7 @@ impl Writer {
     /// Ships what is committed now, and a hash of it. Go on stepping until [`Writer::is_idle`].
     pub fn stop(&mut self) {
         let unfinished = self.phase.shippers().filter(|shipper| !shipper.may_be_complete());
-        self.end_lines(unfinished.map(Shipper::chain).collect());
+        self.end_branches(unfinished.map(Shipper::chain).collect());
 
         if !self.is_idle() {
             let probe = self.probe();
@@ -127,7 +128,7 @@ impl Writer {
 
     fn probe(&mut self) -> Option<Probe> {
         let probe = self.prober.probe(&self.cx);
-        // Another host may have continued the line by now, and this member may come back with another history.
+        // Another host may have continued the branch by now, and this member may come back with another history.
         if self.prober.has_lost_member(self.cx.host.uptime()) && !self.cx.settings.is_write_only {
             self.close();
             self.rounds.request_now();
@@ -166,7 +167,7 @@ impl Writer {
             }
         }
 
-        self.end_lines(ended);
+        self.end_branches(ended);
         if let Phase::HandingOver { old, new, .. } = &mut self.phase
             && new.is_complete()
         {
@@ -180,7 +181,7 @@ impl Writer {
         }
     }
 
-    fn end_lines(&mut self, chains: Vec<ChainName>) {
+    fn end_branches(&mut self, chains: Vec<ChainName>) {
         for chain in chains {
             discard(&self.cx, self.phase.remove(chain));
         }
@@ -188,7 +189,7 @@ impl Writer {
 
     fn stand_by(&mut self) {
         self.bases.cancel(&self.cx);
-        self.end_lines(self.phase.shippers().map(Shipper::chain).collect());
+        self.end_branches(self.phase.shippers().map(Shipper::chain).collect());
         self.may_resume = true;
         self.rounds.request_soon(self.cx.host.uptime());
     }
@@ -267,7 +268,7 @@ impl Writer {
     }
 
     /// Stops writing, because this member's data differs from its peers' and must not become a base. Another host then
-    /// finds the line stale, and takes over. If none does, this host resumes.
+    /// finds the branch stale, and takes over. If none does, this host resumes.
     fn step_down(&mut self) {
         // Hosts that may not list the store never stand by for each other.
         if self.is_idle() || self.cx.settings.is_write_only {

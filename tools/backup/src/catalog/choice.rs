@@ -1,16 +1,16 @@
-//! Chooses the line that holds a target, or says why there is none.
+//! Chooses the branch that holds a target, or says why there is none.
 //!
-//! A restored cluster repeats the revisions of its source, and two clusters may write to one store. So several lines
+//! A restored cluster repeats the revisions of its source, and two clusters may write to one store. So several branches
 //! that hold the target must agree on an entry, which by raft's rules makes all entries before it equal. The latest state
 //! is that of the newest era, if that is known to continue or replace all others.
 
 use follow::Position;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Chain, Era, Flaw, HOLE, Line, Relation, eras, histories, spans};
+use super::{Chain, Era, Flaw, HOLE, LogBranch, Relation, eras, histories, spans};
 use crate::{archive::Archive, candidate::Candidate, error::Error, format::name::ChainName, moment::show};
 
-/// Lines that end within this time of the newest may all be the latest. A writer takes less to stand down.
+/// Branches that end within this time of the newest may all be the latest. A writer takes less to stand down.
 const RIVALRY: SignedDuration = SignedDuration::from_secs(60);
 /// An error lists this many of the newest spans.
 const SPANS_SHOWN: usize = 10;
@@ -22,9 +22,14 @@ pub enum Target {
     Revision(i64),
 }
 
-/// Returns a restorable line that ends with the object that holds `target`. `selector` is empty, `CHAIN` or
+/// Returns a restorable branch that ends with the object that holds `target`. `selector` is empty, `CHAIN` or
 /// `CHAIN/DIGEST`, with the first digits of a log object's digest.
-pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &str) -> Result<Line, Error> {
+pub fn choose(
+    archive: &Archive,
+    chains: &[Chain],
+    target: Target,
+    selector: &str,
+) -> Result<LogBranch, Error> {
     if let Some(later) = archive.later_format()?
         && selector.is_empty()
     {
@@ -33,46 +38,46 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
         )));
     }
 
-    let mut lines = select(chains, selector)?;
+    let mut branches = select(chains, selector)?;
     let eras = eras(chains);
     if target == Target::Latest && selector.is_empty() {
         let present = present_eras(archive, &eras).ok_or_else(|| offer_histories(archive, chains))?;
-        lines.retain(|line| present.iter().any(|era| era.holds(line.chain())));
+        branches.retain(|branch| present.iter().any(|era| era.holds(branch.chain())));
     }
 
-    let sound = lines.iter().filter(|line| line.flaw.is_none());
-    let mut holders: Vec<Line> = match target {
-        Target::Latest => latest(archive, &lines)?,
-        Target::Time(time) => sound.filter_map(|line| line.up_to(time)).collect(),
+    let sound = branches.iter().filter(|branch| branch.flaw.is_none());
+    let mut holders: Vec<LogBranch> = match target {
+        Target::Latest => latest(archive, &branches)?,
+        Target::Time(time) => sound.filter_map(|branch| branch.up_to(time)).collect(),
         Target::Revision(revision) => {
             let holders =
-                sound.filter(|line| (line.first().revision..=line.last().revision).contains(&revision));
-            holders.map(|line| line.clone().cut(|stretch| stretch.revision >= revision)).collect()
+                sound.filter(|branch| (branch.first().revision..=branch.last().revision).contains(&revision));
+            holders.map(|branch| branch.clone().cut(|range| range.revision >= revision)).collect()
         }
     };
 
-    let merit = |line: &Line| match target {
-        Target::Latest => line.last().last.index,
+    let merit = |branch: &LogBranch| match target {
+        Target::Latest => branch.last().last.index,
         Target::Time(_) => 0,
         // A base at the revision itself may hold later changes to leases and users.
-        Target::Revision(revision) if line.first().revision == revision => {
-            u64::MAX - 1 - line.first().last.index
+        Target::Revision(revision) if branch.first().revision == revision => {
+            u64::MAX - 1 - branch.first().last.index
         }
         Target::Revision(_) => u64::MAX,
     };
 
     // The newest base leaves the least to replay.
-    holders.sort_by_key(|line| {
+    holders.sort_by_key(|branch| {
         (
-            target == Target::Latest || !line.is_unsound,
-            merit(line),
-            !line.is_unsound,
-            line.chain().started,
-            line.reach(),
+            target == Target::Latest || !branch.is_unsound,
+            merit(branch),
+            !branch.is_unsound,
+            branch.chain().started,
+            branch.reach(),
         )
     });
 
-    let Some(best) = holders.pop() else { return Err(outside(&lines, target)) };
+    let Some(best) = holders.pop() else { return Err(outside(&branches, target)) };
     for other in &holders {
         let is_one_era = eras.iter().any(|era| era.holds(best.chain()) && era.holds(other.chain()));
         if !is_one_history(archive, [&best, other], is_one_era)? {
@@ -88,15 +93,15 @@ pub fn is_only_newest(archive: &Archive, chains: &[Chain], chain: ChainName) -> 
     newest.iter().flatten().any(|era| era.holds(chain)) && present_eras(archive, &eras(chains)).is_none()
 }
 
-fn select(chains: &[Chain], selector: &str) -> Result<Vec<Line>, Error> {
+fn select(chains: &[Chain], selector: &str) -> Result<Vec<LogBranch>, Error> {
     let (name, digest) = selector.split_once('/').unwrap_or((selector, ""));
     let chosen = chains.iter().filter(|chain| name.is_empty() || chain.name.to_string() == name);
-    let mut lines: Vec<Line> = chosen.flat_map(Chain::lines).collect();
-    lines.retain(|line| {
-        line.logs.iter().any(|log| digest.is_empty() || log.digest.to_string().starts_with(digest))
+    let mut branches: Vec<LogBranch> = chosen.flat_map(Chain::branches).collect();
+    branches.retain(|branch| {
+        branch.logs.iter().any(|log| digest.is_empty() || log.digest.to_string().starts_with(digest))
     });
-    match (lines.is_empty(), selector) {
-        (false, _) => Ok(lines),
+    match (branches.is_empty(), selector) {
+        (false, _) => Ok(branches),
         (true, "") => Err(Error::Target("the store holds no backup".into())),
         (true, _) => {
             Err(Error::Target(format!("the store holds no chain {selector:?}; see `quorate backup list`")))
@@ -112,8 +117,10 @@ fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Er
 
     // Hosts that begin at once, or that may not list the store, have no notes of each other.
     let overlaps = |one: &Era<'_>, other: &Era<'_>| {
-        let lines = other.lines();
-        one.lines().iter().any(|a| lines.iter().any(|b| extends(archive, a, b) || extends(archive, b, a)))
+        let branches = other.branches();
+        one.branches()
+            .iter()
+            .any(|a| branches.iter().any(|b| extends(archive, a, b) || extends(archive, b, a)))
     };
 
     let mut next = 0;
@@ -129,95 +136,99 @@ fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Er
 fn offer_histories(archive: &Archive, chains: &[Chain]) -> Error {
     let mut candidates = Vec::new();
     for history in histories(chains) {
-        let Some(lines) = history.iter().find(|era| !era.is_unfinished()).map(Era::lines) else { continue };
-        match latest(archive, &lines) {
+        let Some(branches) = history.iter().find(|era| !era.is_unfinished()).map(Era::branches) else {
+            continue;
+        };
+        match latest(archive, &branches) {
             Err(Error::Choice(several)) => candidates.extend(several),
             _ => {
-                let line = furthest(archive, &lines).or(lines.iter().max_by_key(|line| line.reach()));
-                candidates.extend(line.map(|line| Candidate::new(line.tip())));
+                let branch =
+                    furthest(archive, &branches).or(branches.iter().max_by_key(|branch| branch.reach()));
+                candidates.extend(branch.map(|branch| Candidate::new(branch.tip())));
             }
         }
     }
     Error::Choice(candidates)
 }
 
-/// Returns the newest restorable line, or one that goes beyond it with earlier times, because one of the clocks was wrong.
-fn furthest<'a>(archive: &Archive, lines: &'a [Line]) -> Option<&'a Line> {
-    let sound = || lines.iter().filter(|line| line.flaw.is_none());
-    let further = |short: &&'a Line| {
+/// Returns the newest restorable branch, or one that goes beyond it with earlier times, because one of the clocks was
+/// wrong.
+fn furthest<'a>(archive: &Archive, branches: &'a [LogBranch]) -> Option<&'a LogBranch> {
+    let sound = || branches.iter().filter(|branch| branch.flaw.is_none());
+    let further = |short: &&'a LogBranch| {
         sound().find(|long| long.last().last.index > short.last().last.index && extends(archive, short, long))
     };
-    std::iter::successors(sound().max_by_key(|line| line.reach()), further).last()
+    std::iter::successors(sound().max_by_key(|branch| branch.reach()), further).last()
 }
 
-/// Returns the lines that were being written at the end. Refuses to pass over a newer line that is damaged.
-fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
-    let Some(newest) = furthest(archive, lines) else { return Ok(Vec::new()) };
+/// Returns the branches that were being written at the end. Refuses to pass over a newer branch that is damaged.
+fn latest(archive: &Archive, branches: &[LogBranch]) -> Result<Vec<LogBranch>, Error> {
+    let Some(newest) = furthest(archive, branches) else { return Ok(Vec::new()) };
     let until = newest.last().until;
     let end = newest.last().last;
 
     // A forced start goes back by some entries, and writes others in their place.
-    let is_further = |line: &Line| {
-        line.chain().cluster_id == newest.chain().cluster_id
-            && line.last().last.index > end.index
-            && !matches!(has_entry(archive, line, end), Ok(Some(false)))
+    let is_further = |branch: &LogBranch| {
+        branch.chain().cluster_id == newest.chain().cluster_id
+            && branch.last().last.index > end.index
+            && !matches!(has_entry(archive, branch, end), Ok(Some(false)))
     };
 
-    let is_newer = |(line, flaw): &(&Line, Flaw)| match flaw {
+    let is_newer = |(branch, flaw): &(&LogBranch, Flaw)| match flaw {
         // The previous chain goes on while a base is written, but its last object may be a moment older.
         Flaw::NoPart { was_complete: false, .. } => {
-            line.last().until.duration_since(newest.reach().time) > HOLE
+            branch.last().until.duration_since(newest.reach().time) > HOLE
         }
-        _ => line.reach() > newest.reach() || is_further(line),
+        _ => branch.reach() > newest.reach() || is_further(branch),
     };
-    let mut newer = lines.iter().filter_map(|line| Some((line, line.flaw?))).filter(is_newer);
-    if let Some((line, flaw)) = newer.next() {
+    let mut newer = branches.iter().filter_map(|branch| Some((branch, branch.flaw?))).filter(is_newer);
+    if let Some((branch, flaw)) = newer.next() {
         return Err(Error::Missing(format!(
             "{}. The backup reaches {}, but can be restored only up to --to-time {}",
-            line.describe(flaw),
-            show(newer.map(|(line, _)| line.last().until).fold(line.last().until, Ord::max)),
+            branch.describe(flaw),
+            show(newer.map(|(branch, _)| branch.last().until).fold(branch.last().until, Ord::max)),
             show(until)
         )));
     }
 
-    let sound = || lines.iter().filter(|line| line.flaw.is_none());
-    if let Some(other) = sound().find(|line| is_further(line)) {
+    let sound = || branches.iter().filter(|branch| branch.flaw.is_none());
+    if let Some(other) = sound().find(|branch| is_further(branch)) {
         return Err(ambiguous([other, newest]));
     }
 
-    let is_recent = |line: &Line| {
-        line.last().until >= newest.chain().started
-            && until.duration_since(line.last().until).abs() <= RIVALRY
+    let is_recent = |branch: &LogBranch| {
+        branch.last().until >= newest.chain().started
+            && until.duration_since(branch.last().until).abs() <= RIVALRY
     };
-    Ok(sound().filter(|line| line.tip() == newest.tip() || is_recent(line)).cloned().collect())
+    Ok(sound().filter(|branch| branch.tip() == newest.tip() || is_recent(branch)).cloned().collect())
 }
 
-/// Returns `None` if the entry's index is outside the line.
-fn has_entry(archive: &Archive, line: &Line, entry: Position) -> Result<Option<bool>, Error> {
-    let holder = line.logs.iter().find(|log| log.stretch().last.index >= entry.index);
+/// Returns `None` if the entry's index is outside the branch.
+fn has_entry(archive: &Archive, branch: &LogBranch, entry: Position) -> Result<Option<bool>, Error> {
+    let holder = branch.logs.iter().find(|log| log.range().last.index >= entry.index);
     let Some(holder) = holder else { return Ok(None) };
-    if entry.index < line.first().last.index {
+    if entry.index < branch.first().last.index {
         return Ok(None);
     }
 
     // An object's name has its last entry, which saves reading it and needs no key.
-    if holder.stretch().last.index == entry.index {
-        return Ok(Some(holder.stretch().last.agrees(entry)));
+    if holder.range().last.index == entry.index {
+        return Ok(Some(holder.range().last.agrees(entry)));
     }
     Ok(Some(archive.read_log(holder)?.entries.iter().any(|found| Position::of(found).agrees(entry))))
 }
 
 /// True if `long` is proved to hold the last entry of `short`.
-fn extends(archive: &Archive, short: &Line, long: &Line) -> bool {
+fn extends(archive: &Archive, short: &LogBranch, long: &LogBranch) -> bool {
     let has = |entry| matches!(has_entry(archive, long, entry), Ok(Some(true)));
     let is_anchored =
-        || short.anchors().next().map_or(short.chain() == long.chain(), |anchor| has(anchor.stretch().last));
+        || short.anchors().next().map_or(short.chain() == long.chain(), |anchor| has(anchor.range().last));
     short.chain().cluster_id == long.chain().cluster_id && has(short.last().last) && is_anchored()
 }
 
-fn is_one_history(archive: &Archive, mut lines: [&Line; 2], is_one_era: bool) -> Result<bool, Error> {
-    lines.sort_by_key(|line| line.last().last.index);
-    let [short, long] = lines;
+fn is_one_history(archive: &Archive, mut branches: [&LogBranch; 2], is_one_era: bool) -> Result<bool, Error> {
+    branches.sort_by_key(|branch| branch.last().last.index);
+    let [short, long] = branches;
     let end = short.last();
     let start = long.first();
     if short.chain().cluster_id != long.chain().cluster_id {
@@ -230,34 +241,34 @@ fn is_one_history(archive: &Archive, mut lines: [&Line; 2], is_one_era: bool) ->
     Ok(has_entry(archive, long, end.last)?.unwrap_or(is_adjacent))
 }
 
-fn ambiguous(lines: [&Line; 2]) -> Error {
-    Error::Choice(lines.map(|line| Candidate::new(line.tip())).into())
+fn ambiguous(branches: [&LogBranch; 2]) -> Error {
+    Error::Choice(branches.map(|branch| Candidate::new(branch.tip())).into())
 }
 
-/// The error for a target that no restorable line holds.
-fn outside(lines: &[Line], target: Target) -> Error {
-    let reaches = |line: &&Line| match target {
+/// The error for a target that no restorable branch holds.
+fn outside(branches: &[LogBranch], target: Target) -> Error {
+    let reaches = |branch: &&LogBranch| match target {
         Target::Latest => true,
-        Target::Time(time) => (line.chain().started..=line.last().until).contains(&time),
+        Target::Time(time) => (branch.chain().started..=branch.last().until).contains(&time),
         Target::Revision(revision) => {
-            revision <= line.last().revision
-                && (line.flaw == Some(Flaw::NoPredecessor) || revision >= line.first().revision)
+            revision <= branch.last().revision
+                && (branch.flaw == Some(Flaw::NoPredecessor) || revision >= branch.first().revision)
         }
     };
-    let flawed = lines
+    let flawed = branches
         .iter()
         .filter(reaches)
-        .filter_map(|line| Some((line, line.flaw?)))
-        .min_by_key(|(line, _)| line.reach());
+        .filter_map(|branch| Some((branch, branch.flaw?)))
+        .min_by_key(|(branch, _)| branch.reach());
 
     let mut text = match (flawed, target) {
-        (Some((line, flaw)), _) => line.describe(flaw),
+        (Some((branch, flaw)), _) => branch.describe(flaw),
         (None, Target::Time(time)) => format!("the backup does not hold the time {}", show(time)),
         (None, Target::Revision(revision)) => format!("the backup does not hold revision {revision}"),
         (None, Target::Latest) => "the store holds no backup".into(),
     };
 
-    let spans = spans(lines);
+    let spans = spans(branches);
     text += if spans.is_empty() { ". Nothing can be restored." } else { ". These spans can be restored:" };
     if spans.len() > SPANS_SHOWN {
         text += "\n  (`quorate backup list` has the earlier ones)";

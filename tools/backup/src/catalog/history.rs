@@ -11,8 +11,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Chain, HOLE, Line};
-use crate::format::name::{ChainName, End, Kind, Note, Stretch};
+use super::{Chain, HOLE, LogBranch};
+use crate::format::name::{ChainName, End, Kind, LogRange, Note};
 
 /// The chains of one cluster between two restores.
 #[derive(Clone, Debug)]
@@ -45,8 +45,8 @@ impl<'a> Era<'a> {
         self.tokens.contains(&chain.token())
     }
 
-    pub fn lines(&self) -> Vec<Line> {
-        self.chains.iter().flat_map(|chain| chain.lines()).collect()
+    pub fn branches(&self) -> Vec<LogBranch> {
+        self.chains.iter().flat_map(|chain| chain.branches()).collect()
     }
 
     pub fn is_unfinished(&self) -> bool {
@@ -112,7 +112,7 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
         if let Some(root) = chain.root()
             && is_untraced(chain)
         {
-            let base = root.stretch();
+            let base = root.range();
             let is_parent = |(other, end): &&(&Chain, End)| {
                 other.name < chain.name
                     && other.name.cluster_id == chain.name.cluster_id
@@ -146,17 +146,16 @@ fn is_untraced(chain: &Chain) -> bool {
 
 /// True if `chain` had the index, term and revision of `base` at about the time of `base`. An untraced chain with that
 /// base then counts as its successor.
-fn passes_through(chain: &Chain, base: Stretch) -> bool {
-    let is_before = |one: Stretch, other: Stretch| {
+fn passes_through(chain: &Chain, base: LogRange) -> bool {
+    let is_before = |one: LogRange, other: LogRange| {
         one.last.index <= other.last.index
             && one.last.term <= other.last.term
             && one.revision <= other.revision
     };
 
-    let stretches = || chain.logs().map(|log| log.stretch());
-    let earlier = stretches().filter(|log| log.until <= base.from).max_by_key(|log| (log.until, log.last));
-    let later =
-        stretches().filter(|log| log.until.duration_since(base.from) > HOLE).min_by_key(|log| log.until);
+    let ranges = || chain.logs().map(|log| log.range());
+    let earlier = ranges().filter(|log| log.until <= base.from).max_by_key(|log| (log.until, log.last));
+    let later = ranges().filter(|log| log.until.duration_since(base.from) > HOLE).min_by_key(|log| log.until);
 
     earlier.is_some_and(|log| base.from.duration_since(log.until) <= HOLE && is_before(log, base))
         && later.is_none_or(|log| is_before(base, log))

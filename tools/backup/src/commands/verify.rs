@@ -1,4 +1,4 @@
-//! `backup verify`: a restore into a file without a name, compared with every hash of its line.
+//! `backup verify`: a restore into a file without a name, compared with every hash of its branch.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use super::options::{StoreOptions, duration};
 use crate::{
     archive::Archive,
     candidate::age,
-    catalog::{Chain, Line, Target, choose},
+    catalog::{Chain, LogBranch, Target, choose},
     error::Error,
     flags::CHAIN,
     format::name::{Kind, Note},
@@ -115,7 +115,7 @@ impl Verifier<'_> {
 
     /// Returns the time of the last moment.
     fn verify(&self, selector: &str) -> Result<Timestamp, Failure> {
-        let line = match choose(self.archive, self.chains, Target::Latest, selector) {
+        let branch = match choose(self.archive, self.chains, Target::Latest, selector) {
             Err(Error::Choice(candidates)) if selector.is_empty() && !candidates.is_empty() => {
                 complain!(
                     "The store holds several histories, so a restore will need --chain. Verifying the one that was written last."
@@ -124,20 +124,23 @@ impl Verifier<'_> {
             }
             Err(error) if error.is_damage() => {
                 let is_broken = |chain: &&Chain| {
-                    !chain.is_unfinished() && chain.lines().iter().any(|line| line.flaw.is_some())
+                    !chain.is_unfinished() && chain.branches().iter().any(|branch| branch.flaw.is_some())
                 };
                 for chain in self.chains.iter().filter(is_broken) {
                     self.record_failure(chain);
                 }
                 return Err(error.into());
             }
-            line => line?,
+            branch => branch?,
         };
 
-        let chain =
-            self.chains.iter().find(|chain| chain.name == line.chain()).expect("the line is of these chains");
+        let chain = self
+            .chains
+            .iter()
+            .find(|chain| chain.name == branch.chain())
+            .expect("the branch is of these chains");
         let Replayed { replica, time, entries, hashes_compared, proved_revision, .. } =
-            self.replay(&line).inspect_err(|error| {
+            self.replay(&branch).inspect_err(|error| {
                 if error.is_damage() {
                     self.record_failure(chain);
                 }
@@ -152,7 +155,7 @@ impl Verifier<'_> {
             let text = format!("{name}: {restored}; not verified, since it has no hash to compare");
             return if self.options.verifies_all {
                 write_line(&text).map(|()| time)
-            } else if let Some(twin) = self.twin_of(&line) {
+            } else if let Some(twin) = self.twin_of(&branch) {
                 write_line(&text).and_then(|()| self.verify(&twin))
             } else {
                 Err(Failure::new(exit::ERROR, text))
@@ -160,7 +163,7 @@ impl Verifier<'_> {
         }
 
         let content = serde_json::json!({"revision": revision, "hashes": hashes_compared, "proved_revision": proved_revision});
-        self.record_success(chain, &line, content.to_string()).map_err(|error| {
+        self.record_success(chain, &branch, content.to_string()).map_err(|error| {
             Failure::new(
                 exit::ERROR,
                 format!("{name} is sound, but {error}; --record=false verifies without a note in the store"),
@@ -176,53 +179,53 @@ impl Verifier<'_> {
             "The hashes prove the keys up to revision {proved_revision}{rest}. The end is {}.",
             age(time)
         ))?;
-        if !line.is_agreed {
+        if !branch.is_agreed {
             write_line(UNCONFIRMED)?;
         }
         Ok(time)
     }
 
-    /// Returns the selector of a line that ends with the same entry, was written for longer, and has a hash. Writers that
-    /// start together beside an idle cluster leave such lines.
-    fn twin_of(&self, line: &Line) -> Option<String> {
-        let is_twin = |other: &Line| {
+    /// Returns the selector of a branch that ends with the same entry, was written for longer, and has a hash. Writers
+    /// that start together beside an idle cluster leave such branches.
+    fn twin_of(&self, branch: &LogBranch) -> Option<String> {
+        let is_twin = |other: &LogBranch| {
             other.flaw.is_none()
-                && other.chain() < line.chain()
-                && other.chain().cluster_id == line.chain().cluster_id
-                && other.last().last.agrees(line.last().last)
-                && other.last().until > line.last().until
+                && other.chain() < branch.chain()
+                && other.chain().cluster_id == branch.chain().cluster_id
+                && other.last().last.agrees(branch.last().last)
+                && other.last().until > branch.last().until
                 && !other.hashes().is_empty()
         };
-        self.chains.iter().flat_map(Chain::lines).find(is_twin).map(|twin| twin.chain().to_string())
+        self.chains.iter().flat_map(Chain::branches).find(is_twin).map(|twin| twin.chain().to_string())
     }
 
-    fn replay(&self, line: &Line) -> Result<Replayed, Error> {
+    fn replay(&self, branch: &LogBranch) -> Result<Replayed, Error> {
         let Verifier { archive, interrupt, .. } = *self;
         let mut scratch = Scratch::new(self.work_dir)?;
         // The writer verifies beside a member, whose disk must not fill up. No part is larger than the first.
-        scratch.limit_space((archive.read(&line.base[0])?.len() * line.base.len()) as u64)?;
+        scratch.limit_space((archive.read(&branch.base[0])?.len() * branch.base.len()) as u64)?;
 
         Replay {
             archive,
-            line,
+            branch,
             target: Target::Latest,
-            hashes: &line.hashes(),
+            hashes: &branch.hashes(),
             checks_revisions: true,
             interrupt,
         }
         .run(scratch)
     }
 
-    fn record_success(&self, chain: &Chain, line: &Line, content: String) -> Result<(), Error> {
+    fn record_success(&self, chain: &Chain, branch: &LogBranch, content: String) -> Result<(), Error> {
         if !self.options.records {
             return Ok(());
         }
 
-        let kind = Kind::Verified { time: Timestamp::now(), at: line.tip().digest };
+        let kind = Kind::Verified { time: Timestamp::now(), at: branch.tip().digest };
         self.archive.put(&self.archive.seal(chain.name, kind, content.into(), 0)?)?;
 
         // An operator has replaced the damaged object.
-        if line.is_unsound && line.last().last.index == chain.end().index {
+        if branch.is_unsound && branch.last().last.index == chain.end().index {
             self.archive.delete(
                 chain.name,
                 chain.objects().filter(|object| matches!(object.kind, Kind::Note(Note::Unsound(_)))),

@@ -168,13 +168,13 @@ impl Display for Note {
 
 /// The part of the raft log that a log object holds, as its name records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stretch {
+pub struct LogRange {
     /// The times of its first and its last mark. Without marks, both are the predecessor's `until`.
     pub from: Timestamp,
     pub until: Timestamp,
-    /// The line up to here reaches at least this revision.
+    /// The branch up to here reaches at least this revision.
     pub revision: i64,
-    /// The last entry of the line up to here.
+    /// The last entry of the branch up to here.
     pub last: Position,
     /// The ID of the member beside which it was written.
     pub writer: u64,
@@ -188,14 +188,14 @@ pub enum Kind {
         part: u32,
         parts: u32,
     },
-    /// A hash of the live member, which the line up to the log object `at` must reproduce.
+    /// A hash of the live member, which the branch up to the log object `at` must reproduce.
     Hash {
         time: Timestamp,
         at: Digest,
     },
-    Log(Stretch),
+    Log(LogRange),
     Note(Note),
-    /// The line up to the log object `at` was restored and compared.
+    /// The branch up to the log object `at` was restored and compared.
     Verified {
         time: Timestamp,
         at: Digest,
@@ -223,7 +223,7 @@ impl Kind {
             ["log", until, length_ms, revision, index, term, request, writer, previous] => {
                 let until = parse_time(until)?;
                 let from_ms = until.as_millisecond().checked_sub(length_ms.parse().ok()?)?;
-                Kind::Log(Stretch {
+                Kind::Log(LogRange {
                     from: Timestamp::from_millisecond(from_ms).ok()?,
                     until,
                     revision: revision.parse().ok()?,
@@ -248,7 +248,7 @@ impl Display for Kind {
             Kind::Hash { time, at } => write!(f, "hash-{}-{at}", time.strftime(TIME)),
             Kind::Note(note) => write!(f, "note-{note}"),
             Kind::Verified { time, at } => write!(f, "verified-{}-{at}", time.strftime(TIME)),
-            Kind::Log(Stretch { from, until, revision, last, writer, previous }) => {
+            Kind::Log(LogRange { from, until, revision, last, writer, previous }) => {
                 let before = Kind::before_logs(*until);
                 let length_ms = until.as_millisecond() - from.as_millisecond();
                 let Position { index, term, request } = last;
@@ -281,9 +281,9 @@ impl Object {
 
     /// # Panics
     /// This is no log object.
-    pub fn stretch(&self) -> Stretch {
+    pub fn range(&self) -> LogRange {
         match self.kind {
-            Kind::Log(stretch) => stretch,
+            Kind::Log(range) => range,
             _ => unreachable!("{self} is no log object"),
         }
     }
@@ -346,7 +346,7 @@ mod tests {
         let from = Timestamp::UNIX_EPOCH;
         let until = Timestamp::MAX;
         let previous = Digest::NONE;
-        let kind = Kind::Log(Stretch { from, until, revision: i64::MAX, last, writer: u64::MAX, previous });
+        let kind = Kind::Log(LogRange { from, until, revision: i64::MAX, last, writer: u64::MAX, previous });
         let chain = ChainName { key: Some(1), ..ChainName::parse(CHAIN).unwrap() };
         assert!(
             Object { chain, kind, digest: previous, stored_bytes: 0 }.name().len() + ".part".len() <= 255

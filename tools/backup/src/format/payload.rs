@@ -37,7 +37,7 @@ impl Mark {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
-    /// Oldest first. The line up to this object holds all their entries.
+    /// Oldest first. The branch up to this object holds all their entries.
     pub marks: Vec<Mark>,
     /// In a chain's first log object: the checksum at the end of the base snapshot, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,7 +6,7 @@ use cobra::{complain, exit::Failure, flag::Flags};
 use follow::{Interrupt, Scratch};
 
 use crate::{
-    catalog::{Chain, Line, Target, eras, is_only_newest},
+    catalog::{Chain, LogBranch, Target, eras, is_only_newest},
     error::Error,
     label::Label,
     replay::Replayed,
@@ -103,16 +103,17 @@ impl Source {
         let end = chains.iter().chain(unfinished).map(|chain| chain.end().index).max().unwrap_or(u64::MAX);
 
         for _ in 0..DAMAGES_MAX {
-            let Some(line) = chains.iter().filter_map(Chain::best_line).max_by_key(Line::reach) else {
+            let Some(branch) = chains.iter().filter_map(Chain::best_branch).max_by_key(LogBranch::reach)
+            else {
                 break;
             };
             let scratch = Scratch::new(wanted.dir)?;
-            match self.replay_line(&line, Target::Latest, wanted.checks_hash, scratch, wanted.interrupt) {
+            match self.replay_branch(&branch, Target::Latest, wanted.checks_hash, scratch, wanted.interrupt) {
                 Ok(replayed) => return Ok((Some(self.describe(replayed, &all, wanted.selector)), end)),
                 Err(Error::Damaged { object, .. }) => {
                     chains = chains.iter().map(|chain| without(chain, &object)).collect()
                 }
-                Err(error) if error.is_damage() => chains.retain(|chain| chain.name != line.chain()),
+                Err(error) if error.is_damage() => chains.retain(|chain| chain.name != branch.chain()),
                 Err(error) => return Err(error),
             }
         }

@@ -53,8 +53,8 @@ fn a_restore_is_right_or_refused() {
     world.run(12, 0);
     let sound = world.store.content().objects.clone();
     let chains = world.chains();
-    let first = chains[0].best_line().unwrap().first();
-    let newest = chains.last().and_then(Chain::best_line).unwrap();
+    let first = chains[0].best_branch().unwrap().first();
+    let newest = chains.last().and_then(Chain::best_branch).unwrap();
     let mut rng = Rng::new(7);
     let mut refused = 0;
     let damages = sample::size(15, 200);
@@ -100,9 +100,9 @@ fn a_state_that_differs_from_the_recorded_hash_is_refused() {
     world.start(0);
     world.run(20, 1);
     let archive = world.archive();
-    let line = world.chains()[0].best_line().unwrap();
+    let branch = world.chains()[0].best_branch().unwrap();
     assert_eq!(world.restore(Target::Latest, "").unwrap().hashes_compared, 1);
-    let note = line.hashes()[0];
+    let note = branch.hashes()[0];
     let recorded: Hash = serde_json::from_slice(&archive.read(&note).unwrap()).unwrap();
     let other = serde_json::to_vec(&Hash { hash: !recorded.hash, ..recorded }).unwrap();
     archive.put(&archive.seal(note.chain, note.kind, other, 0).unwrap()).unwrap();

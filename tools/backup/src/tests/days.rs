@@ -10,7 +10,7 @@ use crate::{
 };
 
 fn spans(world: &World) -> Vec<Span> {
-    catalog::spans(&world.chains().iter().flat_map(Chain::lines).collect::<Vec<_>>())
+    catalog::spans(&world.chains().iter().flat_map(Chain::branches).collect::<Vec<_>>())
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn a_snapshot_may_take_longer_than_the_member_keeps_its_log() {
 }
 
 #[test]
-fn a_writer_whose_member_is_replaced_leaves_the_line_to_a_standby() {
+fn a_writer_whose_member_is_replaced_leaves_the_branch_to_a_standby() {
     let mut world = World::settled();
     world.shared().cluster.write(5);
     world.shared().cluster.replace(0);
@@ -287,8 +287,8 @@ fn a_replacement_just_after_a_new_base_leaves_no_gap() {
     (1..3).for_each(|n| world.start(n));
     world.run(80, 1);
     world.run(20, 0);
-    let line = world.chains()[1].best_line().expect("a second chain");
-    assert_eq!(line.last().last, line.first().last, "the new chain has no entries yet");
+    let branch = world.chains()[1].best_branch().expect("a second chain");
+    assert_eq!(branch.last().last, branch.first().last, "the new chain has no entries yet");
     world.shared().cluster.write(5);
     world.shared().cluster.replace(0);
     world.run(60, 1);
@@ -304,7 +304,7 @@ fn a_writer_that_dies_just_after_a_new_base_leaves_no_gap() {
         world.start(0);
         let is_whole = (0..400).any(|_| {
             world.step(3);
-            world.chains().get(1).and_then(Chain::best_line).is_some()
+            world.chains().get(1).and_then(Chain::best_branch).is_some()
         });
         assert!(is_whole, "seed {seed}");
         world.start(0);

@@ -22,13 +22,13 @@ fn version_1_restores_to_the_hash_that_go_reported() {
     let chains = Chain::load_all(&archive).unwrap();
     assert!(chains[0].verified().is_some());
     assert_eq!(chains[0].name.key, archive.keys.id());
-    let line = &choose(&archive, &chains, Target::Latest, "").unwrap();
+    let branch = &choose(&archive, &chains, Target::Latest, "").unwrap();
     let target = Target::Latest;
     let replay = Replay {
         archive: &archive,
-        line,
+        branch,
         target,
-        hashes: &line.hashes(),
+        hashes: &branch.hashes(),
         checks_revisions: true,
         interrupt: &Interrupt::default(),
     };

@@ -43,7 +43,7 @@ fn a_base_that_differs_is_restored_only_on_request() {
     assert!(world.prospect().damage.is_some());
 
     let source = Source { archive: world.archive() };
-    let at_base = Target::Revision(world.chains()[0].root().unwrap().stretch().revision);
+    let at_base = Target::Revision(world.chains()[0].root().unwrap().range().revision);
     for target in [Target::Latest, at_base] {
         let replay = |checks_hash| source.replay(target, "", checks_hash, scratch(), &Interrupt::default());
         assert!(matches!(replay(true), Err(error @ Error::BaseDiffers { .. }) if error.is_damage()));

@@ -114,11 +114,11 @@ fn a_forced_start_voids_the_revisions_of_the_entries_that_it_drops() {
         world.shared().cluster.write(6);
         world.run(15, 0);
     }
-    let lines: Vec<_> =
-        world.chains().iter().flat_map(Chain::lines).filter(|line| line.flaw.is_none()).collect();
-    assert!(!lines.is_empty());
-    for line in &lines {
-        world.replay(line, Target::Latest).unwrap();
+    let branches: Vec<_> =
+        world.chains().iter().flat_map(Chain::branches).filter(|branch| branch.flaw.is_none()).collect();
+    assert!(!branches.is_empty());
+    for branch in &branches {
+        world.replay(branch, Target::Latest).unwrap();
     }
 }
 

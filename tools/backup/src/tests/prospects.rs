@@ -6,7 +6,7 @@ use super::world::World;
 use crate::format::name::Note;
 
 fn lose_a_log_object(world: &World) {
-    let lost = world.chains().iter().max_by_key(|chain| chain.end()).unwrap().best_line().unwrap().logs[2];
+    let lost = world.chains().iter().max_by_key(|chain| chain.end()).unwrap().best_branch().unwrap().logs[2];
     world.archive().delete(lost.chain, [lost].iter()).unwrap();
 }
 

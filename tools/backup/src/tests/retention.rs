@@ -7,7 +7,7 @@ use super::memory::Memory;
 use crate::{
     archive::Archive,
     catalog::{Chain, eras, histories},
-    format::name::{ChainName, Digest, Kind, Note, Object, Stretch},
+    format::name::{ChainName, Digest, Kind, LogRange, Note, Object},
     retention::{Retention, delete, last_chains},
 };
 
@@ -20,7 +20,7 @@ fn chain(second: i64, index: u64, note: Note) -> Chain {
     let time = at(second);
     let last = Position { index, term: 1, request: 1 };
     let name = ChainName { started: time, cluster_id: 1, key: None, random: second as u32 };
-    let log = Stretch { from: time, until: time, revision: 1, last, writer: 1, previous: Digest::NONE };
+    let log = LogRange { from: time, until: time, revision: 1, last, writer: 1, previous: Digest::NONE };
     let kinds = [Kind::Base { part: 1, parts: 1 }, Kind::Log(log), Kind::Note(note)];
     let object = |(number, kind)| Object { chain: name, kind, digest: Digest(number), stored_bytes: 0 };
     let mut chain = Chain::empty(name);

@@ -10,7 +10,7 @@ use super::{
     world::World,
 };
 use crate::{
-    catalog::{Chain, Line, Target},
+    catalog::{Chain, LogBranch, Target},
     error::Error,
     format::name::Note,
 };
@@ -70,14 +70,14 @@ fn strike(world: &mut World) {
     }
 }
 
-/// Checks that a line holds the committed entries of one history, and restores to its state.
-fn check(world: &World, line: &Line) -> Result<(), String> {
+/// Checks that a branch holds the committed entries of one history, and restores to its state.
+fn check(world: &World, branch: &LogBranch) -> Result<(), String> {
     let archive = world.archive();
     let entries: Vec<Entry> =
-        line.logs.iter().flat_map(|log| archive.read_log(log).unwrap().entries).collect();
-    let mut replayed = world.replay(line, Target::Latest).map_err(|error| error.to_string())?;
+        branch.logs.iter().flat_map(|log| archive.read_log(log).unwrap().entries).collect();
+    let mut replayed = world.replay(branch, Target::Latest).map_err(|error| error.to_string())?;
     let found = Truth::of(&mut replayed.replica);
-    let range = line.first().last.index as usize..line.last().last.index as usize;
+    let range = branch.first().last.index as usize..branch.last().last.index as usize;
     let is_source = |history: &Vec<Entry>| {
         history.get(range.clone()) == Some(&entries) && Truth::after(&history[..range.end]) == found
     };
@@ -88,7 +88,7 @@ fn check(world: &World, line: &Line) -> Result<(), String> {
         .iter()
         .any(is_source)
         .then_some(())
-        .ok_or(format!("no history has {}", line.tip()))
+        .ok_or(format!("no history has {}", branch.tip()))
 }
 
 fn troubled(seed: u64) -> World {
@@ -116,8 +116,8 @@ fn a_seed_replays_the_same_objects() {
 }
 
 #[test]
-fn no_line_holds_an_uncommitted_entry_or_two_histories() {
-    let mut lines = 0;
+fn no_branch_holds_an_uncommitted_entry_or_two_histories() {
+    let mut branches = 0;
     let mut forks = 0;
     let mut takeovers = 0;
     let mut histories = 0;
@@ -126,18 +126,18 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
         let mut world = troubled(seed);
         calm_down(&mut world, seed);
         for chain in world.chains() {
-            let sound: Vec<Line> =
-                Chain::lines(&chain).into_iter().filter(|line| line.flaw.is_none()).collect();
-            sound
-                .iter()
-                .for_each(|line| check(&world, line).unwrap_or_else(|fault| panic!("seed {seed}: {fault}")));
-            takeovers += sound.iter().filter(|line| line.first().writer != line.last().writer).count();
-            lines += sound.len();
+            let sound: Vec<LogBranch> =
+                Chain::branches(&chain).into_iter().filter(|branch| branch.flaw.is_none()).collect();
+            sound.iter().for_each(|branch| {
+                check(&world, branch).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"))
+            });
+            takeovers += sound.iter().filter(|branch| branch.first().writer != branch.last().writer).count();
+            branches += sound.len();
             forks += sound.len().saturating_sub(1);
         }
         histories += world.shared().cluster.histories.len() - 1;
     }
-    let counts = [lines, forks, takeovers, histories];
+    let counts = [branches, forks, takeovers, histories];
     assert!(
         !sample::is_full_size() || counts.iter().all(|count| *count >= seeds.clone().count() / 10),
         "the seeds have lost their bite: {counts:?}"
@@ -170,7 +170,7 @@ fn calm_down(world: &mut World, seed: u64) {
     let latest = match world.restore(Target::Latest, "") {
         Err(Error::Choice(candidates)) if lacks_proof(world) => world.restore(
             Target::Latest,
-            &candidates.iter().max_by_key(|found| found.tip.stretch().until).unwrap().selector(),
+            &candidates.iter().max_by_key(|found| found.tip.range().until).unwrap().selector(),
         ),
         latest => latest,
     };

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     archive::Archive,
-    catalog::{Chain, Line, Target, choose},
+    catalog::{Chain, LogBranch, Target, choose},
     error::Error,
     format::{keys::Keys, name::Object},
     label::Label,
@@ -301,12 +301,12 @@ impl World {
         Chain::load_all(&self.archive()).unwrap()
     }
 
-    pub fn replay(&self, line: &Line, target: Target) -> Result<Replayed, Error> {
+    pub fn replay(&self, branch: &LogBranch, target: Target) -> Result<Replayed, Error> {
         Replay {
             archive: &self.archive(),
-            line,
+            branch,
             target,
-            hashes: &line.hashes(),
+            hashes: &branch.hashes(),
             checks_revisions: true,
             interrupt: &Interrupt::default(),
         }

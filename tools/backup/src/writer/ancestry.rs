@@ -17,15 +17,15 @@ use super::{
     context::{Context, Recovery},
 };
 use crate::{
-    catalog::{Chain, Era, Line, Relation, eras, histories},
+    catalog::{Chain, Era, LogBranch, Relation, eras, histories},
     error::Error,
     format::name::{ChainName, End, Note, token},
     label::Label,
 };
 
-/// The lines of an era whose ends are looked for in the log. Each search reads a segment.
-const LINES_SOUGHT: usize = 3;
-/// The log objects of a line that are tried, counted from its end. A forced start may have dropped the last entries.
+/// The branches of an era whose ends are looked for in the log. Each search reads a segment.
+const BRANCHES_SOUGHT: usize = 3;
+/// The log objects of a branch that are tried, counted from its end. A forced start may have dropped the last entries.
 const ANCHORS_SOUGHT: [usize; 4] = [0, 1, 4, 16];
 
 /// All that a shipper needs to start a chain.
@@ -132,10 +132,10 @@ pub fn missing_notes(
     cluster: &ClusterTokens,
 ) -> Option<Vec<Note>> {
     let mut end = cx.log.end().ok()?;
-    let line = own.lines().into_iter().find(|line| is_in_log(cx, line, probe, &[0]))?;
+    let branch = own.branches().into_iter().find(|branch| is_in_log(cx, branch, probe, &[0]))?;
 
     let cluster = cluster.missing_in(own);
-    let start = Start { index: line.first().last.index, revision: line.first().revision };
+    let start = Start { index: branch.first().last.index, revision: branch.first().revision };
     let mut notes: Vec<Note> = followed(cx, &eras(recent.iter().copied()), probe, &cluster, start)
         .into_iter()
         .filter(|era| !era.holds(own.name))
@@ -171,10 +171,14 @@ fn followed<'a>(
     known.extend(cluster.directory.and_then(previous));
 
     let is_followed = |era: &&Era<'_>| {
-        let mut lines = era.lines();
-        lines.sort_by_key(|line| line.last().last.index);
+        let mut branches = era.branches();
+        branches.sort_by_key(|branch| branch.last().last.index);
         known.iter().any(|chain| era.holds(chain.name))
-            || lines.iter().rev().take(LINES_SOUGHT).any(|line| is_in_log(cx, line, probe, &ANCHORS_SOUGHT))
+            || branches
+                .iter()
+                .rev()
+                .take(BRANCHES_SOUGHT)
+                .any(|branch| is_in_log(cx, branch, probe, &ANCHORS_SOUGHT))
     };
     eras.iter().filter(is_followed).collect()
 }
@@ -191,9 +195,9 @@ fn recovered(eras: &[Era<'_>], recoveries: &[Recovery]) -> Option<Note> {
         recoveries.iter().rev().find_map(|it| Some((it, newest_with(eras, it.directory)?)))?;
     let era = eras.iter().find(|era| era.holds(chain.name))?;
 
-    let mut stretches = era.chains.iter().flat_map(|chain| chain.logs()).map(|log| log.stretch());
+    let mut ranges = era.chains.iter().flat_map(|chain| chain.logs()).map(|log| log.range());
     // A log holds every committed entry whose term and index are at most those of its last.
-    let has_all = stretches.all(|shipped| {
+    let has_all = ranges.all(|shipped| {
         shipped.last.term <= recovery.last.term
             && shipped.last.index <= recovery.last.index
             && shipped.revision <= recovery.revision
@@ -207,13 +211,14 @@ fn recovered_write_only(recovery: &Recovery, time: Timestamp) -> Note {
     Note::Replaces { token: recovery.directory, end, is_source: true }
 }
 
-/// True if the member's log holds one of the line's [`Line::anchors`]. `anchors` says which to try, 0 being the newest.
-fn is_in_log(cx: &Context, line: &Line, probe: &Probe, anchors: &[usize]) -> bool {
-    let mut entries: Vec<_> = line.anchors().map(|anchor| anchor.stretch().last).collect();
+/// True if the member's log holds one of the branch's [`LogBranch::anchors`]. `anchors` says which to try, 0 being the
+/// newest.
+fn is_in_log(cx: &Context, branch: &LogBranch, probe: &Probe, anchors: &[usize]) -> bool {
+    let mut entries: Vec<_> = branch.anchors().map(|anchor| anchor.range().last).collect();
     entries.dedup();
     let mut sought =
         anchors.iter().filter_map(|at| entries.get(*at)).filter(|entry| entry.index <= probe.commit);
-    line.chain().cluster_id == probe.cluster_id && sought.any(|entry| Tail::after(&cx.log, *entry).is_ok())
+    branch.chain().cluster_id == probe.cluster_id && sought.any(|entry| Tail::after(&cx.log, *entry).is_ok())
 }
 
 /// Returns the notes for the eras that a restored cluster replaces: those that have ended soon after the restore.

@@ -37,7 +37,7 @@ pub trait Host: Send + Sync {
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
 
-    /// Verifies the line through `tip`, and records it in the store. Blocks.
+    /// Verifies the branch through `tip`, and records it in the store. Blocks.
     fn verify(&self, tip: Object) -> Verification;
 }
 

@@ -15,7 +15,7 @@ use crate::{
 /// Only this many of the newest chains are verified, so that an old store does not delay the present one.
 const CHAINS_VERIFIED: usize = 3;
 
-/// The state of the writer's own line, from best to worst.
+/// The state of the writer's own branch, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ChainHealth {
     Sound,
@@ -23,7 +23,7 @@ pub enum ChainHealth {
     Unknown,
     /// A verification has failed.
     Damaged,
-    /// The store has lost objects of the line.
+    /// The store has lost objects of the branch.
     ObjectsMissing,
 }
 
@@ -32,7 +32,7 @@ pub struct OwnChain {
     pub chain: ChainName,
     /// The chain's notes, which a full store may have refused.
     pub notes: Vec<Note>,
-    /// The end of its line, once the chain is complete.
+    /// The end of its branch, once the chain is complete.
     pub tip: Option<Object>,
     pub is_store_full: bool,
 }
@@ -43,7 +43,7 @@ pub fn run(cx: &Context, own: &OwnChain) -> ChainHealth {
     };
 
     let holds = |chain: &Chain, tip: Object| {
-        chain.objects().any(|object| *object == tip) && chain.line(tip).flaw.is_none()
+        chain.objects().any(|object| *object == tip) && chain.branch(tip).flaw.is_none()
     };
     let has_lost_objects = own.tip.is_some_and(|tip| !chains.iter().any(|chain| holds(chain, tip)));
     if has_lost_objects {
@@ -101,7 +101,7 @@ fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own
     }
 }
 
-/// `tip` is the end of the writer's line.
+/// `tip` is the end of the writer's branch.
 fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> ChainHealth {
     let mut chain_health = ChainHealth::Sound;
     for end in ends {
@@ -121,13 +121,13 @@ fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> ChainHealth {
         } else {
             cx.reports.on_success(Activity::Verification);
             cx.reports.on_verified(cx.host.now());
-            log::info!(target: LOGGER, chain:% = end.chain, revision = end.stretch().revision; "verified the chain");
+            log::info!(target: LOGGER, chain:% = end.chain, revision = end.range().revision; "verified the chain");
         }
     }
     chain_health
 }
 
-/// A line that has a hash to compare.
+/// A branch that has a hash to compare.
 struct Verifiable {
     tip: Object,
     is_own: bool,
@@ -148,10 +148,10 @@ fn unverified(chains: &[Chain], tip: Object) -> Vec<Object> {
         .filter(|chain| chain.name.key == tip.chain.key)
     {
         let is_own = chain.name == tip.chain;
-        let line = if is_own { Some(chain.line(tip)) } else { chain.best_line() };
-        if let Some(line) = line.filter(|line| !line.is_unsound && !line.hashes().is_empty()) {
-            let is_done = if is_own { chain.verified().is_some() } else { line.is_verified_to_end() };
-            candidates.push(Verifiable { tip: line.tip(), is_own, reach: line.reach(), is_done });
+        let branch = if is_own { Some(chain.branch(tip)) } else { chain.best_branch() };
+        if let Some(branch) = branch.filter(|branch| !branch.is_unsound && !branch.hashes().is_empty()) {
+            let is_done = if is_own { chain.verified().is_some() } else { branch.is_verified_to_end() };
+            candidates.push(Verifiable { tip: branch.tip(), is_own, reach: branch.reach(), is_done });
         }
     }
 

@@ -1,4 +1,4 @@
-//! The lines that a host writes: none, one, or two while a new base is on its way.
+//! The branches that a host writes: none, one, or two while a new base is on its way.
 
 use super::shipper::Shipper;
 use crate::format::name::{ChainName, Note};

@@ -27,7 +27,7 @@ impl Prober {
         now >= self.due
     }
 
-    /// True if the member has been silent for so long that the other hosts take this one's line for stale.
+    /// True if the member has been silent for so long that the other hosts take this one's branch for stale.
     pub fn has_lost_member(&self, now: Duration) -> bool {
         now > self.last_success + WRITER_TIMEOUT
     }

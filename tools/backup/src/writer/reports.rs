@@ -12,7 +12,7 @@ use notation::prometheus::{head, label_text, sample};
 
 use crate::{
     error::Error,
-    format::name::{Digest, Object, Stretch},
+    format::name::{Digest, LogRange, Object},
     moment::show,
     store::Cause,
 };
@@ -133,9 +133,9 @@ impl Reports {
         self.figures().stored_bytes += bytes;
     }
 
-    /// Reports that the line which ends with `tip` will not be continued.
+    /// Reports that the branch which ends with `tip` will not be continued.
     pub(super) fn on_gap(&self, tip: Object, reason: &str) {
-        let Stretch { until, revision, .. } = tip.stretch();
+        let LogRange { until, revision, .. } = tip.range();
         if self.figures().gap_after.replace(tip.digest) != Some(tip.digest) {
             self.figures().gaps += 1;
             log::warn!(

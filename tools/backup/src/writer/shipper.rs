@@ -1,4 +1,4 @@
-//! Writes one line of a chain: its log objects, and beside them the base and the hashes.
+//! Writes one branch of a chain: its log objects, and beside them the base and the hashes.
 //!
 //! The log is shipped while the base is still on its way, because the member may purge it sooner than a large base
 //! arrives. While the store is away, the entries wait in the member's log, and not in memory.
@@ -15,7 +15,7 @@ use crate::{
     catalog::HOLE,
     error::Error,
     format::{
-        name::{ChainName, Digest, Kind, Note, Object, Stretch},
+        name::{ChainName, Digest, Kind, LogRange, Note, Object},
         payload::{Header, Mark, Payload, hex},
     },
 };
@@ -23,9 +23,9 @@ use extras::Extras;
 
 /// The time between two log objects. With a probe's second and the upload, the backup is less than 10 s behind.
 const SHIP_INTERVAL: Duration = Duration::from_secs(5);
-/// The line ends if the log lacks a committed entry for this long.
+/// The branch ends if the log lacks a committed entry for this long.
 const STALL_MAX: Duration = Duration::from_secs(30);
-/// A line that is closed waits this long for the log to show that its last entries are committed.
+/// A branch that is closed waits this long for the log to show that its last entries are committed.
 const CLOSE_WAIT: Duration = Duration::from_secs(3);
 /// It then waits this long for its last hash.
 const HASH_WAIT: Duration = Duration::from_secs(600);
@@ -51,14 +51,14 @@ pub struct Shipper {
     /// The marks that are in no log object yet, oldest first.
     marks: VecDeque<Mark>,
     /// The last log object that was sealed, which may not be stored yet.
-    sealed: Stretch,
+    sealed: LogRange,
     ship_due: Duration,
     upload: Upload,
     /// The last log object that was stored.
     tip: Option<Object>,
     first_index: u64,
     is_resumed: bool,
-    /// Stored bytes of the line's log objects.
+    /// Stored bytes of the branch's log objects.
     log_bytes: u64,
     extras: Extras,
     /// The notes of a chain that this shipper has begun, which may not be stored yet.
@@ -84,7 +84,7 @@ impl Shipper {
         let chain = ChainName { started, cluster_id, key: cx.archive.keys.id(), random: cx.host.random() };
 
         let Base { time, revision, position: last, .. } = base;
-        let root = Stretch { from: time, until: time, revision, last, writer, previous: Digest::NONE };
+        let root = LogRange { from: time, until: time, revision, last, writer, previous: Digest::NONE };
         let header = Header {
             marks: vec![Mark::new(time, last.index, revision)],
             base_sha256: Some(hex(&base.checksum)),
@@ -99,22 +99,22 @@ impl Shipper {
         shipper
     }
 
-    /// Continues a line.
+    /// Continues a branch.
     pub fn resume(cx: &Context, resumption: Resumption, marks: &VecDeque<Mark>) -> Shipper {
-        let Resumption { line, tail, member_id } = resumption;
+        let Resumption { branch, tail, member_id } = resumption;
         let shipper = Shipper::new(
-            line.chain(),
+            branch.chain(),
             member_id,
             tail,
-            line.last(),
+            branch.last(),
             marks,
-            Extras::after(&line, member_id, cx),
+            Extras::after(&branch, member_id, cx),
         );
         Shipper {
-            base_time: line.first().from,
-            tip: Some(line.tip()),
+            base_time: branch.first().from,
+            tip: Some(branch.tip()),
             is_resumed: true,
-            log_bytes: line.logs.iter().map(|log| log.stored_bytes).sum(),
+            log_bytes: branch.logs.iter().map(|log| log.stored_bytes).sum(),
             ..shipper
         }
     }
@@ -123,7 +123,7 @@ impl Shipper {
         chain: ChainName,
         member_id: u64,
         tail: Tail,
-        sealed: Stretch,
+        sealed: LogRange,
         marks: &VecDeque<Mark>,
         extras: Extras,
     ) -> Shipper {
@@ -174,8 +174,8 @@ impl Shipper {
         self.extras.parts_left() <= 1
     }
 
-    /// True if the line was resumed, has not advanced, and still has its member. After an error, another attempt would
-    /// then end in the same way.
+    /// True if the branch was resumed, has not advanced, and still has its member. After an error, another attempt
+    /// would then end in the same way.
     pub fn is_stuck(&self, probe: Option<&Probe>) -> bool {
         self.is_resumed
             && self.stored_index() <= self.first_index
@@ -199,9 +199,9 @@ impl Shipper {
         self.is_complete() && !self.is_damaged
     }
 
-    /// The latest time that can be restored. A line that was found ending in the future has an unknown age.
+    /// The latest time that can be restored. A branch that was found ending in the future has an unknown age.
     pub fn shipped(&self, now: Timestamp) -> Option<Timestamp> {
-        self.tip.map(|tip| tip.stretch().until).filter(|until| self.marks_stored > 0 || *until <= now)
+        self.tip.map(|tip| tip.range().until).filter(|until| self.marks_stored > 0 || *until <= now)
     }
 
     pub fn set_damaged(&mut self) {
@@ -258,14 +258,14 @@ impl Shipper {
 
     /// The last entry that the store is known to hold.
     fn stored_index(&self) -> u64 {
-        self.tip.map_or(self.first_index, |tip| tip.stretch().last.index)
+        self.tip.map_or(self.first_index, |tip| tip.range().last.index)
     }
 
     /// Returns true if the chain has become complete, or has a new hash.
     /// The last part of the base waits until `may_complete`.
     ///
     /// # Errors
-    /// The line cannot go on.
+    /// The branch cannot go on.
     pub fn step(
         &mut self,
         cx: &Arc<Context>,
@@ -288,7 +288,7 @@ impl Shipper {
             self.tip = Some(stored);
             self.marks_stored = self.marks_sealed;
             self.log_bytes += stored.stored_bytes;
-            cx.reports.on_entries(stored.stretch().last.index - before);
+            cx.reports.on_entries(stored.range().last.index - before);
         }
 
         let has_hash = self.extras.step(cx, self.chain, self.tip, probe, may_complete)?;
@@ -369,7 +369,7 @@ impl Shipper {
 
         let before = self.sealed;
         self.marks_sealed += marks.len();
-        self.sealed = Stretch {
+        self.sealed = LogRange {
             from: marks.first().map_or(before.until, |mark| mark.time()),
             until: marks.last().map_or(before.until, |mark| mark.time()),
             revision: marks.iter().map(|mark| mark.revision).fold(before.revision, i64::max),

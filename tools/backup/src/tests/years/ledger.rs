@@ -97,11 +97,11 @@ impl Ledger {
         let grown = self.list(sites);
         let now = sites[0].shared().uptime;
         let before = std::mem::take(&mut self.reach);
-        for line in self.chains.values().flat_map(Chain::lines).filter(|line| line.flaw.is_none()) {
-            let life = life_of(sites, line.chain());
+        for branch in self.chains.values().flat_map(Chain::branches).filter(|branch| branch.flaw.is_none()) {
+            let life = life_of(sites, branch.chain());
             let reach = self.reach.entry(life).or_default();
-            *reach = line.last().last.index.max(*reach);
-            if grown.contains(&line.chain()) {
+            *reach = branch.last().last.index.max(*reach);
+            if grown.contains(&branch.chain()) {
                 self.shipped[life.0] = Some(now);
             }
         }

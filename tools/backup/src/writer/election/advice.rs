@@ -2,7 +2,7 @@
 
 use follow::Tail;
 
-use crate::{catalog::Line, format::name::ChainName, writer::maintenance::ChainHealth};
+use crate::{catalog::LogBranch, format::name::ChainName, writer::maintenance::ChainHealth};
 
 pub enum Advice {
     /// Change nothing.
@@ -19,9 +19,9 @@ pub enum Advice {
     StartChain,
 }
 
-/// The line to continue, and the member's entries after it.
+/// The branch to continue, and the member's entries after it.
 pub struct Resumption {
-    pub line: Line,
+    pub branch: LogBranch,
     pub tail: Tail,
     pub member_id: u64,
 }

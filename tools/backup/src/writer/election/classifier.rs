@@ -17,11 +17,11 @@ use crate::{
 /// A writer that was found to be of this cluster is checked again after this time. A check reads an entire log segment.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The cluster whose entries a line holds.
+/// The cluster whose entries a branch holds.
 enum ChainOwner {
     ThisCluster,
     OtherCluster,
-    /// The member's log lacks the line's last entry.
+    /// The member's log lacks the branch's last entry.
     Unknown,
 }
 
@@ -46,7 +46,7 @@ pub struct ActiveWriters {
     pub has_foreign: bool,
     /// The oldest foreign chain that has just got a new object.
     pub growing_foreign: Option<ChainName>,
-    /// True if a line is of [`ChainOwner::Unknown`].
+    /// True if a branch is of [`ChainOwner::Unknown`].
     pub has_unknown: bool,
 }
 
@@ -74,7 +74,7 @@ impl ChainClassifier {
         let tips = listing.chains.values().flat_map(|watched| watched.tips.values());
         for tip in tips.filter(|tip| now < tip.stale_at || maybe_active == Some(tip.object.chain)) {
             let name = tip.object.chain;
-            let end = tip.object.stretch();
+            let end = tip.object.range();
             let is_own_member = end.writer == probe.member_id;
             if is_own_member && own == Some(name) {
                 continue;
@@ -103,8 +103,8 @@ impl ChainClassifier {
     }
 
     fn owner(&mut self, cx: &Context, tip: Object, probe: &Probe) -> Result<ChainOwner, Error> {
-        let last = tip.stretch().last;
-        let key = (tip.chain, tip.stretch().writer);
+        let last = tip.range().last;
+        let key = (tip.chain, tip.range().writer);
         if tip.chain.cluster_id != probe.cluster_id || last.index > probe.commit {
             self.trusted.remove(&key);
             return Ok(ChainOwner::OtherCluster);

@@ -32,7 +32,7 @@ pub struct ElectionFacts<'a> {
     pub role: Role,
     pub member_id: u64,
     pub active: &'a ActiveWriters,
-    /// The rounds in a row, with this one, that have found a line whose last entry the member's log lacks.
+    /// The rounds in a row, with this one, that have found a branch whose last entry the member's log lacks.
     pub unsure_rounds: u64,
     pub foreign_writer: Option<&'a ForeignWriter>,
     pub now: Duration,
@@ -71,7 +71,7 @@ pub fn decide(facts: &ElectionFacts<'_>) -> Decision {
             // Another cluster's object is recent. The next rounds show whether that cluster still writes, or has just
             // been replaced by a restore.
             _ if active.has_foreign => Decision::Wait,
-            // A member that has just received a snapshot cannot find a line's last entry, but will find the next.
+            // A member that has just received a snapshot cannot find a branch's last entry, but will find the next.
             _ if unsure_rounds == 1 => Decision::Wait,
             _ => Decision::TakeOver { may_resume },
         },

@@ -1,8 +1,8 @@
-//! Chooses between continuing a line and beginning a chain, once no other host writes.
+//! Chooses between continuing a branch and beginning a chain, once no other host writes.
 //!
-//! A new writer continues a line if its member's log holds the last entry with the same index, term and request ID. The
-//! cluster ID proves nothing, since it can survive a restore. A new base at each restart would cost a snapshot, and leave
-//! a gap.
+//! A new writer continues a branch if its member's log holds the last entry with the same index, term and request ID.
+//! The cluster ID proves nothing, since it can survive a restore. A new base at each restart would cost a snapshot, and
+//! leave a gap.
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Lost, Tail};
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{catalog::HOLE, error::Error, format::name::Digest, moment::show, writer::context::Context};
 
-/// A host whose log lacks the end of a line leaves it to the others for this long. A new base would leave a gap.
+/// A host whose log lacks the end of a branch leaves it to the others for this long. A new base would leave a gap.
 const TAKEOVER_DELAY: SignedDuration = SignedDuration::from_secs(50);
 /// It also waits for this many rounds. After an outage of the store or of all hosts, the others have had no time yet.
 const TAKEOVER_ROUNDS: u32 = 3;
@@ -33,7 +33,7 @@ struct Deferral {
 }
 
 impl Takeover {
-    /// Continues the line that reaches furthest, if the member's log holds its end.
+    /// Continues the branch that reaches furthest, if the member's log holds its end.
     pub fn advise(&mut self, cx: &Context, listing: &mut Listing, may_resume: bool) -> Result<Advice, Error> {
         let end = cx.log.end()?;
         let probe = cx.member.probe()?;
@@ -44,8 +44,8 @@ impl Takeover {
         // Skip a chain whose base differs from the peers' data. Its predecessor may still be resumed, which leaves no
         // gap.
         let own = own.filter(|watched| !watched.chain.differs());
-        let lines = own.filter_map(|watched| Some((watched.chain.best_line()?, watched)));
-        let Some((known, watched)) = lines.max_by_key(|(line, _)| line.reach()) else {
+        let branches = own.filter_map(|watched| Some((watched.chain.best_branch()?, watched)));
+        let Some((known, watched)) = branches.max_by_key(|(branch, _)| branch.reach()) else {
             return Ok(Advice::StartChain);
         };
 
@@ -55,16 +55,15 @@ impl Takeover {
         }
 
         let chain = &watched.chain;
-        let Some(line) = chain
-            .best_line()
-            .filter(|line| !line.is_unsound && chain.lines().iter().all(|line| line.flaw.is_none()))
-        else {
+        let Some(branch) = chain.best_branch().filter(|branch| {
+            !branch.is_unsound && chain.branches().iter().all(|branch| branch.flaw.is_none())
+        }) else {
             cx.reports.on_gap(known.tip(), "the chain is damaged");
             return Ok(Advice::StartChain);
         };
 
-        let tip = line.tip();
-        let last = line.last();
+        let tip = branch.tip();
+        let last = branch.last();
         if last.until.duration_since(probe.time) > HOLE {
             log::warn!(
                 target: LOGGER, chain:% = tip.chain, time:% = show(last.until), writer:% = hex(last.writer);
@@ -80,14 +79,14 @@ impl Takeover {
             rounds < TAKEOVER_ROUNDS || probe.time.duration_since(last.until).abs() < TAKEOVER_DELAY;
 
         // Resume after the last object that ends with a request ID. Index and term alone can repeat after a restore.
-        let anchor = line.anchors().next();
-        let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
+        let anchor = branch.anchors().next();
+        let reason = match anchor.map(|anchor| (anchor, anchor.range().last)) {
             _ if tip.chain.key != cx.archive.keys.id() => "the keys have changed".to_owned(),
             Some((_, start)) if start.index > probe.commit => Lost::Diverged(start.index).to_string(),
             Some((anchor, start)) if may_resume => match Tail::after(&cx.log, start) {
                 Ok((tail, _)) => {
                     let resumption =
-                        Resumption { line: chain.line(anchor), tail, member_id: probe.member_id };
+                        Resumption { branch: chain.branch(anchor), tail, member_id: probe.member_id };
                     return Ok(Advice::ResumeChain(Box::new(resumption)));
                 }
                 Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_early => {

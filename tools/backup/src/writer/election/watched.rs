@@ -1,4 +1,4 @@
-//! A chain whose end is listed again and again, to learn which of its lines are being written.
+//! A chain whose end is listed again and again, to learn which of its branches are being written.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
     writer::context::Context,
 };
 
-/// A line without a new object for this long is stale. With two rounds, another host takes over within 45 s.
+/// A branch without a new object for this long is stale. With two rounds, another host takes over within 45 s.
 pub const WRITER_TIMEOUT: Duration = Duration::from_secs(20);
 /// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th round. Stores charge
 /// for listings.
@@ -27,7 +27,7 @@ pub struct WatchedChain {
     quiet: u32,
 }
 
-/// The last log object of a line.
+/// The last log object of a branch.
 #[derive(Clone, Copy)]
 pub struct Tip {
     pub object: Object,
@@ -42,7 +42,7 @@ impl WatchedChain {
         let chain = Chain::load(&cx.archive, name)?;
         // Only this first listing relies on the writer's clock. Later tips are timed from when they appear.
         let tip = |object: Object| {
-            let age = cx.host.now().duration_since(object.stretch().until).max(SignedDuration::ZERO);
+            let age = cx.host.now().duration_since(object.range().until).max(SignedDuration::ZERO);
             (
                 object.digest,
                 Tip {
@@ -55,7 +55,7 @@ impl WatchedChain {
         let tips: BTreeMap<Digest, Tip> = chain.tips().into_iter().map(tip).collect();
 
         let furthest =
-            tips.values().map(|tip| tip.object.stretch()).max_by_key(|end| (end.last.index, end.until));
+            tips.values().map(|tip| tip.object.range()).max_by_key(|end| (end.last.index, end.until));
         Ok(WatchedChain {
             chain,
             tips,
@@ -78,7 +78,7 @@ impl WatchedChain {
         Ok(())
     }
 
-    /// True if the chain is unfinished, and all its lines are stale. Its writer may still come back.
+    /// True if the chain is unfinished, and all its branches are stale. Its writer may still come back.
     pub fn seems_abandoned(&self, now: Duration) -> bool {
         self.chain.is_unfinished() && self.tips.values().all(|tip| now >= tip.stale_at)
     }
@@ -104,7 +104,7 @@ impl WatchedChain {
             );
         }
 
-        let time = self.tips.values().filter(|tip| tip.is_new).map(|tip| tip.object.stretch().until).min();
+        let time = self.tips.values().filter(|tip| tip.is_new).map(|tip| tip.object.range().until).min();
         match time {
             Some(time) => {
                 self.time = time;

@@ -1,5 +1,6 @@
-//! The objects of a line besides its log: first its notes, then the parts of the base, and then a hash of the live member every
-//! hour and at the end. The hourly hashes are compared with the peers' until the chain has a note with the result.
+//! The objects of a branch besides its log: first its notes, then the parts of the base, and then a hash of the live
+//! member every hour and at the end. The hourly hashes are compared with the peers' until the chain has a note with the
+//! result.
 
 use std::{collections::VecDeque, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
 
@@ -7,7 +8,7 @@ use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Base, Hash, Probe};
 
 use crate::{
-    catalog::Line,
+    catalog::LogBranch,
     error::Error,
     format::name::{ChainName, Kind, Note, Object},
     writer::{
@@ -63,18 +64,18 @@ impl Extras {
         Extras { base: Some(Parts { base: Arc::new(base), stored: 0, count }), ..Extras::default() }
     }
 
-    pub fn after(line: &Line, member_id: u64, cx: &Context) -> Extras {
-        let age = match line.hashes().last().map(|hash| hash.kind) {
+    pub fn after(branch: &LogBranch, member_id: u64, cx: &Context) -> Extras {
+        let age = match branch.hashes().last().map(|hash| hash.kind) {
             Some(Kind::Hash { time, .. }) => cx.host.now().duration_since(time).unsigned_abs(),
             _ => HASH_INTERVAL,
         };
         let hash_due = cx.host.uptime() + HASH_INTERVAL.saturating_sub(age);
 
         Extras {
-            base_bytes: line.base.iter().map(|part| part.stored_bytes).sum(),
+            base_bytes: branch.base.iter().map(|part| part.stored_bytes).sum(),
             hash_due,
-            is_base_foreign: line.first().writer != member_id,
-            noted: line.is_agreed.then_some(HashVerdict::Agreed),
+            is_base_foreign: branch.first().writer != member_id,
+            noted: branch.is_agreed.then_some(HashVerdict::Agreed),
             ..Extras::default()
         }
     }
@@ -83,7 +84,7 @@ impl Extras {
         self.notes.push_back(note);
     }
 
-    /// Asks for the hash at the line's last revision, in place of any that is on its way.
+    /// Asks for the hash at the branch's last revision, in place of any that is on its way.
     pub fn end(&mut self, cx: &Arc<Context>, revision: i64) {
         self.hash = None;
         self.is_ending = true;
@@ -104,7 +105,7 @@ impl Extras {
         self.is_ending && (self.asking.is_some() || self.hash.is_some() || !self.has_stored_all())
     }
 
-    /// True only once the note is stored, because the line may end at once.
+    /// True only once the note is stored, because the branch may end at once.
     pub fn is_base_outvoted(&self) -> bool {
         self.noted == Some(HashVerdict::Outvoted) && self.has_stored_all()
     }
@@ -202,7 +203,7 @@ impl Extras {
         let now = cx.host.uptime();
         if let Some(Probe { commit, .. }) = probe.copied() {
             match &mut self.hash {
-                // The line gets no further entries, but the probe shows that the hash is of this history.
+                // The branch gets no further entries, but the probe shows that the hash is of this history.
                 Some(pending) if self.is_ending => pending.index = Some(0),
                 Some(pending) => pending.index = pending.index.or(Some(commit)),
                 None if !self.is_ending && self.asking.is_none() && now >= self.hash_due => {
@@ -223,13 +224,13 @@ impl Extras {
         }
 
         let is_covered = |PendingHash { hash, index }: &mut PendingHash| {
-            hash.revision <= tip.stretch().revision
-                && index.is_some_and(|index| index <= tip.stretch().last.index)
+            hash.revision <= tip.range().revision
+                && index.is_some_and(|index| index <= tip.range().last.index)
         };
         if self.upload.is_idle()
             && let Some(PendingHash { hash, .. }) = self.hash.take_if(is_covered)
         {
-            let kind = Kind::Hash { time: tip.stretch().until, at: tip.digest };
+            let kind = Kind::Hash { time: tip.range().until, at: tip.digest };
             let content = serde_json::to_vec(&hash).expect("a hash has only numbers");
             self.upload.start(cx, tip.chain, kind, move || Ok(content.clone()));
         }

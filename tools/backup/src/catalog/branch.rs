@@ -5,14 +5,14 @@ use std::collections::HashSet;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    format::name::{ChainName, Digest, End, Kind, Object, Stretch},
+    format::name::{ChainName, Digest, End, Kind, LogRange, Object},
     moment::show,
 };
 
 /// Marks that are further apart than this leave a gap in time between them, unless nothing was written in it.
 pub const HOLE: SignedDuration = SignedDuration::from_secs(10);
 
-/// Why a line cannot be restored.
+/// Why a branch cannot be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// Without `was_complete`, the base may still be on its way, or its writer has stopped.
@@ -22,13 +22,13 @@ pub enum Flaw {
 }
 
 /// A chain's base, and one sequence of log objects in which each names the one before it. The last is the *tip*. A
-/// chain has several lines if two hosts have continued it at once.
+/// chain has several branches if two hosts have continued it at once.
 #[derive(Clone, Debug)]
-pub struct Line {
+pub struct LogBranch {
     pub base: Vec<Object>,
     /// Oldest first; never empty.
     pub logs: Vec<Object>,
-    /// The hashes and verifications of all lines of the chain.
+    /// The hashes and verifications of all branches of the chain.
     pub(super) proofs: Vec<Object>,
     pub flaw: Option<Flaw>,
     /// True if the chain was found to be damaged. A restore to a target before the damage may still succeed.
@@ -49,34 +49,34 @@ pub struct Span {
     pub cluster_id: u64,
 }
 
-impl Line {
+impl LogBranch {
     pub fn chain(&self) -> ChainName {
         self.logs[0].chain
     }
 
-    pub fn first(&self) -> Stretch {
-        self.logs[0].stretch()
+    pub fn first(&self) -> LogRange {
+        self.logs[0].range()
     }
 
     pub fn tip(&self) -> Object {
         self.logs[self.logs.len() - 1]
     }
 
-    pub fn last(&self) -> Stretch {
-        self.tip().stretch()
+    pub fn last(&self) -> LogRange {
+        self.tip().range()
     }
 
-    /// Orders lines by how recent their end is.
+    /// Orders branches by how recent their end is.
     pub fn reach(&self) -> End {
         End { time: self.last().until.max(self.chain().started), index: self.last().last.index }
     }
 
     /// The log objects that end with a request ID, newest first. Only such an entry tells two histories apart.
     pub fn anchors(&self) -> impl Iterator<Item = Object> {
-        self.logs.iter().rev().filter(|log| log.stretch().last.request != 0).copied()
+        self.logs.iter().rev().filter(|log| log.range().last.request != 0).copied()
     }
 
-    /// Returns the hashes that this line must reproduce, oldest first.
+    /// Returns the hashes that this branch must reproduce, oldest first.
     pub fn hashes(&self) -> Vec<Object> {
         let own: HashSet<Digest> = self.logs.iter().map(|log| log.digest).collect();
         let is_own = |note: &&Object| matches!(note.kind, Kind::Hash { at, .. } if own.contains(&at));
@@ -91,19 +91,19 @@ impl Line {
             .any(|note| matches!(note.kind, Kind::Verified { at, .. } if at == self.tip().digest))
     }
 
-    /// Shortens the line so that it ends with the first object for which `is_enough`.
-    pub fn cut(mut self, is_enough: impl Fn(Stretch) -> bool) -> Line {
-        if let Some(at) = self.logs.iter().position(|log| is_enough(log.stretch())) {
+    /// Shortens the branch so that it ends with the first object for which `is_enough`.
+    pub fn cut(mut self, is_enough: impl Fn(LogRange) -> bool) -> LogBranch {
+        if let Some(at) = self.logs.iter().position(|log| is_enough(log.range())) {
             self.logs.truncate(at + 1);
         }
         self
     }
 
-    /// Returns the line up to the object that holds `time`. A clock that was set makes a line's times jump.
-    pub fn up_to(&self, time: Timestamp) -> Option<Line> {
+    /// Returns the branch up to the object that holds `time`. A clock that was set makes a branch's times jump.
+    pub fn up_to(&self, time: Timestamp) -> Option<LogBranch> {
         let holds = |at: &usize, is_pause_allowed: bool| {
-            let before = self.logs[at.saturating_sub(1)].stretch();
-            let own = self.logs[*at].stretch();
+            let before = self.logs[at.saturating_sub(1)].range();
+            let own = self.logs[*at].range();
             let is_joined = is_adjacent(before, own) || is_pause_allowed && is_pause(before, own);
             let from = if is_joined { before.until.min(own.from) } else { own.from };
             (from..=own.until).contains(&time)
@@ -111,14 +111,14 @@ impl Line {
 
         let find = |is_pause_allowed| (0..self.logs.len()).find(|at| holds(at, is_pause_allowed));
         let at = find(false).or_else(|| find(true))?;
-        Some(Line { logs: self.logs[..=at].to_vec(), ..self.clone() })
+        Some(LogBranch { logs: self.logs[..=at].to_vec(), ..self.clone() })
     }
 
     pub fn spans(&self) -> Vec<Span> {
         let mut spans = Vec::<Span>::new();
         let mut before = self.first();
-        for own in self.logs.iter().map(Object::stretch) {
-            let Stretch { from, until, revision: last_revision, .. } = own;
+        for own in self.logs.iter().map(Object::range) {
+            let LogRange { from, until, revision: last_revision, .. } = own;
             match spans.last_mut() {
                 Some(span) if is_adjacent(before, own) || is_pause(before, own) => {
                     span.until = span.until.max(until);
@@ -142,28 +142,28 @@ impl Line {
             Flaw::NoPart { part, was_complete: true } => format!("{chain}/base-{part:06}-… is missing"),
             Flaw::NoPart { part, .. } => format!("{chain}/base-{part:06}-… is missing, or was never written"),
             Flaw::NoPredecessor => {
-                let Stretch { from, previous, .. } = self.first();
+                let LogRange { from, previous, .. } = self.first();
                 format!("{chain}/log-…-{previous}.zst… is missing; it comes just before {}", show(from))
             }
         }
     }
 }
 
-fn is_adjacent(before: Stretch, after: Stretch) -> bool {
+fn is_adjacent(before: LogRange, after: LogRange) -> bool {
     after.from.duration_since(before.until).abs() <= HOLE
 }
 
 /// True if time has passed between two objects, but no entry.
-fn is_pause(before: Stretch, after: Stretch) -> bool {
+fn is_pause(before: LogRange, after: LogRange) -> bool {
     before.until <= after.from && before.last.index == after.last.index
 }
 
-/// Returns the spans of all restorable lines, oldest first, with those joined that continue each other.
-pub fn spans<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Span> {
-    let mut all: Vec<Span> = lines
+/// Returns the spans of all restorable branches, oldest first, with those joined that continue each other.
+pub fn spans<'a>(branches: impl IntoIterator<Item = &'a LogBranch>) -> Vec<Span> {
+    let mut all: Vec<Span> = branches
         .into_iter()
-        .filter(|line| line.flaw.is_none() && !line.is_unsound)
-        .flat_map(Line::spans)
+        .filter(|branch| branch.flaw.is_none() && !branch.is_unsound)
+        .flat_map(LogBranch::spans)
         .collect();
     all.sort_by_key(|span| (span.from, span.until));
 
