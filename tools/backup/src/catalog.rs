@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 
 pub use branch::{Flaw, HOLE, LogBranch, Span, spans};
 pub use choice::{Target, choose, is_only_newest};
-pub use history::{Era, Relation, eras, histories};
+pub use history::{Relation, Timeline, histories, timelines};
 
 use crate::{
     archive::Archive,

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Era, Flaw, HOLE, LogBranch, Span, histories},
+    catalog::{self, Chain, Flaw, HOLE, LogBranch, Span, Timeline, histories},
     error::Error,
     retention::last_chains,
 };
@@ -52,11 +52,13 @@ impl Inventory {
         let spans = catalog::spans(branches.iter().flatten());
 
         let mut histories = histories(&chains);
-        histories.retain(|history| !history.iter().all(Era::is_unfinished));
+        histories.retain(|history| !history.iter().all(Timeline::is_unfinished));
         let last: Vec<_> = histories.iter().flat_map(|history| last_chains(history)).collect();
 
         let summary = |(chain, branches): (&Chain, &Vec<LogBranch>)| {
-            let newer = histories.iter().position(|history| history.iter().any(|era| era.holds(chain.name)));
+            let newer = histories
+                .iter()
+                .position(|history| history.iter().any(|timeline| timeline.holds(chain.name)));
             summary(chain, branches, newer.map(|count| count + 1), last.contains(&chain.name))
         };
         let chains = chains.iter().zip(&branches).map(summary).collect();

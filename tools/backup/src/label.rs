@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    catalog::{Chain, Era, eras},
+    catalog::{Chain, Timeline, timelines},
     format::name::ChainName,
 };
 
@@ -18,7 +18,8 @@ pub struct Label {
     source: String,
     /// The number of log objects that each chain had then. Any of them may still be written.
     logs: BTreeMap<String, usize>,
-    /// The newest chain of each era. A label without this field has only the eight newest chains in `logs`.
+    /// The newest chain of each timeline. A label without this field has only the eight newest chains in `logs`.
+    /// The name is a stored JSON key.
     eras: Option<Vec<String>>,
     /// False if the operator may not have known of the store's other histories.
     pub is_choice: bool,
@@ -30,7 +31,7 @@ impl Label {
             source: source.to_string(),
             is_choice,
             logs: chains.iter().map(|chain| (chain.name.to_string(), chain.logs().count())).collect(),
-            eras: Some(eras(chains).iter().map(|era| era.newest().name.to_string()).collect()),
+            eras: Some(timelines(chains).iter().map(|timeline| timeline.newest().name.to_string()).collect()),
         }
     }
 
@@ -46,14 +47,15 @@ impl Label {
         ChainName::parse(&self.source)
     }
 
-    /// Chains that stand for the eras which the store had.
+    /// Chains that stand for the timelines which the store had.
     pub fn newest_chains(&self) -> impl Iterator<Item = ChainName> {
         let names = self.eras.clone().unwrap_or_else(|| self.logs.keys().cloned().collect());
         names.into_iter().filter_map(|name| ChainName::parse(&name))
     }
 
-    /// The log objects that an era has gained since the restore. They measure its running time, since clocks may be wrong.
-    pub fn logs_since(&self, era: &Era<'_>) -> usize {
+    /// The log objects that a timeline has gained since the restore. They measure its running time, since clocks may be
+    /// wrong.
+    pub fn logs_since(&self, timeline: &Timeline<'_>) -> usize {
         let oldest = self.logs.keys().next().and_then(|name| ChainName::parse(name));
         let gained = |chain: &&Chain| match (self.logs.get(&chain.name.to_string()), oldest) {
             (Some(count), _) => chain.logs().count().saturating_sub(*count),
@@ -63,7 +65,7 @@ impl Label {
             }
             (None, _) => chain.logs().count(),
         };
-        era.chains.iter().map(gained).sum()
+        timeline.chains.iter().map(gained).sum()
     }
 }
 

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, LogBranch, Target, choose, eras},
+    catalog::{Chain, LogBranch, Target, choose, timelines},
     error::Error,
     format::name::Object,
 };
@@ -80,8 +80,8 @@ fn hidden_damage(archive: &Archive, chains: &[Chain], tips: &[Object]) -> Option
     chains.iter().find(|chain| chain.name == chosen)?.describe_unsound()
 }
 
-/// Only their entries tell whether two branches of one era agree. If these are encrypted, the newest branch stands for
-/// its era.
+/// Only their entries tell whether two branches of one timeline agree. If these are encrypted, the newest branch stands
+/// for its timeline.
 fn latest_tips(archive: &Archive, chains: &[Chain]) -> Result<Vec<Object>, Error> {
     let mut tips: Vec<Object> = match choose(archive, chains, Target::Latest, "") {
         Ok(branch) => return Ok(vec![branch.tip()]),
@@ -94,9 +94,10 @@ fn latest_tips(archive: &Archive, chains: &[Chain]) -> Result<Vec<Object>, Error
     };
 
     tips.sort_by_key(|tip| Reverse(tip.range().until.max(tip.chain.started)));
-    let eras = eras(chains);
+    let timelines = timelines(chains);
     tips.dedup_by(|older, newer| {
-        older.chain.key.is_some() && eras.iter().any(|era| era.holds(older.chain) && era.holds(newer.chain))
+        older.chain.key.is_some()
+            && timelines.iter().any(|timeline| timeline.holds(older.chain) && timeline.holds(newer.chain))
     });
     Ok(tips)
 }

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, Era, HOLE, eras, histories},
+    catalog::{Chain, HOLE, Timeline, histories, timelines},
     error::Error,
     format::name::{ChainName, Kind, Note},
 };
@@ -22,9 +22,10 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Returns the chains to delete, oldest first. `history` has the newest era first.
-    pub fn expired(&self, history: &[Era<'_>], now: Timestamp) -> Vec<ChainName> {
-        let chains: Vec<&Chain> = history.iter().flat_map(|era| era.chains.iter().rev().copied()).collect();
+    /// Returns the chains to delete, oldest first. `history` has the newest timeline first.
+    pub fn expired(&self, history: &[Timeline<'_>], now: Timestamp) -> Vec<ChainName> {
+        let chains: Vec<&Chain> =
+            history.iter().flat_map(|timeline| timeline.chains.iter().rev().copied()).collect();
         let restorable: Vec<&Chain> = chains.iter().copied().filter(|chain| chain.is_restorable()).collect();
         let verified = restorable.iter().find(|chain| chain.verified().is_some());
         let mut kept = last_chains(history);
@@ -37,8 +38,8 @@ impl Retention {
 
     /// True if the history was silent for longer than chains are kept, and has been written for less than `length` since.
     /// All its older chains would expire at once, and the cause may be a clock.
-    pub fn follows_gap(&self, history: &[Era<'_>], now: Timestamp, length: SignedDuration) -> bool {
-        let logs = history.iter().flat_map(|era| &era.chains).flat_map(|chain| chain.logs());
+    pub fn follows_gap(&self, history: &[Timeline<'_>], now: Timestamp, length: SignedDuration) -> bool {
+        let logs = history.iter().flat_map(|timeline| &timeline.chains).flat_map(|chain| chain.logs());
         let mut times: Vec<Timestamp> =
             logs.map(|log| log.range().until).filter(|time| *time < now).chain([now]).collect();
         times.sort_unstable();
@@ -53,11 +54,11 @@ impl Retention {
 }
 
 /// The chains that may hold the newest state of a history, which no setting deletes: those that no newer, restorable chain has overtaken.
-pub fn last_chains(history: &[Era<'_>]) -> Vec<ChainName> {
+pub fn last_chains(history: &[Timeline<'_>]) -> Vec<ChainName> {
     let mut last = Vec::new();
-    for era in history {
+    for timeline in history {
         let mut reached = None;
-        for chain in era.chains.iter().rev().filter(|chain| chain.base().is_ok()) {
+        for chain in timeline.chains.iter().rev().filter(|chain| chain.base().is_ok()) {
             if reached < Some(chain.end().index) {
                 last.push(chain.name);
             }
@@ -89,9 +90,11 @@ pub fn check_other_chain_remains(
     }
 
     let histories = histories(chains);
-    let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
-    for remaining in
-        eras.flat_map(|era| era.chains.iter().rev()).filter(|chain| !expired.contains(&chain.name))
+    let timelines =
+        histories.iter().filter(|history| history.iter().any(|timeline| timeline.holds(name))).flatten();
+    for remaining in timelines
+        .flat_map(|timeline| timeline.chains.iter().rev())
+        .filter(|chain| !expired.contains(&chain.name))
     {
         if Chain::load(archive, remaining.name)?.is_restorable() {
             return Ok(());
@@ -128,12 +131,14 @@ pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Re
 /// Two chains may be linked only through the notes of `to_delete`. Returns the notes that keep such links after its
 /// deletion, each with the chain that must get it.
 fn relinking_notes(chains: &[Chain], to_delete: ChainName) -> Vec<(ChainName, Note)> {
-    let before = eras(chains);
-    let after = eras(chains.iter().filter(|chain| chain.name != to_delete));
-    let split = before.iter().find(|era| era.holds(to_delete)).expect("each chain has an era");
-    // Only the deleted chain's era changes.
-    let after: Vec<_> =
-        after.iter().map(|era| (era, split.holds(era.newest().name).then_some(split))).collect();
+    let before = timelines(chains);
+    let after = timelines(chains.iter().filter(|chain| chain.name != to_delete));
+    let split = before.iter().find(|timeline| timeline.holds(to_delete)).expect("each chain has a timeline");
+    // Only the deleted chain's timeline changes.
+    let after: Vec<_> = after
+        .iter()
+        .map(|timeline| (timeline, split.holds(timeline.newest().name).then_some(split)))
+        .collect();
 
     let mut notes = Vec::new();
     for (at, (remaining, remaining_was)) in after.iter().enumerate() {
@@ -188,7 +193,7 @@ mod tests {
         let chains: Vec<Chain> = (0..).zip(letters.chars()).map(chain).collect();
         let retention = Retention { age: SignedDuration::from_hours(24 * days), count };
         retention
-            .expired(&eras(&chains), day(chains.len() as u32 - 1))
+            .expired(&timelines(&chains), day(chains.len() as u32 - 1))
             .iter()
             .map(|name| name.random)
             .collect()

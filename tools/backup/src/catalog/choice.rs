@@ -2,12 +2,12 @@
 //!
 //! A restored cluster repeats the revisions of its source, and two clusters may write to one store. So several branches
 //! that hold the target must agree on an entry, which by raft's rules makes all entries before it equal. The latest state
-//! is that of the newest era, if that is known to continue or replace all others.
+//! is that of the newest timeline, if that is known to continue or replace all others.
 
 use follow::Position;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Chain, Era, Flaw, HOLE, LogBranch, Relation, eras, histories, spans};
+use super::{Chain, Flaw, HOLE, LogBranch, Relation, Timeline, histories, spans, timelines};
 use crate::{archive::Archive, candidate::Candidate, error::Error, format::name::ChainName, moment::show};
 
 /// Branches that end within this time of the newest may all be the latest. A writer takes less to stand down.
@@ -39,10 +39,11 @@ pub fn choose(
     }
 
     let mut branches = select(chains, selector)?;
-    let eras = eras(chains);
+    let timelines = timelines(chains);
     if target == Target::Latest && selector.is_empty() {
-        let present = present_eras(archive, &eras).ok_or_else(|| offer_histories(archive, chains))?;
-        branches.retain(|branch| present.iter().any(|era| era.holds(branch.chain())));
+        let present =
+            present_timelines(archive, &timelines).ok_or_else(|| offer_histories(archive, chains))?;
+        branches.retain(|branch| present.iter().any(|timeline| timeline.holds(branch.chain())));
     }
 
     let sound = branches.iter().filter(|branch| branch.flaw.is_none());
@@ -79,8 +80,9 @@ pub fn choose(
 
     let Some(best) = holders.pop() else { return Err(outside(&branches, target)) };
     for other in &holders {
-        let is_one_era = eras.iter().any(|era| era.holds(best.chain()) && era.holds(other.chain()));
-        if !is_one_history(archive, [&best, other], is_one_era)? {
+        let is_one_timeline =
+            timelines.iter().any(|timeline| timeline.holds(best.chain()) && timeline.holds(other.chain()));
+        if !is_one_history(archive, [&best, other], is_one_timeline)? {
             return Err(ambiguous([other, &best]));
         }
     }
@@ -89,8 +91,9 @@ pub fn choose(
 
 /// True if `chain` is of the newest history, and that is not known to continue the others. It may then be an emptied cluster's.
 pub fn is_only_newest(archive: &Archive, chains: &[Chain], chain: ChainName) -> bool {
-    let newest = histories(chains).into_iter().find(|history| !history.iter().all(Era::is_unfinished));
-    newest.iter().flatten().any(|era| era.holds(chain)) && present_eras(archive, &eras(chains)).is_none()
+    let newest = histories(chains).into_iter().find(|history| !history.iter().all(Timeline::is_unfinished));
+    newest.iter().flatten().any(|timeline| timeline.holds(chain))
+        && present_timelines(archive, &timelines(chains)).is_none()
 }
 
 fn select(chains: &[Chain], selector: &str) -> Result<Vec<LogBranch>, Error> {
@@ -109,14 +112,15 @@ fn select(chains: &[Chain], selector: &str) -> Result<Vec<LogBranch>, Error> {
     }
 }
 
-/// Returns the newest era, those that share an entry with it, and the unfinished ones. Returns `None` if another remains that
-/// no restore has replaced.
-fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Era<'a>>> {
-    let (unfinished, mut others): (Vec<_>, Vec<_>) = eras.iter().partition(|era| era.is_unfinished());
-    let mut present: Vec<&Era<'_>> = others.pop().into_iter().collect();
+/// Returns the newest timeline, those that share an entry with it, and the unfinished ones. Returns `None` if another
+/// remains that no restore has replaced.
+fn present_timelines<'a>(archive: &Archive, timelines: &'a [Timeline<'a>]) -> Option<Vec<&'a Timeline<'a>>> {
+    let (unfinished, mut others): (Vec<_>, Vec<_>) =
+        timelines.iter().partition(|timeline| timeline.is_unfinished());
+    let mut present: Vec<&Timeline<'_>> = others.pop().into_iter().collect();
 
     // Hosts that begin at once, or that may not list the store, have no notes of each other.
-    let overlaps = |one: &Era<'_>, other: &Era<'_>| {
+    let overlaps = |one: &Timeline<'_>, other: &Timeline<'_>| {
         let branches = other.branches();
         one.branches()
             .iter()
@@ -124,9 +128,9 @@ fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Er
     };
 
     let mut next = 0;
-    while let Some(era) = present.get(next).copied() {
-        others.retain(|other| era.relation(other) == Relation::Unknown);
-        present.extend(others.extract_if(.., |other| overlaps(era, other)));
+    while let Some(timeline) = present.get(next).copied() {
+        others.retain(|other| timeline.relation(other) == Relation::Unknown);
+        present.extend(others.extract_if(.., |other| overlaps(timeline, other)));
         next += 1;
     }
 
@@ -136,7 +140,9 @@ fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Er
 fn offer_histories(archive: &Archive, chains: &[Chain]) -> Error {
     let mut candidates = Vec::new();
     for history in histories(chains) {
-        let Some(branches) = history.iter().find(|era| !era.is_unfinished()).map(Era::branches) else {
+        let Some(branches) =
+            history.iter().find(|timeline| !timeline.is_unfinished()).map(Timeline::branches)
+        else {
             continue;
         };
         match latest(archive, &branches) {
@@ -226,7 +232,11 @@ fn extends(archive: &Archive, short: &LogBranch, long: &LogBranch) -> bool {
     short.chain().cluster_id == long.chain().cluster_id && has(short.last().last) && is_anchored()
 }
 
-fn is_one_history(archive: &Archive, mut branches: [&LogBranch; 2], is_one_era: bool) -> Result<bool, Error> {
+fn is_one_history(
+    archive: &Archive,
+    mut branches: [&LogBranch; 2],
+    is_one_timeline: bool,
+) -> Result<bool, Error> {
     branches.sort_by_key(|branch| branch.last().last.index);
     let [short, long] = branches;
     let end = short.last();
@@ -237,7 +247,7 @@ fn is_one_history(archive: &Archive, mut branches: [&LogBranch; 2], is_one_era: 
 
     // Without a common entry, one must have begun where the other has ended.
     let is_adjacent =
-        is_one_era && end.revision <= start.revision && end.until.duration_since(start.from) <= HOLE;
+        is_one_timeline && end.revision <= start.revision && end.until.duration_since(start.from) <= HOLE;
     Ok(has_entry(archive, long, end.last)?.unwrap_or(is_adjacent))
 }
 

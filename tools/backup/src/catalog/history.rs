@@ -1,9 +1,11 @@
 //! Groups the chains of a store by whose data they hold.
 //!
-//! An *era* is the chains of one cluster between two restores. A *history* is an era together with those from which it was restored.
-//! Cluster IDs cannot tell them apart, since an emptied cluster has the old ID and a restored one a new ID. So writers leave notes.
+//! As in PostgreSQL, each restore begins a new *timeline*: the chains of one cluster until the next restore. A
+//! *history* is a timeline together with those from which it was restored. Cluster IDs cannot tell them apart, since an
+//! emptied cluster has the old ID and a restored one a new ID. So writers leave notes.
 //!
-//! An era that goes on after another has replaced it is a history of its own again: the restore has made a second cluster.
+//! A timeline that goes on after another has replaced it is a history of its own again: the restore has made a second
+//! cluster.
 //!
 //! Without a note that joins two chains, neither is deleted for the other, and the operator chooses between them. Notes
 //! only add names, so they need no new version of the format. Chains of builds without notes are joined on weaker
@@ -16,7 +18,7 @@ use crate::format::name::{ChainName, End, Kind, LogRange, Note};
 
 /// The chains of one cluster between two restores.
 #[derive(Clone, Debug)]
-pub struct Era<'a> {
+pub struct Timeline<'a> {
     /// Oldest first; never empty.
     pub chains: Vec<&'a Chain>,
     pub end: End,
@@ -25,18 +27,18 @@ pub struct Era<'a> {
     notes: BTreeSet<Note>,
 }
 
-/// How an era relates to an older one, from the weakest link to the strongest.
+/// How a timeline relates to an older one, from the weakest link to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Relation {
     Unknown,
-    /// The other era had ended when an operator restored this one from another history.
+    /// The other timeline had ended when an operator restored this one from another history.
     Passes,
-    /// This era was restored from the other's history.
+    /// This timeline was restored from the other's history.
     Restores,
     Same,
 }
 
-impl<'a> Era<'a> {
+impl<'a> Timeline<'a> {
     pub fn newest(&self) -> &'a Chain {
         self.chains[self.chains.len() - 1]
     }
@@ -53,7 +55,7 @@ impl<'a> Era<'a> {
         self.chains.iter().all(|chain| chain.is_unfinished())
     }
 
-    pub fn relation(&self, other: &Era<'_>) -> Relation {
+    pub fn relation(&self, other: &Timeline<'_>) -> Relation {
         if self.holds(other.newest().name) {
             return Relation::Same;
         }
@@ -75,7 +77,7 @@ impl<'a> Era<'a> {
         self.notes.iter().map(relation).max().unwrap_or(Relation::Unknown)
     }
 
-    /// The note that gives another era this relation to this one.
+    /// The note that gives another timeline this relation to this one.
     pub fn note_for(&self, relation: Relation) -> Option<Note> {
         let token = self.newest().name.token();
         match relation {
@@ -85,8 +87,9 @@ impl<'a> Era<'a> {
         }
     }
 
-    /// Leaves the chains unsorted. The smaller era is the one that is copied, since an era may have thousands of chains.
-    fn absorb(&mut self, mut other: Era<'a>) {
+    /// Leaves the chains unsorted. The smaller timeline is the one that is copied, since a timeline may have thousands
+    /// of chains.
+    fn absorb(&mut self, mut other: Timeline<'a>) {
         if self.chains.len() < other.chains.len() {
             std::mem::swap(self, &mut other);
         }
@@ -99,10 +102,10 @@ impl<'a> Era<'a> {
     }
 }
 
-/// Returns the eras in the order of their ends.
-pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
+/// Returns the timelines in the order of their ends.
+pub fn timelines<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Timeline<'a>> {
     let chains: Vec<(&Chain, End)> = chains.into_iter().map(|chain| (chain, chain.end())).collect();
-    let mut eras: Vec<Era<'a>> = Vec::new();
+    let mut timelines: Vec<Timeline<'a>> = Vec::new();
     for (chain, end) in chains.iter().copied() {
         let notes: BTreeSet<Note> = chain.notes().collect();
         let followed =
@@ -122,20 +125,20 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
             tokens.extend(chains.iter().filter(is_parent).map(|(other, _)| other.name.token()));
         }
 
-        let mut era = Era { chains: vec![chain], end, tokens, notes };
-        let joined: Vec<Era<'a>> =
-            eras.extract_if(.., |other| !other.tokens.is_disjoint(&era.tokens)).collect();
+        let mut timeline = Timeline { chains: vec![chain], end, tokens, notes };
+        let joined: Vec<Timeline<'a>> =
+            timelines.extract_if(.., |other| !other.tokens.is_disjoint(&timeline.tokens)).collect();
         for other in joined {
-            era.absorb(other);
+            timeline.absorb(other);
         }
-        eras.push(era);
+        timelines.push(timeline);
     }
 
-    for era in &mut eras {
-        era.chains.sort_by_key(|chain| chain.name);
+    for timeline in &mut timelines {
+        timeline.chains.sort_by_key(|chain| chain.name);
     }
-    eras.sort_by_key(|era| era.end);
-    eras
+    timelines.sort_by_key(|timeline| timeline.end);
+    timelines
 }
 
 /// True for a chain of an earlier build, which left no notes. A chain may get log objects before its notes, but nothing else.
@@ -161,16 +164,16 @@ fn passes_through(chain: &Chain, base: LogRange) -> bool {
         && later.is_none_or(|log| is_before(base, log))
 }
 
-/// Returns the histories, and the eras within each, with the newest first.
-pub fn histories<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Vec<Era<'a>>> {
-    let mut histories: Vec<Vec<Era<'a>>> = Vec::new();
-    for era in eras(chains).into_iter().rev() {
+/// Returns the histories, and the timelines within each, with the newest first.
+pub fn histories<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Vec<Timeline<'a>>> {
+    let mut histories: Vec<Vec<Timeline<'a>>> = Vec::new();
+    for timeline in timelines(chains).into_iter().rev() {
         match histories
             .iter_mut()
-            .find(|history| history.iter().any(|newer| newer.relation(&era) == Relation::Restores))
+            .find(|history| history.iter().any(|newer| newer.relation(&timeline) == Relation::Restores))
         {
-            Some(history) => history.push(era),
-            None => histories.push(vec![era]),
+            Some(history) => history.push(timeline),
+            None => histories.push(vec![timeline]),
         }
     }
     histories

@@ -110,8 +110,11 @@ fn select(selection: &Selection<'_>, chains: &[Chain], now: Timestamp) -> Result
         Selection::History(text) => {
             let name = named("history", text)?;
             let histories = histories(chains);
-            let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
-            Ok(eras.flat_map(|era| &era.chains).map(|chain| chain.name).collect())
+            let timelines = histories
+                .iter()
+                .filter(|history| history.iter().any(|timeline| timeline.holds(name)))
+                .flatten();
+            Ok(timelines.flat_map(|timeline| &timeline.chains).map(|chain| chain.name).collect())
         }
         Selection::Expired(rule) => {
             let Some(retention) = rule.resolve()? else { return Ok(Vec::new()) };

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::options::StoreOptions;
 use crate::{
     candidate::age,
-    catalog::{Chain, eras},
+    catalog::{Chain, timelines},
     error::Error,
     format::name::Note,
 };
@@ -16,15 +16,15 @@ pub fn run(store: &StoreOptions<'_>) -> Outcome {
     let now = Timestamp::now();
     let chains = Chain::load_all(&archive)?;
 
-    let era = eras(&chains)
+    let timeline = timelines(&chains)
         .into_iter()
-        .rfind(|era| !era.is_unfinished())
+        .rfind(|timeline| !timeline.is_unfinished())
         .ok_or(Error::Target("the store holds no backup".into()))?;
-    let present = era
+    let present = timeline
         .chains
         .iter()
         .min_by_key(|chain| (chain.is_unfinished(), now.duration_since(chain.until()).abs()))
-        .expect("an era has a chain");
+        .expect("a timeline has a chain");
 
     archive.note(present.name, Note::BaseWanted(now))?;
     write_line(&format!(

@@ -113,7 +113,8 @@ pub enum Note {
     Traced,
     /// Both chains are of one cluster, without a restore between them.
     Follows(u64),
-    /// The cluster was restored after the era of that chain had reached `end`. With `is_source`, it was restored from that era's history.
+    /// The cluster was restored after the timeline of that chain had reached `end`. With `is_source`, it was restored
+    /// from that timeline's history.
     Replaces { token: u64, end: End, is_source: bool },
     /// A member with this data directory is in the cluster. For another host, its running process stands for the directory.
     Directory(u64),

@@ -6,7 +6,7 @@ use cobra::{complain, exit::Failure, flag::Flags};
 use follow::{Interrupt, Scratch};
 
 use crate::{
-    catalog::{Chain, LogBranch, Target, eras, is_only_newest},
+    catalog::{Chain, LogBranch, Target, is_only_newest, timelines},
     error::Error,
     label::Label,
     replay::Replayed,
@@ -95,8 +95,11 @@ impl Source {
     pub fn rebuild_intact_part(&self, wanted: Wanted<'_>) -> Result<(Option<Rebuilt>, u64), Error> {
         let all = Chain::load_all(&self.archive)?;
         let named = |chain: &&Chain| wanted.selector.split('/').next() == Some(&chain.name.to_string());
-        let mut chains: Vec<Chain> = match eras(&all).into_iter().rfind(|era| !era.is_unfinished()) {
-            Some(era) if wanted.selector.is_empty() => era.chains.into_iter().cloned().collect(),
+        let mut chains: Vec<Chain> = match timelines(&all)
+            .into_iter()
+            .rfind(|timeline| !timeline.is_unfinished())
+        {
+            Some(timeline) if wanted.selector.is_empty() => timeline.chains.into_iter().cloned().collect(),
             _ => all.iter().filter(named).cloned().collect(),
         };
         let unfinished = all.iter().filter(|chain| wanted.selector.is_empty() && chain.is_unfinished());

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::memory::Memory;
 use crate::{
     archive::Archive,
-    catalog::{Chain, eras, histories},
+    catalog::{Chain, histories, timelines},
     format::name::{ChainName, Digest, Kind, LogRange, Note, Object},
     retention::{Retention, delete, last_chains},
 };
@@ -32,7 +32,7 @@ fn chain(second: i64, index: u64, note: Note) -> Chain {
 fn a_chain_is_overtaken_by_a_newer_one_that_ends_at_the_same_entry() {
     for (index, last) in [(6, 2), (7, 1)] {
         let chains = [chain(0, 7, Note::Follows(0)), chain(1000, index, Note::Follows(0))];
-        assert_eq!(last_chains(&eras(&chains)).len(), last, "{index}");
+        assert_eq!(last_chains(&timelines(&chains)).len(), last, "{index}");
     }
 }
 
@@ -41,7 +41,7 @@ fn a_gap_counts_until_the_history_has_been_written_for_the_whole_length_after_it
     let chains = [0, 5, 1005, 1010].map(|second| chain(second, 7, Note::Follows(0)));
     let follows_gap = |age_s, now| {
         let retention = Retention { age: SignedDuration::from_secs(age_s), count: 1 };
-        retention.follows_gap(&eras(&chains), at(now), SignedDuration::from_secs(8))
+        retention.follows_gap(&timelines(&chains), at(now), SignedDuration::from_secs(8))
     };
     assert!(follows_gap(999, 1012));
     assert!(!follows_gap(999, 1013));

@@ -137,14 +137,15 @@ struct Verifiable {
 
 /// Returns the tips to verify, newest first. A chain is verified once it has a hash, and again when it has ended.
 fn unverified(chains: &[Chain], tip: Object) -> Vec<Object> {
-    let history =
-        histories(chains).into_iter().find(|history| history.iter().any(|era| era.holds(tip.chain)));
+    let history = histories(chains)
+        .into_iter()
+        .find(|history| history.iter().any(|timeline| timeline.holds(tip.chain)));
 
     let mut candidates = Vec::new();
     for chain in history
         .into_iter()
         .flatten()
-        .flat_map(|era| era.chains)
+        .flat_map(|timeline| timeline.chains)
         .filter(|chain| chain.name.key == tip.chain.key)
     {
         let is_own = chain.name == tip.chain;
