@@ -11,7 +11,7 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 
-pub use branch::{Flaw, HOLE, LogBranch, Span, spans};
+pub use branch::{Flaw, LogBranch, MARK_GAP_MAX, Span, spans};
 pub use choice::{Target, choose, is_only_newest};
 pub use history::{Relation, Timeline, histories, timelines};
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Flaw, HOLE, LogBranch, Span, Timeline, histories},
+    catalog::{self, Chain, Flaw, LogBranch, MARK_GAP_MAX, Span, Timeline, histories},
     error::Error,
     retention::last_chains,
 };
@@ -75,7 +75,7 @@ impl Inventory {
 /// Writers that start together begin a chain each, and all but one stop after their base. That interrupts no backup.
 fn is_false_start(before: &Span, next: &Span) -> bool {
     before.from == before.until
-        && next.from.duration_since(before.until) <= HOLE
+        && next.from.duration_since(before.until) <= MARK_GAP_MAX
         && before.cluster_id == next.cluster_id
         && before.last_revision <= next.first_revision
 }

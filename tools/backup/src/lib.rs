@@ -4,6 +4,9 @@
 //! path from the first to a last one is a *branch*. Objects never change, and no two have the same name, so writers
 //! need no lock: two that continue one chain at once only make two branches.
 //!
+//! A *mark* ties a log index to a time. A *note* is an object whose name states a fact about its chain, such as which
+//! chain it continues.
+//!
 //! The backup ships the log and not watch events, because entries hold leases and users too, and the state machine replays
 //! them without a clock. Names hold the metadata and a digest of the content. So a host needs no local state, and a second
 //! writer only costs space.

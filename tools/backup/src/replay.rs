@@ -14,7 +14,7 @@ use crate::{
     error::Error,
     format::{
         name::{ChainName, Object},
-        payload::{Mark, Payload, hex},
+        payload::{Payload, TimeMark, hex},
     },
 };
 
@@ -57,7 +57,7 @@ impl Replay<'_> {
         let mut comparisons = Comparisons::load(self.archive, self.hashes)?;
         let mut replica = self.base(scratch)?;
         let first_index = replica.index();
-        let mut time = mark.map(Mark::time);
+        let mut time = mark.map(TimeMark::time);
         let mut progress = Progress::bytes("replaying the log", stored_bytes(&self.branch.logs));
 
         self.archive.read_each(&self.branch.logs, |object, content| {
@@ -118,7 +118,7 @@ impl Replay<'_> {
     }
 
     /// Finds the last mark at or before `time`. Objects without marks may lie between it and the branch's end.
-    fn mark_before(&self, time: Timestamp) -> Result<Mark, Error> {
+    fn mark_before(&self, time: Timestamp) -> Result<TimeMark, Error> {
         for object in self.branch.logs.iter().rev().filter(|log| log.range().from <= time) {
             if let Some(mark) =
                 self.archive.read_log(object)?.header.marks.iter().rfind(|mark| mark.time() <= time)
@@ -154,7 +154,7 @@ impl Replay<'_> {
 }
 
 /// Compares the replica with those of an object's marks that it has just reached, and removes them.
-fn check_revision(marks: &mut &[Mark], replica: &Replica, object: &Object) -> Result<(), Error> {
+fn check_revision(marks: &mut &[TimeMark], replica: &Replica, object: &Object) -> Result<(), Error> {
     let index = replica.index();
     let found = replica.revision();
     while let Some((mark, rest)) = marks.split_first().filter(|(mark, _)| mark.index <= index) {

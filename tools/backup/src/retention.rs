@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, HOLE, Timeline, histories, timelines},
+    catalog::{Chain, MARK_GAP_MAX, Timeline, histories, timelines},
     error::Error,
     format::name::{ChainName, Kind, Note},
 };
@@ -48,7 +48,7 @@ impl Retention {
             times.windows(2).map(|pair| pair[1].duration_since(pair[0])).collect();
         let gap = pauses.iter().rposition(|pause| *pause > self.age.max(IN_USE));
         gap.is_some_and(|gap| {
-            pauses[gap + 1..].iter().map(|pause| HOLE.min(*pause)).sum::<SignedDuration>() < length
+            pauses[gap + 1..].iter().map(|pause| MARK_GAP_MAX.min(*pause)).sum::<SignedDuration>() < length
         })
     }
 }

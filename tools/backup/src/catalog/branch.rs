@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Marks that are further apart than this leave a gap in time between them, unless nothing was written in it.
-pub const HOLE: SignedDuration = SignedDuration::from_secs(10);
+pub const MARK_GAP_MAX: SignedDuration = SignedDuration::from_secs(10);
 
 /// Why a branch cannot be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,7 +150,7 @@ impl LogBranch {
 }
 
 fn is_adjacent(before: LogRange, after: LogRange) -> bool {
-    after.from.duration_since(before.until).abs() <= HOLE
+    after.from.duration_since(before.until).abs() <= MARK_GAP_MAX
 }
 
 /// True if time has passed between two objects, but no entry.

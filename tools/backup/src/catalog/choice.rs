@@ -7,11 +7,11 @@
 use follow::Position;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Chain, Flaw, HOLE, LogBranch, Relation, Timeline, histories, spans, timelines};
+use super::{Chain, Flaw, LogBranch, MARK_GAP_MAX, Relation, Timeline, histories, spans, timelines};
 use crate::{archive::Archive, candidate::Candidate, error::Error, format::name::ChainName, moment::show};
 
 /// Branches that end within this time of the newest may all be the latest. A writer takes less to stand down.
-const RIVALRY: SignedDuration = SignedDuration::from_secs(60);
+const CONCURRENT_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 /// An error lists this many of the newest spans.
 const SPANS_SHOWN: usize = 10;
 
@@ -183,7 +183,7 @@ fn latest(archive: &Archive, branches: &[LogBranch]) -> Result<Vec<LogBranch>, E
     let is_newer = |(branch, flaw): &(&LogBranch, Flaw)| match flaw {
         // The previous chain goes on while a base is written, but its last object may be a moment older.
         Flaw::NoPart { was_complete: false, .. } => {
-            branch.last().until.duration_since(newest.reach().time) > HOLE
+            branch.last().until.duration_since(newest.reach().time) > MARK_GAP_MAX
         }
         _ => branch.reach() > newest.reach() || is_further(branch),
     };
@@ -204,7 +204,7 @@ fn latest(archive: &Archive, branches: &[LogBranch]) -> Result<Vec<LogBranch>, E
 
     let is_recent = |branch: &LogBranch| {
         branch.last().until >= newest.chain().started
-            && until.duration_since(branch.last().until).abs() <= RIVALRY
+            && until.duration_since(branch.last().until).abs() <= CONCURRENT_WINDOW
     };
     Ok(sound().filter(|branch| branch.tip() == newest.tip() || is_recent(branch)).cloned().collect())
 }
@@ -246,8 +246,9 @@ fn is_one_history(
     }
 
     // Without a common entry, one must have begun where the other has ended.
-    let is_adjacent =
-        is_one_timeline && end.revision <= start.revision && end.until.duration_since(start.from) <= HOLE;
+    let is_adjacent = is_one_timeline
+        && end.revision <= start.revision
+        && end.until.duration_since(start.from) <= MARK_GAP_MAX;
     Ok(has_entry(archive, long, end.last)?.unwrap_or(is_adjacent))
 }
 

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Chain, HOLE, LogBranch};
+use super::{Chain, LogBranch, MARK_GAP_MAX};
 use crate::format::name::{ChainName, End, Kind, LogRange, Note};
 
 /// The chains of one cluster between two restores.
@@ -119,7 +119,7 @@ pub fn timelines<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Timelin
             let is_parent = |(other, end): &&(&Chain, End)| {
                 other.name < chain.name
                     && other.name.cluster_id == chain.name.cluster_id
-                    && base.from.duration_since(end.time) <= HOLE
+                    && base.from.duration_since(end.time) <= MARK_GAP_MAX
                     && passes_through(other, base)
             };
             tokens.extend(chains.iter().filter(is_parent).map(|(other, _)| other.name.token()));
@@ -158,9 +158,10 @@ fn passes_through(chain: &Chain, base: LogRange) -> bool {
 
     let ranges = || chain.logs().map(|log| log.range());
     let earlier = ranges().filter(|log| log.until <= base.from).max_by_key(|log| (log.until, log.last));
-    let later = ranges().filter(|log| log.until.duration_since(base.from) > HOLE).min_by_key(|log| log.until);
+    let later =
+        ranges().filter(|log| log.until.duration_since(base.from) > MARK_GAP_MAX).min_by_key(|log| log.until);
 
-    earlier.is_some_and(|log| base.from.duration_since(log.until) <= HOLE && is_before(log, base))
+    earlier.is_some_and(|log| base.from.duration_since(log.until) <= MARK_GAP_MAX && is_before(log, base))
         && later.is_none_or(|log| is_before(base, log))
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Ties a log index to the clock: all entries up to `index` were committed before `time_ms`. Raft entries have no time
 /// of their own, so a restore to a time stops at a mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mark {
+pub struct TimeMark {
     /// Milliseconds since 1970, by the writer's clock.
     pub time_ms: i64,
     pub index: u64,
@@ -20,14 +20,14 @@ pub struct Mark {
     pub exact: bool,
 }
 
-impl Mark {
-    pub fn new(time: Timestamp, index: u64, revision: i64) -> Mark {
-        Mark { time_ms: time.as_millisecond(), index, revision, exact: false }
+impl TimeMark {
+    pub fn new(time: Timestamp, index: u64, revision: i64) -> TimeMark {
+        TimeMark { time_ms: time.as_millisecond(), index, revision, exact: false }
     }
 
-    pub fn of(probe: &Probe) -> Mark {
+    pub fn of(probe: &Probe) -> TimeMark {
         let exact = probe.applied.is_some_and(|applied| applied.index == probe.commit);
-        Mark { exact, ..Mark::new(probe.time, probe.commit, probe.revision) }
+        TimeMark { exact, ..TimeMark::new(probe.time, probe.commit, probe.revision) }
     }
 
     pub fn time(self) -> Timestamp {
@@ -38,7 +38,7 @@ impl Mark {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// Oldest first. The branch up to this object holds all their entries.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<TimeMark>,
     /// In a chain's first log object: the checksum at the end of the base snapshot, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_sha256: Option<String>,

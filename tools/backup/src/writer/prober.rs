@@ -5,7 +5,7 @@ use std::{collections::VecDeque, time::Duration};
 use follow::Probe;
 
 use super::{context::Context, election::WRITER_TIMEOUT, reports::Activity};
-use crate::format::payload::Mark;
+use crate::format::payload::TimeMark;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// A standby keeps this many marks, so that it can give times to the entries that it finds unshipped.
@@ -13,13 +13,13 @@ const MARKS_KEPT: usize = 3600;
 
 #[derive(Default)]
 pub struct Prober {
-    marks: VecDeque<Mark>,
+    marks: VecDeque<TimeMark>,
     due: Duration,
     last_success: Duration,
 }
 
 impl Prober {
-    pub fn marks(&self) -> &VecDeque<Mark> {
+    pub fn marks(&self) -> &VecDeque<TimeMark> {
         &self.marks
     }
 
@@ -52,7 +52,7 @@ impl Prober {
             self.marks.pop_front();
         }
         // A restart can go unnoticed, so these marks claim no revision.
-        self.marks.push_back(Mark::new(probe.time, probe.commit, 0));
+        self.marks.push_back(TimeMark::new(probe.time, probe.commit, 0));
         Some(probe)
     }
 }

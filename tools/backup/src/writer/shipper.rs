@@ -12,11 +12,11 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{ancestry::NewChain, context::Context, election::Resumption, reports::Activity, upload::Upload};
 use crate::{
-    catalog::HOLE,
+    catalog::MARK_GAP_MAX,
     error::Error,
     format::{
         name::{ChainName, Digest, Kind, LogRange, Note, Object},
-        payload::{Header, Mark, Payload, hex},
+        payload::{Header, Payload, TimeMark, hex},
     },
 };
 use extras::Extras;
@@ -49,7 +49,7 @@ pub struct Shipper {
     has_backlog: bool,
     stall: Option<Stall>,
     /// The marks that are in no log object yet, oldest first.
-    marks: VecDeque<Mark>,
+    marks: VecDeque<TimeMark>,
     /// The last log object that was sealed, which may not be stored yet.
     sealed: LogRange,
     ship_due: Duration,
@@ -77,7 +77,7 @@ pub struct Shipper {
 
 impl Shipper {
     /// Begins a chain.
-    pub fn start(cx: &Arc<Context>, new_chain: NewChain, marks: &VecDeque<Mark>) -> Shipper {
+    pub fn start(cx: &Arc<Context>, new_chain: NewChain, marks: &VecDeque<TimeMark>) -> Shipper {
         let NewChain { base, tail, started, notes } = new_chain;
         let cluster_id = base.origin.cluster_id;
         let writer = base.origin.member_id;
@@ -86,7 +86,7 @@ impl Shipper {
         let Base { time, revision, position: last, .. } = base;
         let root = LogRange { from: time, until: time, revision, last, writer, previous: Digest::NONE };
         let header = Header {
-            marks: vec![Mark::new(time, last.index, revision)],
+            marks: vec![TimeMark::new(time, last.index, revision)],
             base_sha256: Some(hex(&base.checksum)),
             ..Header::default()
         };
@@ -100,7 +100,7 @@ impl Shipper {
     }
 
     /// Continues a branch.
-    pub fn resume(cx: &Context, resumption: Resumption, marks: &VecDeque<Mark>) -> Shipper {
+    pub fn resume(cx: &Context, resumption: Resumption, marks: &VecDeque<TimeMark>) -> Shipper {
         let Resumption { branch, tail, member_id } = resumption;
         let shipper = Shipper::new(
             branch.chain(),
@@ -124,10 +124,10 @@ impl Shipper {
         member_id: u64,
         tail: Tail,
         sealed: LogRange,
-        marks: &VecDeque<Mark>,
+        marks: &VecDeque<TimeMark>,
         extras: Extras,
     ) -> Shipper {
-        let is_later = |mark: &&Mark| mark.index >= sealed.last.index && mark.time() > sealed.until;
+        let is_later = |mark: &&TimeMark| mark.index >= sealed.last.index && mark.time() > sealed.until;
         Shipper {
             chain,
             base_time: sealed.from,
@@ -311,7 +311,7 @@ impl Shipper {
 
         self.apply_checks = Some(probe.apply_checks);
         if self.closing.is_none() && self.marks.len() < MARKS_MAX {
-            self.marks.push_back(Mark::of(probe));
+            self.marks.push_back(TimeMark::of(probe));
         }
         Ok(())
     }
@@ -348,12 +348,12 @@ impl Shipper {
     fn seal(&mut self, cx: &Arc<Context>, is_full: bool) {
         let Some(apply_checks) = self.apply_checks else { return };
 
-        let mut marks = Vec::<Mark>::new();
+        let mut marks = Vec::<TimeMark>::new();
         let committed = self.tail.committed();
         while let Some(mark) = self.marks.front().filter(|mark| mark.index <= committed) {
             let pause =
                 marks.last().map_or(SignedDuration::ZERO, |last| mark.time().duration_since(last.time()));
-            if pause.is_negative() || pause > HOLE {
+            if pause.is_negative() || pause > MARK_GAP_MAX {
                 break;
             }
             marks.extend(self.marks.pop_front());

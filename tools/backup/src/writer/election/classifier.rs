@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::listing::{Listing, Scope};
 use crate::{
-    catalog::HOLE,
+    catalog::MARK_GAP_MAX,
     error::Error,
     format::name::{ChainName, Note, Object},
     writer::context::Context,
@@ -93,7 +93,7 @@ impl ChainClassifier {
                     let is_sound = chain.base().is_ok() && chain.unsound().is_none();
                     let is_linked = chain.notes().any(|note| matches!(note, Note::Follows(_)));
                     active.peers.push(PeerWriter { chain: name, member_id: end.writer, is_sound, is_linked });
-                    if is_sound && (tip.is_new || end.until.duration_since(probe.time) <= HOLE) {
+                    if is_sound && (tip.is_new || end.until.duration_since(probe.time) <= MARK_GAP_MAX) {
                         active.shipped = active.shipped.max(Some(end.until));
                     }
                 }

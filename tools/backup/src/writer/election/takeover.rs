@@ -13,7 +13,9 @@ use super::{
     advice::{Advice, Resumption},
     listing::Listing,
 };
-use crate::{catalog::HOLE, error::Error, format::name::Digest, moment::show, writer::context::Context};
+use crate::{
+    catalog::MARK_GAP_MAX, error::Error, format::name::Digest, moment::show, writer::context::Context,
+};
 
 /// A host whose log lacks the end of a branch leaves it to the others for this long. A new base would leave a gap.
 const TAKEOVER_DELAY: SignedDuration = SignedDuration::from_secs(50);
@@ -64,7 +66,7 @@ impl Takeover {
 
         let tip = branch.tip();
         let last = branch.last();
-        if last.until.duration_since(probe.time) > HOLE {
+        if last.until.duration_since(probe.time) > MARK_GAP_MAX {
             log::warn!(
                 target: LOGGER, chain:% = tip.chain, time:% = show(last.until), writer:% = hex(last.writer);
                 "skewed clock: the backup ends in this machine's future"
