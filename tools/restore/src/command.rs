@@ -14,9 +14,9 @@ use ctl::Session;
 use follow::flags::{WAL_DIR, WORK_DIR};
 
 use crate::{
-    dialogue::{Confirmation, bad_args},
-    first, join,
+    first_host, join,
     options::{Mode, Options, check_mode},
+    prompt::{Confirmation, bad_args},
     settings, unattended,
 };
 
@@ -107,7 +107,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         }
 
         match &options.mode {
-            Mode::Replace | Mode::Copy => first::run(host, &options, &session, &interrupt),
+            Mode::Replace | Mode::Copy => first_host::run(host, &options, &session, &interrupt),
             Mode::Join => join::run(host, &options, &session),
             Mode::Unattended(request) => unattended::run(&host, request, &options, &session, &interrupt),
         }

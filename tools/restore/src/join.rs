@@ -29,8 +29,8 @@ use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
 
 use crate::{
-    dialogue::{Confirmation, bad_args, confirm},
     options::Options,
+    prompt::{Confirmation, bad_args, confirm},
     stored,
 };
 
@@ -80,7 +80,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
             let own = Source::of_host(&host.directory)?;
             host.identify(&running::known_members(&own))?;
             Handle::current().block_on(host.check_stopped())?;
-            check_place(&host, &members)?;
+            check_peer_urls_free(&host, &members)?;
             cluster.check_endpoints()?;
             cluster.show_losses(&own)?;
 
@@ -92,7 +92,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
             if !confirm("Join?", options.confirmation)? {
                 return Ok(());
             }
-            cluster.take_in(&host, cluster_id)?
+            cluster.add_and_seed(&host, cluster_id)?
         }
     };
 
@@ -101,7 +101,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
 }
 
 /// Only a learner that has never run can be given new data. Any other member would forget what it has acknowledged.
-fn check_place(host: &Host, members: &[pb::Member]) -> Outcome {
+fn check_peer_urls_free(host: &Host, members: &[pb::Member]) -> Outcome {
     let has_address = |member: &&pb::Member| member.peer_ur_ls.iter().any(|url| host.peer_urls.contains(url));
     match members.iter().find(has_address) {
         Some(member) if !member.is_learner || !member.client_ur_ls.is_empty() => Err(refused(format!(
@@ -114,7 +114,7 @@ fn check_place(host: &Host, members: &[pb::Member]) -> Outcome {
     }
 }
 
-fn check_sound(facts: &Survivor) -> Outcome {
+fn check_not_corrupt(facts: &Survivor) -> Outcome {
     if facts.suspects.iter().all(|id| *id != 0 && facts.peer(*id).is_none()) {
         return Ok(());
     }
@@ -143,7 +143,7 @@ impl Cluster<'_> {
         for endpoint in &self.session.config.endpoints {
             let page = Handle::current().block_on(running::anonymous_page(self.session, endpoint, log::PATH));
             if let Some(facts) = page.ok().and_then(|page| serde_json::from_str(&page.body).ok()) {
-                check_sound(&facts)?;
+                check_not_corrupt(&facts)?;
             }
         }
         Ok(())
@@ -205,7 +205,7 @@ impl Cluster<'_> {
     }
 
     /// Adds the learner, and writes its data. Returns its ID.
-    fn take_in(&self, host: &Host, cluster_id: u64) -> Result<u64, Failure> {
+    fn add_and_seed(&self, host: &Host, cluster_id: u64) -> Result<u64, Failure> {
         let id = self.add_learner(host)?;
         let unfinished = |_: &Failure| {
             complain!("The learner {id:x} stays in the cluster. Run this command again to go on.")
@@ -227,7 +227,7 @@ impl Cluster<'_> {
         let mut refusal = None;
         loop {
             let (_, members) = self.members()?;
-            check_place(host, &members)?;
+            check_peer_urls_free(host, &members)?;
             if let Some(own) = members.iter().find(|member| member.peer_ur_ls == host.peer_urls) {
                 return Ok(own.id);
             }
@@ -257,7 +257,7 @@ impl Cluster<'_> {
         let mut source = stored::file(&copy.path().display().to_string(), &dir)?;
 
         match source.data.take() {
-            Some(data) if data.facts.last.term > 0 => check_sound(&data.facts).map(|()| (data, source)),
+            Some(data) if data.facts.last.term > 0 => check_not_corrupt(&data.facts).map(|()| (data, source)),
             Some(_) => {
                 Err(refused("a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/members.md)"))
             }

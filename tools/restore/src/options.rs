@@ -11,10 +11,10 @@ use cobra::{exit::Outcome, flag::Flags};
 use follow::flags::WorkDir;
 use terminal::argument;
 
-use crate::dialogue::{Confirmation, bad_args};
+use crate::prompt::{Confirmation, bad_args};
 
 /// The flags that only a continuous backup can use.
-const OF_BACKUP: [&str; 6] =
+const BACKUP_FLAGS: [&str; 6] =
     [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
 
 pub struct Options<'a> {
@@ -79,7 +79,7 @@ impl Options<'_> {
             from: flags.strings("from"),
             chosen_source: flags.changed("use").then(|| flags.string("use")),
             read: ReadOptions::parse(flags),
-            backup_flag: OF_BACKUP.into_iter().find(|name| flags.changed(name)),
+            backup_flag: BACKUP_FLAGS.into_iter().find(|name| flags.changed(name)),
             confirmation,
             is_forced: flags.bool("force"),
             has_endpoints: flags.changed("endpoints") || flags.changed("discovery-srv"),
@@ -137,7 +137,7 @@ pub fn check_mode(flags: &Flags) -> Outcome {
     refuse(flags.bool("copy"), &["join", "force", "endpoints"], "cannot be combined with --copy")?;
     refuse(
         flags.bool("join"),
-        &[&["from", "use"][..], &OF_BACKUP].concat(),
+        &[&["from", "use"][..], &BACKUP_FLAGS].concat(),
         "is of no use to --join, which takes the data of the cluster at --endpoints",
     )
 }

@@ -20,9 +20,9 @@ use terminal::argument;
 use tokio::runtime::Handle;
 
 use crate::{
-    dialogue::bad_args,
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
     options::ReadOptions,
+    prompt::bad_args,
     stored,
 };
 
@@ -130,22 +130,22 @@ fn find_member<'a>(
 ) -> Result<Option<&'a str>, backup::Error> {
     let mut reported = Vec::new();
     loop {
-        let mut doubts = Vec::new();
+        let mut pending = Vec::new();
         for host in hosts {
             match Handle::current().block_on(host.state()) {
                 HostState::Member | HostState::Damaged => return Ok(Some(host.name)),
                 HostState::Empty => {}
-                HostState::Unclear(reason) => doubts.push(format!("{:?}: {reason}", host.name)),
-                HostState::Silent(error) => doubts.push(format!("{:?}: {error}", host.name)),
+                HostState::Unclear(reason) => pending.push(format!("{:?}: {reason}", host.name)),
+                HostState::Silent(error) => pending.push(format!("{:?}: {error}", host.name)),
             }
         }
 
-        if doubts.is_empty() {
+        if pending.is_empty() {
             return Ok(None);
         }
-        if doubts != reported {
-            complain!("Waiting until all other hosts say whether they have data. {}", doubts.join("; "));
-            reported = doubts;
+        if pending != reported {
+            complain!("Waiting until all other hosts say whether they have data. {}", pending.join("; "));
+            reported = pending;
         }
         thread::sleep(RETRY_INTERVAL);
         interrupt.check()?;

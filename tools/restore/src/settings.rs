@@ -6,7 +6,7 @@ use cobra::{exit::Failure, flag::Flags};
 use ctl::planner::{Directory, Host};
 use notation::{Url, parse_urls};
 
-use crate::dialogue::bad_args;
+use crate::prompt::bad_args;
 
 /// Also sets `--secret-file` to the member's secret, unless the caller has TLS settings.
 pub fn host(flags: &mut Flags) -> Result<Host, Failure> {

@@ -13,12 +13,12 @@ use rustix::fs::{FlockOperation, flock};
 use terminal::{argument, line};
 
 use crate::{
-    dialogue::bad_args,
     options::{Options, ReadOptions},
+    prompt::bad_args,
 };
 
 /// The first bytes of compressed files, each with the program that unpacks it.
-const PACKERS: [(&[u8], &str); 5] = [
+const DECOMPRESSORS: [(&[u8], &str); 5] = [
     (b"\x1f\x8b", "gunzip"),
     (b"\x28\xb5\x2f\xfd", "unzstd"),
     (b"\xfd7zX", "unxz"),
@@ -69,11 +69,11 @@ pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
 
     let mut source = Source::new(name, Kind::File);
     match Replica::open_file(name.as_ref(), Scratch::new(work_dir).map_err(refused)?) {
-        Ok(replica) => fill(&mut source, replica, 0)?,
+        Ok(replica) => load_replica(&mut source, replica, 0)?,
         Err(follow::Error::File { reason, .. }) => {
             let mut head = [0; 4];
             let _too_short = file.read_exact_at(&mut head, 0);
-            let text = match PACKERS.iter().find(|(magic, _)| head.starts_with(magic)) {
+            let text = match DECOMPRESSORS.iter().find(|(magic, _)| head.starts_with(magic)) {
                 Some((_, program)) => {
                     format!("it is compressed. Unpack it with {program}, and give the result.")
                 }
@@ -109,12 +109,12 @@ pub fn store(url: &str, options: &ReadOptions, interrupt: &Interrupt) -> Result<
         let time = backup::moment::show(replayed.time);
         source.shipped =
             Some(Shipped { time, age: backup::age(replayed.time), revision_max, has_other_history, label });
-        fill(&mut source, replayed.replica, replayed.chain.cluster_id)?;
+        load_replica(&mut source, replayed.replica, replayed.chain.cluster_id)?;
     }
     Ok(source)
 }
 
-fn fill(source: &mut Source, replica: Replica, cluster_id: u64) -> Result<(), Failure> {
+fn load_replica(source: &mut Source, replica: Replica, cluster_id: u64) -> Result<(), Failure> {
     let copy = replica.into_database().map_err(refused)?;
     let mut remains = recover::read_file(&RealDisk, &copy.path()).map_err(refused)?;
     remains.survivor.cluster_id = cluster_id;

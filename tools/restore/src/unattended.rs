@@ -6,7 +6,7 @@
 //!   so a request that stays or comes back does nothing in a later outage.
 //! - A silent host counts as gone only if the operator has named it.
 
-mod census;
+mod quorum_check;
 
 use std::{
     fs::File,
@@ -24,11 +24,11 @@ use notation::os_error;
 use terminal::argument;
 use tokio::runtime::Handle;
 
-use self::census::{Census, Need};
+use self::quorum_check::{QuorumCheck, RestoreNeed};
 use crate::{
-    dialogue::bad_args,
-    first,
+    first_host,
     options::{Options, UnattendedOptions},
+    prompt::bad_args,
     stored,
 };
 
@@ -44,7 +44,7 @@ pub fn run(
     if [on, record, &host.name].contains(&"") || host.peer_urls.is_empty() {
         return Err(bad_args("--once needs a file, --on, --hosts, --name and --peer-urls"));
     }
-    let census = Census::new(host, request, session)?;
+    let quorum_check = QuorumCheck::new(host, request, session)?;
     if host.name != on {
         return skip(&format!("only {on:?} restores"));
     }
@@ -59,31 +59,31 @@ pub fn run(
         return skip(&format!("{} shows that this request is settled", argument(record)));
     }
 
-    match restore_if_lost(host, &census, options, interrupt)? {
-        Need::Restore => {}
-        Need::Nothing(reason) => skip(reason)?,
+    match restore_if_lost(host, &quorum_check, options, interrupt)? {
+        RestoreNeed::Restore => {}
+        RestoreNeed::Nothing(reason) => skip(reason)?,
     }
     File::create(&path).and_then(|_| dir.sync_all()).map_err(unusable)
 }
 
 fn restore_if_lost(
     host: &Host,
-    census: &Census<'_>,
+    quorum_check: &QuorumCheck<'_>,
     options: &Options<'_>,
     interrupt: &Interrupt,
-) -> Result<Need, Failure> {
+) -> Result<RestoreNeed, Failure> {
     let mut sources = Source::of_host(&host.directory)?;
     // A cluster that needs no restore must not depend on a source that is gone by now.
-    if let need @ Need::Nothing(_) = census.take(&mut sources) {
+    if let need @ RestoreNeed::Nothing(_) = quorum_check.wait_for_hosts(&mut sources) {
         return Ok(need);
     }
     sources.extend(stored::read_all(host, options, interrupt)?);
     // A member may have come back during a long download.
-    if let need @ Need::Nothing(_) = census.take(&mut sources) {
+    if let need @ RestoreNeed::Nothing(_) = quorum_check.wait_for_hosts(&mut sources) {
         return Ok(need);
     }
 
-    let plan = first::choose(host, sources, options, |name| {
+    let plan = first_host::choose(host, sources, options, |name| {
         let flag = format!("--use={name}");
         format!("{}    (in the Helm chart, add {flag:?} to recover.extraArgs)", argument(&flag))
     })?;
@@ -91,7 +91,7 @@ fn restore_if_lost(
     let elsewhere = match chosen.kind {
         Kind::Running => Some(chosen.name.as_str()),
         _ if options.chosen_source.is_some() => None,
-        _ => census.stopped_beyond(plan.data().facts.last),
+        _ => quorum_check.newer_stopped_survivor(plan.data().facts.last),
     };
     if let Some(newer) = elsewhere {
         return Err(refused(format!(
@@ -108,7 +108,7 @@ fn restore_if_lost(
     if !is_already_restored {
         Handle::current().block_on(host.check_stopped())?;
         write_line(&report::plan(host, &plan))?;
-        first::write(host, plan)?;
+        first_host::write(host, plan)?;
     }
-    Ok(Need::Restore)
+    Ok(RestoreNeed::Restore)
 }

@@ -16,8 +16,8 @@ use terminal::argument;
 use tokio::runtime::Handle;
 
 use crate::{
-    dialogue::{Confirmation, bad_args, confirm},
     options::Options,
+    prompt::{Confirmation, bad_args, confirm},
     stored,
 };
 
@@ -43,7 +43,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: 
     let mut plan = choose(&host, sources, options, |name| format!("--use {}", argument(name)))?;
     plan.is_copy = is_copy;
     if !is_copy {
-        check_place(&plan, options)?;
+        check_needed_here(&plan, options)?;
         host.identify(&running::known_members(&plan.sources))?;
     }
     runtime.block_on(host.check_stopped())?;
@@ -112,7 +112,7 @@ fn named(host: &Host, sources: &[Source], name: &str) -> Option<usize> {
 }
 
 /// Refuses if the cluster needs no restore, or needs it on another host.
-fn check_place(plan: &Plan, options: &Options<'_>) -> Outcome {
+fn check_needed_here(plan: &Plan, options: &Options<'_>) -> Outcome {
     let chosen = plan.chosen();
     let is_own_enough = matches!(chosen.kind, Kind::Own | Kind::Running) && options.chosen_source.is_none();
     let survivors: Vec<u64> =
@@ -125,13 +125,13 @@ fn check_place(plan: &Plan, options: &Options<'_>) -> Outcome {
     )?;
 
     match plan.data() {
-        Data { facts, remains: None, .. } => Err(refused(elsewhere(facts, options))),
+        Data { facts, remains: None, .. } => Err(refused(redirect_to_survivor(facts, options))),
         _ => Ok(()),
     }
 }
 
 /// Sends the operator to the host of a running member. The sources come along, since only there can their keys be compared.
-fn elsewhere(survivor: &Survivor, options: &Options<'_>) -> String {
+fn redirect_to_survivor(survivor: &Survivor, options: &Options<'_>) -> String {
     let data_dir = survivor.data_dir.as_deref().unwrap_or("DIR");
     let mut words = report::command(data_dir, survivor.wal_dir.as_deref());
     words += &options.repeated_arguments;

@@ -15,21 +15,21 @@ use notation::Url;
 use tokio::runtime::Handle;
 
 use crate::{
-    dialogue::bad_args,
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
     options::UnattendedOptions,
+    prompt::bad_args,
 };
 
 /// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
 const SILENCE_MIN: Duration = Duration::from_secs(35);
 
-pub enum Need {
+pub enum RestoreNeed {
     Restore,
     /// The text is the reason.
     Nothing(&'static str),
 }
 
-pub struct Census<'a> {
+pub struct QuorumCheck<'a> {
     others: Vec<ListedHost<'a>>,
     /// Names, or member IDs in hex.
     lost: &'a [String],
@@ -41,15 +41,15 @@ pub struct Census<'a> {
     started: Instant,
 }
 
-impl<'a> Census<'a> {
+impl<'a> QuorumCheck<'a> {
     pub fn new(
         host: &Host,
         request: &UnattendedOptions<'a>,
         session: &'a Session,
-    ) -> Result<Census<'a>, Failure> {
+    ) -> Result<QuorumCheck<'a>, Failure> {
         let mut others = ListedHost::all(request.hosts, request.on)?;
         others.retain(|other| other.name != host.name);
-        Ok(Census {
+        Ok(QuorumCheck {
             others,
             lost: request.lost,
             stopped: running::parse_survivors(request.survivors)?,
@@ -61,47 +61,48 @@ impl<'a> Census<'a> {
 
     /// Polls the hosts until a majority is found, or every host is accounted for. Adds the running members to
     /// `sources`.
-    pub fn take(&self, sources: &mut Vec<Source>) -> Need {
+    pub fn wait_for_hosts(&self, sources: &mut Vec<Source>) -> RestoreNeed {
         let mut reported = Vec::new();
         loop {
             sources.retain(|source| source.kind != Kind::Running);
             let members = running::known_members(sources);
-            let mut doubts = Vec::new();
+            let mut pending = Vec::new();
             for host in &self.others {
                 match Handle::current().block_on(self.ask(host, &members)) {
                     Ok(Some(survivor)) if running::has_leader(&survivor) => {
-                        return Need::Nothing("the cluster has a quorum");
+                        return RestoreNeed::Nothing("the cluster has a quorum");
                     }
                     Ok(Some(survivor)) => sources.push(Source::running(host.name, survivor)),
                     Ok(None) => {}
-                    Err(doubt) => doubts.push(format!("{:?}: {doubt}", host.name)),
+                    Err(reason) => pending.push(format!("{:?}: {reason}", host.name)),
                 }
             }
 
             if self.is_majority_in_place(sources) {
-                return Need::Nothing("the survivors are a majority");
+                return RestoreNeed::Nothing("the survivors are a majority");
             }
-            if doubts.is_empty() {
-                return Need::Restore;
+            if pending.is_empty() {
+                return RestoreNeed::Restore;
             }
 
-            if doubts != reported {
-                complain!("Waiting until every host is accounted for. {}", doubts.join("; "));
-                reported = doubts;
+            if pending != reported {
+                complain!("Waiting until every host is accounted for. {}", pending.join("; "));
+                reported = pending;
             }
             thread::sleep(RETRY_INTERVAL);
         }
     }
 
     /// Names a stopped survivor whose log goes beyond `own`.
-    pub fn stopped_beyond(&self, own: EntryId) -> Option<&str> {
+    pub fn newer_stopped_survivor(&self, own: EntryId) -> Option<&str> {
         self.stopped.iter().find(|(_, last)| *last > own).map(|(name, _)| *name)
     }
 
     /// Returns the report of a running member, or `None` if the host has no data or is given up. The error says why the
     /// restore must wait for it.
     async fn ask(&self, host: &ListedHost<'_>, members: &[Peer]) -> Result<Option<Survivor>, String> {
-        let is_member = |word: &str| members.iter().any(|peer| peer.name == host.name && names(word, peer));
+        let is_member =
+            |word: &str| members.iter().any(|peer| peer.name == host.name && refers_to(word, peer));
         let mut words =
             self.lost.iter().map(String::as_str).chain(self.stopped.iter().map(|(name, _)| *name));
         let is_named = words.any(|word| word == host.name || is_member(word));
@@ -141,12 +142,12 @@ impl<'a> Census<'a> {
         let Some(newest) = in_place.iter().max_by_key(|data| data.facts.last) else { return false };
         let survives = |peer: &&Peer| {
             in_place.iter().any(|data| data.facts.member_id == peer.id)
-                || self.stopped.iter().any(|(word, _)| names(word, peer))
+                || self.stopped.iter().any(|(word, _)| refers_to(word, peer))
         };
         2 * newest.voters().filter(survives).count() > newest.voters().count()
     }
 }
 
-fn names(word: &str, peer: &Peer) -> bool {
+fn refers_to(word: &str, peer: &Peer) -> bool {
     word == peer.name || u64::from_str_radix(word, 16) == Ok(peer.id)
 }
