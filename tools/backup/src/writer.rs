@@ -209,7 +209,7 @@ impl Writer {
         if let Phase::Writing(shipper) = &self.phase
             && shipper.wants_successor(&self.cx)
         {
-            self.bases.start_if_due(&self.cx, self.rounds.foreign_writer(), !shipper.is_sound());
+            self.bases.start_if_due(&self.cx, self.rounds.foreign_chain(), !shipper.is_sound());
         }
     }
 
@@ -246,7 +246,7 @@ impl Writer {
                 log::info!(target: LOGGER, chain:% = shipper.chain(); "continuing the chain");
                 self.phase.add(shipper);
             }
-            Advice::StartChain => self.bases.start_if_due(&self.cx, self.rounds.foreign_writer(), false),
+            Advice::StartChain => self.bases.start_if_due(&self.cx, self.rounds.foreign_chain(), false),
         }
         Ok(())
     }

@@ -78,11 +78,11 @@ struct Start {
     revision: i64,
 }
 
-/// Takes a base. `foreign_writer` is a chain that this host has seen another cluster write while its own was running.
+/// Takes a base. `foreign_chain` is a chain that this host has seen another cluster write while its own was running.
 /// `is_suspect` says that this host's present chain is unsound.
 pub fn prepare_chain(
     cx: &Context,
-    foreign_writer: Option<ChainName>,
+    foreign_chain: Option<ChainName>,
     is_suspect: bool,
 ) -> Result<NewChain, Error> {
     let chains = if cx.settings.is_write_only { Vec::new() } else { Chain::load_all(&cx.archive)? };
@@ -113,7 +113,7 @@ pub fn prepare_chain(
         if let Some(label) = label
             && followed.iter().all(|timeline| timeline.is_unfinished())
         {
-            notes.extend(replaced(cx, &chains, &label, foreign_writer));
+            notes.extend(replaced(cx, &chains, &label, foreign_chain));
         }
     }
     notes.extend(cluster.tokens().map(Note::Directory));
@@ -227,11 +227,11 @@ fn is_in_log(cx: &Context, branch: &LogBranch, probe: &Probe, anchors: &[usize])
 }
 
 /// Returns the notes for the timelines that a restored cluster replaces: those that have ended soon after the restore.
-fn replaced(cx: &Context, chains: &[Chain], label: &Label, foreign_writer: Option<ChainName>) -> Vec<Note> {
+fn replaced(cx: &Context, chains: &[Chain], label: &Label, foreign_chain: Option<ChainName>) -> Vec<Note> {
     let holds =
         |timeline: &Timeline<'_>, chain: Option<ChainName>| chain.is_some_and(|chain| timeline.holds(chain));
     let has_ended = |timeline: &&Timeline<'_>| {
-        label.logs_since(timeline) <= cx.settings.switch_logs_max && !holds(timeline, foreign_writer)
+        label.logs_since(timeline) <= cx.settings.switch_logs_max && !holds(timeline, foreign_chain)
     };
     let (source, others): (Vec<_>, Vec<_>) = histories(chains)
         .into_iter()

@@ -36,10 +36,9 @@ impl Bases {
         self.job.is_none()
     }
 
-    pub fn start_if_due(&mut self, cx: &Arc<Context>, foreign_writer: Option<ChainName>, is_suspect: bool) {
+    pub fn start_if_due(&mut self, cx: &Arc<Context>, foreign_chain: Option<ChainName>, is_suspect: bool) {
         if self.is_idle() && cx.host.uptime() >= self.backoff.due {
-            self.job =
-                Some(Job::start(cx, move |cx| ancestry::prepare_chain(cx, foreign_writer, is_suspect)));
+            self.job = Some(Job::start(cx, move |cx| ancestry::prepare_chain(cx, foreign_chain, is_suspect)));
         }
     }
 

@@ -70,11 +70,8 @@ struct NoteInputs {
 
 impl WriterElection {
     /// A chain of another cluster that has run beside this one.
-    pub fn foreign_writer(&self) -> Option<ChainName> {
-        self.foreign_writer
-            .as_ref()
-            .filter(|foreign_writer| foreign_writer.is_lasting())
-            .map(|foreign_writer| foreign_writer.chain)
+    pub fn foreign_chain(&self) -> Option<ChainName> {
+        self.foreign_writer.as_ref().filter(|writer| writer.is_lasting()).map(|writer| writer.chain)
     }
 
     /// Runs one round. It blocks on the store and the member.

@@ -21,13 +21,13 @@ pub struct ElectionRounds {
     job: Option<Job<(WriterElection, Result<Advice, Error>)>>,
     due: Duration,
     suspended_until: Duration,
-    foreign_writer: Option<ChainName>,
+    foreign_chain: Option<ChainName>,
 }
 
 impl ElectionRounds {
-    /// See [`WriterElection::foreign_writer`].
-    pub fn foreign_writer(&self) -> Option<ChainName> {
-        self.foreign_writer
+    /// See [`WriterElection::foreign_chain`].
+    pub fn foreign_chain(&self) -> Option<ChainName> {
+        self.foreign_chain
     }
 
     pub fn request_now(&mut self) {
@@ -62,7 +62,7 @@ impl ElectionRounds {
 
     pub fn finish(&mut self) -> Option<Result<Advice, Error>> {
         let (election, advice) = Job::finish(&mut self.job)?;
-        self.foreign_writer = election.foreign_writer();
+        self.foreign_chain = election.foreign_chain();
         self.election = election;
         Some(advice)
     }

@@ -28,7 +28,7 @@ impl ForeignWriter {
         cx: &Context,
     ) -> Option<ForeignWriter> {
         // With a new data directory, the member may be in another cluster, so earlier observations no longer count.
-        let known = known.filter(|foreign_writer| foreign_writer.directory == cx.host.directory());
+        let known = known.filter(|writer| writer.directory == cx.host.directory());
         let now = cx.host.uptime();
         let Some(chain) = chain else { return known };
 
