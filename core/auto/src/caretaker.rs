@@ -90,7 +90,7 @@ impl Outputs {
     }
 }
 
-/// The surroundings that the parts of a caretaker share during a tick.
+/// The state that all parts of the caretaker use during a tick.
 struct Context<'a> {
     config: &'a Config,
     member: &'a mut Member,
@@ -134,6 +134,7 @@ impl Caretaker {
         if config.auto.is_some() {
             Lookout::postpone_elections(member);
         }
+
         let lookout = Lookout::new(take(&mut config.lineage));
         Caretaker { config, lookout, started_ms: now_ms, ..Caretaker::default() }
     }
@@ -147,6 +148,7 @@ impl Caretaker {
         self.seen.tick(member, connected, now_ms);
         self.tick_stop_guard(member, now_ms);
         self.follow_leadership(member, now_ms);
+
         let is_stopping = self.stop_guard.is_some();
         let mut cx = Context {
             config: &self.config,
@@ -159,6 +161,7 @@ impl Caretaker {
         if let Some(leader) = &mut self.leader {
             leader.tick(&mut cx);
         }
+
         let auto = self.config.auto.as_ref()?;
         self.relocation.tick(auto, &mut cx);
         self.lookout.tick(auto, &mut cx)
@@ -198,8 +201,11 @@ impl Caretaker {
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
         if let Some(requester) = self.forwarded.remove(&token) {
-            return self.out.answer(requester, forwarded_verdict(response));
+            self.out.answer(requester, forwarded_verdict(response));
+            return;
         }
+
+        // Each round ignores the responses to the requests of the others.
         if let Some(round) = self.stop_guard.as_mut().and_then(StopGuard::round_mut) {
             round.on_response(token, response);
         }
@@ -214,6 +220,7 @@ impl Caretaker {
     /// Takes a query that another member has forwarded. Exactly one response with this ID follows.
     pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now_ms: u64) {
         self.follow_leadership(member, now_ms);
+
         let requester = Requester::Peer(id);
         match &mut self.leader {
             Some(leader) if query.cluster_id == member.settings().cluster_id => {
@@ -231,7 +238,9 @@ impl Caretaker {
 
     /// Lets the local member stop, whether or not that is safe. Returns false if it has not been told to stop.
     pub fn release_stop(&mut self) -> bool {
-        self.stop_guard.as_mut().map(|guard| guard.release("an operator has released it")).is_some()
+        let Some(guard) = &mut self.stop_guard else { return false };
+        guard.release("an operator has released it");
+        true
     }
 
     fn tick_stop_guard(&mut self, member: &mut Member, now_ms: u64) {
@@ -239,14 +248,17 @@ impl Caretaker {
         if let Some(verdict) = self.out.own_verdict.take() {
             guard.on_verdict(verdict);
         }
-        if guard.tick(&mut Context {
+
+        let mut cx = Context {
             config: &self.config,
             member,
             seen: &self.seen,
             out: &mut self.out,
             now_ms,
             is_stopping: true,
-        }) {
+        };
+        let must_ask = guard.tick(&mut cx);
+        if must_ask {
             self.ask_leader(Requester::StopGuard, None, StopAction::Reserve, member, now_ms);
         }
     }
@@ -274,9 +286,12 @@ impl Caretaker {
         self.follow_leadership(member, now_ms);
         let settings = member.settings();
         let name = name.map_or_else(|| notation::hex(settings.member_id), str::to_owned);
+
         if let Some(leader) = &mut self.leader {
-            return leader.stop_requests.push(requester, name, action, now_ms, &mut self.out);
+            leader.stop_requests.push(requester, name, action, now_ms, &mut self.out);
+            return;
         }
+
         match member.state().members().get(member.consensus().status().leader) {
             None => self.out.answer(requester, Verdict::No("the cluster has no leader".into())),
             Some(_) if self.forwarded.len() >= STOP_REQUESTS_MAX => {
@@ -323,12 +338,14 @@ impl Caretaker {
     pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, KeepRefusal> {
         let own = rivalry::report(&self.lookout.rivalry, member, &self.seen);
         let losers = self.lookout.rivalry.keep(&own)?;
+
         let ids: Vec<String> = losers.iter().map(|id| notation::hex(*id)).collect();
         log::warn!("rival-cluster-ids":serde = ids; "an operator has kept this cluster; its rivals will set their data aside");
         self.out.events.push(Event::Record {
             cluster_id: own.cluster_id,
             lineage: self.lookout.rivalry.lineage().clone(),
         });
+
         self.lookout.search();
         Ok(losers)
     }
@@ -353,19 +370,29 @@ impl Caretaker {
         let is_own_cluster = query.cluster_id == settings.cluster_id;
         let auto = self.config.auto.as_ref();
         let has_token = auto.is_some_and(|auto| auto.token == query.token);
+
+        // Any host can send a query, so its lineage is only a reason to ask the listed hosts.
         if has_token && query.applicant.is_none() && self.lookout.rivalry.is_news(&query, settings.cluster_id)
         {
             self.lookout.search();
         }
-        // With another token, a member that starts at a new address runs on a copy. It must act on nothing in this report.
+
+        // A member that starts at a new address with another cluster token runs on a copy of the data. It must act on
+        // nothing in this report.
         let registered = members.get(query.member_id).map(|member| &member.peer_urls);
         let is_outsider = query.applicant.is_some()
             || query.peer_urls.as_ref().is_some_and(|urls| Some(urls) != registered);
-        if let Some(urls) = query.peer_urls.filter(|_| is_own_cluster && has_token && self.leader.is_some()) {
+        if is_own_cluster
+            && has_token
+            && self.leader.is_some()
+            && let Some(urls) = query.peer_urls
+        {
             self.relocation.on_claim(query.member_id, urls, members);
         }
+
         let token_differs = is_outsider && auto.is_some() && !has_token;
-        let obstacle = match (query.applicant.filter(|_| is_own_cluster), auto) {
+        let obstacle = match (query.applicant, auto) {
+            _ if !is_own_cluster => None,
             (None, _) => None,
             (_, None) => Some(Obstacle::LeaderNotAuto(settings.name.clone())),
             _ if token_differs => None,
@@ -376,6 +403,7 @@ impl Caretaker {
                 accepted.err().or_else(|| self.leader.as_ref()?.obstacle())
             }
         };
+
         Report::Member(MemberReport {
             cluster_version: members.version().map(|version| version.to_string()),
             size: auto.map(|auto| auto.size),

@@ -1,4 +1,4 @@
-//! The files of a host under `auto`: a newcomer's ticket, and old data that is set aside.
+//! The files of a host under `auto`: the durable state of a newcomer (its *ticket*), and old data that is set aside.
 //!
 //! A crash may interrupt any function here. The next start then either finds the old log whole, or becomes a newcomer.
 //! `tests/models/founding.pml` checks these rules.
@@ -57,6 +57,7 @@ impl DataDir {
         if !self.disk.exists(path)? {
             return Ok(None);
         }
+
         let file = self.disk.open(path, OpenMode::Read)?;
         let mut bytes = vec![0; file.len()? as usize];
         file.read_at(&mut bytes, 0)?;
@@ -78,9 +79,11 @@ impl DataDir {
         if self.disk.exists(&temporary)? {
             self.disk.remove_file(&temporary)?;
         }
+
         let file = self.disk.open(&temporary, OpenMode::Truncate)?;
         file.write_at(&serde_json::to_vec(ticket)?, 0)?;
         file.sync_data()?;
+
         self.disk.rename(&temporary, &self.ticket_path())?;
         self.disk.sync_dir(&self.path)?;
         disk::ancestors::sync(&*self.disk, &self.path, 1)
@@ -105,7 +108,7 @@ impl DataDir {
         self.make_room()
     }
 
-    /// The founders write the entries of term 1 themselves.
+    /// True if the log has an entry from a leader. The founders write the entries of term 1 themselves.
     fn has_entry_of_leader(&self) -> bool {
         let snapshot =
             Wal::newest_snapshot(&*self.disk, &self.layout.wal_dir).ok().flatten().unwrap_or_default();
@@ -131,10 +134,13 @@ pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
     if dir.read_ticket()?.is_some_and(|ticket| ticket.moving_to.is_some()) {
         dir.move_aside()?;
     }
+
     let has_log = Wal::exists(&*dir.disk, &dir.layout.wal_dir)?;
-    if has_log && !(has_ticket && dir.is_log_blank()?) {
+    let is_interrupted_first_start = has_log && has_ticket && dir.is_log_blank()?;
+    if has_log && !is_interrupted_first_start {
         return Ok(true);
     }
+
     if has_log {
         dir.move_aside()?;
     } else if !has_ticket && dir.has_database()? {
@@ -159,10 +165,13 @@ pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
             "the founding seemed to have failed, but this member has an entry of a leader; its data stays. Start it again",
         ));
     }
+
     // The disk may have no room even for the ticket.
     dir.make_room()?;
-    let keeps_moved = !matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned)
-        || outvoted_note::exists(&*dir.disk, &dir.layout)?;
+
+    // The files are never deleted if they may hold writes that no running cluster has.
+    let is_redundant = matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned);
+    let keeps_moved = !is_redundant || outvoted_note::exists(&*dir.disk, &dir.layout)?;
     dir.write_ticket(&Ticket {
         joins_only: reason != Rejoin::FoundingFailed,
         keeps_moved,

@@ -50,11 +50,13 @@ impl Lineage {
                 }
             }
         }
+
         for id in &other.rivals {
             if self.rivals.len() < CLUSTERS_MAX {
                 self.rivals.insert(*id);
             }
         }
+
         for (id, number) in &other.defeated {
             if self.defeated.len() < CLUSTERS_MAX {
                 self.defeated.insert(*id, self.decision_against(*id).max(*number));

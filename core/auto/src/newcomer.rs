@@ -75,9 +75,15 @@ pub struct Newcomer {
     target: u64,
     /// The addresses that running members have named. They may be missing in the source.
     member_urls: Vec<Urls>,
-    /// The last reason for waiting, and when it first applied.
-    waiting: (String, u64),
-    /// True if the last reason for waiting is that the cluster has all its voters.
+    waiting: Waiting,
+}
+
+/// The last reason for waiting.
+#[derive(Debug, Default)]
+struct Waiting {
+    reason: String,
+    since_ms: u64,
+    /// True if the reason is that the cluster has all its voters.
     is_spare: bool,
 }
 
@@ -105,18 +111,16 @@ impl Newcomer {
             listed: Vec::new(),
             target: 0,
             member_urls: Vec::new(),
-            waiting: (String::new(), 0),
-            is_spare: false,
+            waiting: Waiting::default(),
         };
+
         // A ticket with another name or address may have been copied with a machine image.
         let Newcomer { ticket, auto, .. } = &newcomer;
-        if !ticket
-            .host
-            .as_ref()
-            .is_some_and(|host| host.name == auto.name && host.peer_urls == auto.peer_urls)
-        {
+        let is_local = |host: &Host| host.name == auto.name && host.peer_urls == auto.peer_urls;
+        if !ticket.host.as_ref().is_some_and(is_local) {
             newcomer.renew_identity();
         }
+
         newcomer.dir.write_ticket(&newcomer.ticket)?;
         Ok(newcomer)
     }
@@ -154,6 +158,7 @@ impl Newcomer {
         if request.method != "POST" {
             return method_not_allowed("POST");
         }
+
         let report = Report::Empty(EmptyReport {
             host: self.host().clone(),
             token: self.auto.token.clone(),
@@ -161,7 +166,10 @@ impl Newcomer {
             listed: self.listed.clone(),
             plan: self.ticket.plans.last().cloned(),
         });
-        protocol::parse::<Query>(request).map_or_else(|refusal| refusal, |_| json(&report))
+        match protocol::parse::<Query>(request) {
+            Ok(_) => json(&report),
+            Err(refusal) => refusal,
+        }
     }
 
     /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
@@ -171,6 +179,7 @@ impl Newcomer {
         if let Some((round, _)) = &mut self.round {
             round.identify_foreign(&mut self.requests, election_ms);
         }
+
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
             // A volume that is mounted late must not be set aside unread.
             if self.old_members.is_none() && self.dir.has_database()? {
@@ -186,27 +195,34 @@ impl Newcomer {
             if self.ticket != before {
                 self.dir.write_ticket(&self.ticket)?;
             }
-            self.is_spare = decision.as_ref().is_err_and(Wait::is_spare);
+
+            self.waiting.is_spare = decision.as_ref().is_err_and(Wait::is_spare);
             match decision.map_err(|wait| wait.to_string()) {
-                Ok(beginning) => return self.dir.clear_remains().map(|()| vec![Action::Begin(beginning)]),
-                Err(reason) if reason == self.waiting.0 => {}
+                Ok(beginning) => {
+                    self.dir.clear_remains()?;
+                    return Ok(vec![Action::Begin(beginning)]);
+                }
+                Err(reason) if reason == self.waiting.reason => {}
                 Err(reason) => {
-                    self.waiting = (reason.clone(), now_ms);
+                    self.waiting.reason = reason.clone();
+                    self.waiting.since_ms = now_ms;
                     actions.push(Action::Waiting(reason));
                 }
             }
-            let is_eager = now_ms < self.waiting.1 + EAGER_TIMEOUTS * election_ms;
+
+            let is_eager = now_ms < self.waiting.since_ms + EAGER_TIMEOUTS * election_ms;
             self.next_round_ms = now_ms + if is_eager { election_ms / 5 } else { election_ms };
         }
+
         let pause_ms =
             election_ms * if self.target == 0 { LOOKUP_TIMEOUTS } else { APPLICANT_LOOKUP_TIMEOUTS };
-        if !self.lookup.in_flight
-            && self.lookup.started_ms.is_none_or(|started_ms| now_ms >= started_ms + pause_ms)
-        {
+        let is_lookup_due = self.lookup.started_ms.is_none_or(|started_ms| now_ms >= started_ms + pause_ms);
+        if !self.lookup.in_flight && is_lookup_due {
             self.lookup.in_flight = true;
             self.lookup.started_ms = Some(now_ms);
             actions.push(Action::LookUp);
         }
+
         if self.round.is_none() && now_ms >= self.next_round_ms {
             self.round =
                 self.lookup.latest.clone().map(|addresses| (self.start_round(&addresses), addresses));
@@ -236,8 +252,10 @@ impl Newcomer {
             token: self.auto.token.clone(),
             ..Query::default()
         };
+
         let listed = addresses.iter().flatten();
-        let planned = self.ticket.plans.iter().flat_map(Plan::founders).filter(|_| self.target == 0);
+        let plans = if self.target == 0 { &self.ticket.plans[..] } else { &[] };
+        let planned = plans.iter().flat_map(Plan::founders);
         let others = planned.chain(&self.listed).map(|host| &host.peer_urls).chain(&self.member_urls);
         self.requests.start_round(listed.chain(others).collect(), &query, self.auto.election_ms)
     }
@@ -247,9 +265,12 @@ impl Newcomer {
         let host = self.host().clone();
         self.listed = Vec::new();
         self.target = 0;
+
         if let Some(plan) = founding::started_plan(&host, &self.ticket.plans, round) {
             return Ok(found(plan, &host, round));
         }
+
+        // A host that has once seen a cluster must not found a second one while the first is unreachable.
         if round.members().any(|report| !report.is_unused) {
             self.ticket.joins_only = true;
             return self.apply_to_cluster(round);
@@ -263,10 +284,12 @@ impl Newcomer {
             let ticket = self.dir.ticket_path();
             return Err(Wait::ClusterGone { data_dir, ticket, may_found: self.may_found });
         }
+
         let addresses = addresses.map_err(Wait::Lookup)?;
         if !self.may_found {
             return Err(Wait::FoundingForbidden { data_dir: self.dir.path.clone() });
         }
+
         let reports = founding::listed_reports(&host, &self.auto, &addresses, round)?;
         self.listed = reports.iter().map(|report| report.host.clone()).collect();
         match founding::advance(&self.ticket.plans, &reports, round)? {
@@ -297,14 +320,17 @@ impl Newcomer {
         }
 
         self.target = cluster_id;
+        // A cluster never admits a removed ID again.
         if round.members().any(|report| report.sender_is_removed) {
             self.renew_identity();
         }
+
         let member_id =
             joining::added_learner(report, round, self.host()).unwrap_or(self.host().learner_id());
         if !report.members.iter().any(|member| member.id == member_id) {
             return Err(joining::obstacle(report, round));
         }
+
         if let Some(size) = round.member(cluster_id, report.leader).and_then(|leader| leader.size)
             && size != self.auto.size
         {
@@ -315,6 +341,7 @@ impl Newcomer {
     }
 }
 
+/// Returns how `host` starts as a founder of the plan's cluster.
 fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
     let founders: Vec<&str> = plan.founders().iter().map(|founder| founder.name.as_str()).collect();
     log::warn!(
@@ -324,6 +351,7 @@ fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
         see = "docs/auto.md";
         "founding a new, empty cluster"
     );
+
     let running = round.members().find(|report| report.cluster_id == plan.cluster_id());
     let members = running.iter().flat_map(|report| &report.members);
     Beginning {

@@ -132,6 +132,7 @@ impl Round {
     /// Records a response. Ignores the tokens of other rounds.
     pub fn on_response(&mut self, token: u64, response: &Response) {
         if let Some(urls) = self.pending.remove(&token) {
+            // The host has answered, so the requests to its other URLs are not waited for.
             if response.is_ok() {
                 self.pending.retain(|_, other| *other != urls);
             }
@@ -142,11 +143,14 @@ impl Round {
 
     /// Extends a complete round, once: asks the hosts that answered 404 for their version, since any web server answers so.
     pub fn identify_foreign(&mut self, requests: &mut Requests, timeout_ms: u64) {
-        if self.is_complete() && !std::mem::replace(&mut self.is_identifying, true) {
-            let foreign = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Foreign));
-            self.pending =
-                foreign.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
+        if !self.is_complete() || self.is_identifying {
+            return;
         }
+
+        self.is_identifying = true;
+        let foreign = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Foreign));
+        self.pending =
+            foreign.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
     }
 
     pub fn includes(&self, host: &Urls) -> bool {

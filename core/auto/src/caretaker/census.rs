@@ -39,6 +39,7 @@ impl Census {
         let members = cx.member.state().members();
         let settings = cx.member.settings();
         let own = auto_members(members);
+
         let mut reports = Vec::<&MemberReport>::new();
         let mut is_complete = true;
         for peer in members.iter().filter(|peer| peer.id != settings.member_id) {
@@ -46,14 +47,17 @@ impl Census {
                 Some(report) if commit.saturating_sub(report.applied_index) <= LAG_ENTRIES_MAX => {
                     reports.push(report)
                 }
+                // A peer that cannot report, such as Go etcd, is not waited for.
                 _ => is_complete &= matches!(round.answers.get(&peer.peer_urls), Some(Answer::Foreign)),
             }
         }
+
         let lists = || reports.iter().filter_map(|report| report.auto_members.as_ref()).chain([&own]);
         if is_complete && lists().all(|list| *list == own) {
             self.agreed = Some(own);
             return None;
         }
+
         // A difference means nothing if a newer entry explains it.
         let oldest =
             reports.iter().map(|report| report.applied_index).fold(cx.member.applied_index(), u64::min);
@@ -64,6 +68,7 @@ impl Census {
                 && reports.iter().all(lists_member)
                 && !may_have_attributes_after(cx.member, id, oldest)
         };
+
         members
             .iter()
             .find(|member| is_forgotten(member.id))

@@ -39,7 +39,9 @@ impl Losses {
 
     pub fn on_disconnected(&mut self, now_ms: u64) {
         if self.connected_ms.take().is_some() {
-            self.first_ms = if self.count == 0 { now_ms } else { self.first_ms };
+            if self.count == 0 {
+                self.first_ms = now_ms;
+            }
             self.count = self.count.saturating_add(1);
             self.last_ms = now_ms;
         }
@@ -70,6 +72,7 @@ impl Disks {
     /// Takes the waits that members have reported in one inspection, and forgets the other members.
     pub fn record(&mut self, waits_ms: &BTreeMap<u64, u64>, now_ms: u64, election_ms: u64) {
         self.fast_since_ms.retain(|id, _| waits_ms.contains_key(id));
+
         self.has_slow = false;
         for (id, wait_ms) in waits_ms {
             let since_ms = self.fast_since_ms.entry(*id).or_insert(now_ms);

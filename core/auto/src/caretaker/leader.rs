@@ -56,20 +56,35 @@ struct Inspection {
     members: Vec<peer::Member>,
 }
 
+/// A step that is in the log, but not applied yet.
+#[derive(Debug)]
+struct PendingStep {
+    index: u64,
+    step: Step,
+}
+
+/// A learner that lacks committed entries.
+#[derive(Clone, Copy, Debug)]
+struct LaggingLearner {
+    id: u64,
+    /// The last index that it has stored.
+    matched: u64,
+    /// The time since which `matched` is unchanged.
+    since_ms: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Leader {
     term: u64,
     elected_ms: u64,
     inspection: Option<Inspection>,
-    /// The step that is in the log but not applied, with its index.
-    pending: Option<(u64, Step)>,
+    pending: Option<PendingStep>,
     pub stop_requests: StopRequests,
     /// Why no applicant was admitted last time.
     obstacle: Option<Obstacle>,
     /// The number of learners removed since the last promotion.
     cleared: u32,
-    /// The ID and the last stored index of a lagging learner, and the time since which they are unchanged.
-    lagging: Option<((u64, u64), u64)>,
+    lagging: Option<LaggingLearner>,
     disks: Disks,
     census: Census,
     surplus: Surplus,
@@ -97,14 +112,17 @@ impl Leader {
         let now_ms = cx.now_ms;
         self.stop_requests.refuse_late(cx);
         self.census.watch(cx.member.state().members());
-        if let Some((_, step)) = self.pending.take_if(|(index, _)| *index <= cx.member.applied_index()) {
-            self.finish(step, cx);
+
+        if let Some(applied) = self.pending.take_if(|pending| pending.index <= cx.member.applied_index()) {
+            self.finish(applied.step, cx);
         }
+
         // The steps of earlier leaders are known to be applied only once an entry of this term is.
         if self.pending.is_some() || cx.member.state().applied_term() != self.term {
             return;
         }
         self.watch_learner(cx);
+
         // Half an election timeout gives every live member the time to answer a heartbeat.
         let is_over = |inspection: &mut Inspection| {
             inspection.round.is_complete() && now_ms >= inspection.started_ms + cx.election_ms() / 2
@@ -113,8 +131,9 @@ impl Leader {
             now_ms <= done.started_ms + INSPECTION_TIMEOUTS_MAX * cx.election_ms()
                 && done.members == list_members(cx.member)
         });
+
         if let Some(step) = stopping::expired_reservation(cx).or_else(|| self.decide(&inspection?, cx)) {
-            self.pending = step.append(cx.member).map(|index| (index, step));
+            self.pending = step.append(cx.member).map(|index| PendingStep { index, step });
             if self.pending.is_none() {
                 self.stop_requests.on_not_appended(cx.out);
             }
@@ -126,6 +145,7 @@ impl Leader {
     fn finish(&mut self, step: Step, cx: &mut Context<'_>) {
         self.stop_requests.on_applied(&step, cx);
         self.next_routine_ms = 0;
+
         if step.has_taken_effect(cx.member.state().members()) {
             match step.kind {
                 StepKind::Clear => self.cleared = CONTESTED_DOUBLINGS_MAX.min(self.cleared + 1),
@@ -136,6 +156,7 @@ impl Leader {
         }
     }
 
+    /// True if the membership calls for an inspection now. Also updates the obstacle that applicants are told.
     fn needs_repair(&mut self, cx: &Context<'_>) -> bool {
         let Some(auto) = &cx.config.auto else { return false };
         let members = cx.member.state().members();
@@ -146,14 +167,16 @@ impl Leader {
             && members
                 .voters()
                 .all(|voter| cx.seen.silent_ms(voter.id) == 0 && cx.seen.losses(voter.id).span_ms() == 0);
+
         if is_whole || !has_candidate {
             self.obstacle =
                 (is_whole && has_candidate).then(|| Obstacle::Full { voters: members.voters().count() });
         }
+
         let needs_routine = has_candidate || members.voters().count() > auto.size || self.census.is_due();
-        has_candidate && !is_whole
-            || needs_routine && cx.now_ms >= self.next_routine_ms
-            || self.overdue_learner(auto, cx).is_some()
+        let may_replace = has_candidate && !is_whole;
+        let is_routine_due = needs_routine && cx.now_ms >= self.next_routine_ms;
+        may_replace || is_routine_due || self.overdue_learner(auto, cx).is_some()
     }
 
     fn watch_learner(&mut self, cx: &Context<'_>) {
@@ -162,30 +185,37 @@ impl Leader {
         let learner = members.iter().find(|member| member.is_learner && member.attributes.is_auto);
         let progress = learner
             .and_then(|learner| consensus.node().progress().into_iter().find(|peer| peer.id == learner.id));
-        let position = progress
-            .filter(|peer| peer.matched < consensus.status().commit)
-            .map(|peer| (peer.id, peer.matched));
-        if position != self.lagging.map(|(position, _)| position) {
-            self.lagging = position.map(|position| (position, cx.now_ms));
+        let Some(peer) = progress.filter(|peer| peer.matched < consensus.status().commit) else {
+            self.lagging = None;
+            return;
+        };
+
+        let is_unchanged =
+            self.lagging.is_some_and(|known| known.id == peer.id && known.matched == peer.matched);
+        if !is_unchanged {
+            self.lagging = Some(LaggingLearner { id: peer.id, matched: peer.matched, since_ms: cx.now_ms });
         }
     }
 
+    /// Returns a learner under `auto` that has been stuck or silent for so long that it must be removed.
     fn overdue_learner<'a>(&self, auto: &Auto, cx: &'a Context<'_>) -> Option<&'a Member> {
         let contested_ms = (CONTESTED_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
-        let patience_ms = match cx.seen.applicants().next() {
+        let silence_ms_max = match cx.seen.applicants().next() {
             Some(_) => contested_ms,
             None => auto.replace_after_ms.unwrap_or(SILENT_LEARNER_MS).max(contested_ms),
         };
+
         let stuck_ms = (STUCK_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
-        if let Some(((id, _), since_ms)) = self.lagging
+        if let Some(LaggingLearner { id, since_ms, .. }) = self.lagging
             && cx.now_ms >= since_ms + stuck_ms
             && cx.seen.applicants().next().is_some()
         {
             return cx.member.state().members().get(id);
         }
+
         cx.member.state().members().iter().find(|member| {
             let unheard_ms = cx.now_ms - cx.seen.heard_ms(member.id).max(self.elected_ms);
-            member.is_learner && member.attributes.is_auto && unheard_ms >= patience_ms
+            member.is_learner && member.attributes.is_auto && unheard_ms >= silence_ms_max
         })
     }
 
@@ -196,12 +226,15 @@ impl Leader {
         self.next_routine_ms = cx.now_ms + ROUTINE_TIMEOUTS * cx.election_ms();
         self.disks.record(&inspection.disk_waits_ms(cx), cx.now_ms, cx.election_ms());
         let findings = inspection.findings(is_settled, &self.disks, cx);
+
         if let Some(auto) = &cx.config.auto {
             if let Some(heir) = findings.heir() {
                 cx.member.transfer_leader(heir);
                 return None;
             }
+
             let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
+            // This runs even if a repair goes first, because it measures how long a surplus has lasted.
             let reduction = self.surplus.next_step(&findings, auto, cx.now_ms);
             self.obstacle = repair.as_ref().err().cloned();
             if let Ok(step) = repair {
@@ -210,14 +243,18 @@ impl Leader {
                 }
                 return Some(step);
             }
+
             if let Some(step) =
                 reduction.or_else(|| self.census.next_step(&inspection.round, inspection.commit, cx))
             {
                 return Some(step);
             }
         }
+
         let (step, answers) = self.stop_requests.decide(&findings, inspection.started_ms);
-        answers.into_iter().for_each(|(requester, verdict)| cx.out.answer(requester, verdict));
+        for (requester, verdict) in answers {
+            cx.out.answer(requester, verdict);
+        }
         step
     }
 }
@@ -233,11 +270,13 @@ impl Inspection {
         let members = list_members(cx.member);
         let query = cx.query();
         let timeout_ms = cx.election_ms();
+
         let peers = members
             .iter()
             .filter(|peer| peer.id != query.member_id && cx.seen.silent_ms(peer.id) < timeout_ms);
         let hosts = peers.map(|peer| &peer.peer_urls).chain(cx.seen.applicants().map(|host| &host.peer_urls));
         let round = cx.out.requests.start_round(hosts.collect(), &query, timeout_ms);
+
         Inspection { round, started_ms: cx.now_ms, commit: cx.member.consensus().status().commit, members }
     }
 
@@ -249,9 +288,7 @@ impl Inspection {
             is_current: self.is_current(member, cx),
             is_starting: match member.id == settings.member_id {
                 true => !cx.member.is_published(),
-                false => {
-                    self.round.member(settings.cluster_id, member.id).is_some_and(|report| report.is_starting)
-                }
+                false => self.report(member.id, cx).is_some_and(|report| report.is_starting),
             },
             is_stopping: match member.id == settings.member_id {
                 true => cx.is_stopping,
@@ -269,7 +306,11 @@ impl Inspection {
                 0
             },
         };
-        let has_answered = |host: &&Host| matches!(self.round.answers.get(&host.peer_urls), Some(Answer::Empty(report)) if report.host == **host);
+
+        let has_answered = |host: &&Host| match self.round.answers.get(&host.peer_urls) {
+            Some(Answer::Empty(report)) => report.host == **host,
+            _ => false,
+        };
         Findings {
             members: state.members().iter().map(finding).collect(),
             applicants: cx.seen.applicants().filter(has_answered).collect(),
@@ -283,12 +324,14 @@ impl Inspection {
         }
     }
 
+    /// See [`Finding::is_current`].
     fn is_current(&self, member: &Member, cx: &Context<'_>) -> bool {
         let progress = cx.member.consensus().node().progress();
         let has_stored = progress.iter().any(|peer| peer.id == member.id && peer.matched >= self.commit);
         if member.id == cx.member.settings().member_id {
             return has_stored && failing::disk_wait_ms(cx.member) < HUNG_TIMEOUTS * cx.election_ms();
         }
+
         let has_applied = match self.round.answers.get(&member.peer_urls) {
             Some(Answer::Member(report)) => {
                 report.member_id == member.id
@@ -302,6 +345,7 @@ impl Inspection {
             Some(Answer::Foreign) => true,
             _ => false,
         };
+
         has_stored && has_applied && cx.seen.heard_ms(member.id) > self.started_ms
     }
 
@@ -335,6 +379,7 @@ impl Inspection {
             Some(report) => report.uptime_ms.is_some_and(|ms| ms <= cx.now_ms - losses.last_ms),
             None => self.unreachable_ms(id, cx) > 0,
         };
+
         let reported = |voter| self.report(voter, cx)?.unsteady_ms.get(&id).copied();
         if has_crashed { agreed_ms(losses.span_ms(), reported, cx) } else { 0 }
     }
@@ -347,6 +392,7 @@ impl Inspection {
             (0, ms) => ("it restarts again and again", ms),
             (ms, _) => ("its disk hangs", ms),
         };
+
         let duration = GoDuration::from(Duration::from_millis(ms));
         log::warn!("member-id":% = notation::hex(id), name, reason, duration:%, see = "docs/auto.md"; "replacing a failing member");
     }

@@ -40,6 +40,7 @@ enum Search {
     /// The search waits for a lookup. A member begins with one.
     #[default]
     Wanted,
+    /// The lookup has ended, and the next round includes the listed hosts.
     Listed,
     /// The round in flight includes the listed hosts.
     Asking,
@@ -104,17 +105,21 @@ impl Lookout {
         }
     }
 
+    /// Returns a reason if the member must give up its data.
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
         let now_ms = cx.now_ms;
         let election_ms = cx.election_ms();
+
         // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
         let is_published = cx.member.is_published();
         // It cannot answer a leader that has moved too and released its address, so it looks for that leader.
         let has_no_address = |id| {
-            let peer = cx.member.state().members().get(id).filter(|_| id != cx.member.settings().member_id);
-            peer.is_some_and(|peer| peer.peer_urls == placeholder_urls(id))
+            let peer = cx.member.state().members().get(id);
+            id != cx.member.settings().member_id
+                && peer.is_some_and(|peer| peer.peer_urls == placeholder_urls(id))
         };
         let has_leader = is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id));
+
         self.rivalry.log(cx.member.settings().cluster_id, now_ms);
         self.plan_search(auto, cx);
         let is_searching = !matches!(self.search, Search::Done { .. });
@@ -123,11 +128,13 @@ impl Lookout {
             self.addresses = Vec::new();
             self.next_lookup_ms = now_ms + election_ms;
         }
+
         let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
         let is_calm = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
         if self.round.is_none() && (now_ms < self.next_round_ms || is_calm) {
             return None;
         }
+
         if !self.is_looking_up && now_ms >= self.next_lookup_ms {
             self.is_looking_up = true;
             self.next_lookup_ms = now_ms + LOOKUP_TIMEOUTS * election_ms;
@@ -136,6 +143,7 @@ impl Lookout {
         if self.round.is_none() {
             self.start_round(auto, cx);
         }
+
         // A silent host makes each round last an election timeout, so a member that starts avoids a second one.
         let has_asked_all = |round: &Round| {
             let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
@@ -144,6 +152,7 @@ impl Lookout {
         if self.search == Search::Listed && !has_leader && self.round.as_ref().is_some_and(has_asked_all) {
             self.search = Search::Asking;
         }
+
         let round = self.round.take_if(|round| round.is_complete())?;
         if !has_leader {
             self.follow_moved_peers(&round, cx);
@@ -159,9 +168,8 @@ impl Lookout {
     fn plan_search(&mut self, auto: &Auto, cx: &Context<'_>) {
         let is_whole = cx.member.state().members().voters().count() >= auto.size;
         let pause_ms = cx.election_ms() * if is_whole { SEARCH_TIMEOUTS } else { EAGER_SEARCH_TIMEOUTS };
-        if matches!(self.search, Search::Done { at_ms } if cx.now_ms >= at_ms + pause_ms)
-            && !(is_whole && self.rivalry.lineage().is_empty())
-        {
+        let is_due = matches!(self.search, Search::Done { at_ms } if cx.now_ms >= at_ms + pause_ms);
+        if is_due && (!is_whole || !self.rivalry.lineage().is_empty()) {
             self.search();
         }
     }
@@ -171,6 +179,7 @@ impl Lookout {
         let lineage = self.rivalry.lineage().clone();
         let query = Query { peer_urls, token: auto.token.clone(), lineage, ..cx.query() };
         let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
+
         let hosts = known.chain(&self.addresses).chain(self.rivalry.urls()).collect();
         self.round = Some(cx.out.requests.start_round(hosts, &query, cx.election_ms()));
         self.next_round_ms = cx.now_ms + cx.election_ms();
@@ -184,10 +193,10 @@ impl Lookout {
     fn end_search(&mut self, round: &Round, cx: &mut Context<'_>) {
         let cluster_id = cx.member.settings().cluster_id;
         let members = cx.member.state().members();
-        if self.search == Search::Asking
-            || !members.is_empty()
-                && members.voters().all(|voter| round.member(cluster_id, voter.id).is_some())
-        {
+        let have_all_answered =
+            !members.is_empty() && members.voters().all(|voter| round.member(cluster_id, voter.id).is_some());
+
+        if self.search == Search::Asking || have_all_answered {
             cx.member.node_mut().postpone_elections(0);
         }
         if self.search == Search::Asking {
@@ -200,6 +209,7 @@ impl Lookout {
         let before = self.rivalry.lineage().clone();
         let own = rivalry::report(&self.rivalry, cx.member, cx.seen);
         let reason = self.rivalry.evaluate(&own, round, cx.now_ms, cx.election_ms());
+
         if *self.rivalry.lineage() != before {
             cx.out
                 .events
@@ -219,6 +229,7 @@ impl Lookout {
             *urls == auto.peer_urls
                 || members.get(settings.member_id).is_some_and(|own| own.peer_urls == *urls)
         };
+
         let is_separate = |report: &MemberReport| match report.cluster_id == settings.cluster_id {
             true => {
                 report.member_id == settings.member_id
@@ -228,8 +239,13 @@ impl Lookout {
             }
             false => report.lineage.is_empty() && self.rivalry.lineage().is_empty(),
         };
-        let runs_another = |urls: &&Urls| matches!(round.answers.get(*urls), Some(Answer::Member(report)) if report.leader != 0 && is_separate(report));
+
+        let runs_another = |urls: &&Urls| match round.answers.get(*urls) {
+            Some(Answer::Member(report)) => report.leader != 0 && is_separate(report),
+            _ => false,
+        };
         let hosts: Vec<&String> = self.addresses.iter().filter(runs_another).flatten().collect();
+
         let is_short = cx.member.consensus().is_leader() && members.voters().count() < auto.size;
         if is_short && !hosts.is_empty() && cx.now_ms >= self.next_split_error_ms {
             self.next_split_error_ms = cx.now_ms + SPLIT_REMINDER_MS;
@@ -241,7 +257,8 @@ impl Lookout {
         }
     }
 
-    /// If a majority has new addresses, only this lets it elect the leader that can register them.
+    /// Has the transport dial each peer at the URLs where it has answered. If a majority has new addresses, only this
+    /// lets it elect the leader that can register them.
     fn follow_moved_peers(&mut self, round: &Round, cx: &mut Context<'_>) {
         let settings = cx.member.settings();
         for peer in cx.member.state().members().iter().filter(|peer| peer.id != settings.member_id) {
@@ -252,32 +269,43 @@ impl Lookout {
                 _ => false,
             };
             let found = round.answers.iter().filter(|(_, answer)| is_peer(answer)).map(|(urls, _)| urls);
+            // The registered URLs win if the peer answers at several.
             let Some(urls) = found.max_by_key(|urls| **urls == peer.peer_urls) else { continue };
+
             let has_moved = *urls != peer.peer_urls;
             if self.redirected.remove(&peer.id) || has_moved {
                 cx.out.events.push(Event::Redirect { id: peer.id, urls: urls.clone() });
             }
-            self.redirected.extend(has_moved.then_some(peer.id));
+            if has_moved {
+                self.redirected.insert(peer.id);
+            }
         }
     }
 
+    /// Returns a reason to give up the data, if a complete round shows one.
     fn evaluate(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
         if let Some(reason) = self.face_rivals(round, cx) {
             return Some(reason);
         }
+
         let settings = cx.member.settings();
         let known = cx.member.state().members();
         let peers = || round.members().filter(|report| report.cluster_id == settings.cluster_id);
         if peers().any(|report| report.sender_is_removed) {
             return Some(Rejoin::Removed);
         }
+
+        // The leader may be a member that has joined since this one last had contact.
         if let Some(latest) = peers().max_by_key(|report| report.applied_index) {
             let mut unknown = latest.members.clone();
             unknown.retain(|m| {
                 m.id != settings.member_id && known.get(m.id).is_none() && !known.is_removed(m.id)
             });
-            cx.out.events.extend((!unknown.is_empty()).then_some(Event::Introduce(unknown)));
+            if !unknown.is_empty() {
+                cx.out.events.push(Event::Introduce(unknown));
+            }
         }
+
         // The other hosts may have founded a cluster without this one, and have lost its fellow founders since.
         let is_overtaken =
             round.members().any(|report| report.cluster_id != settings.cluster_id && report.leader != 0);

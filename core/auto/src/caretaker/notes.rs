@@ -10,6 +10,7 @@ use std::time::Duration;
 pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms: u64) -> Vec<MemberNote> {
     let members = local.state().members();
     let is_unreachable = |id: u64| seen.silent_ms(id) >= UNREACHABLE_TIMEOUTS * local.settings().election_ms;
+
     let mut notes = Vec::new();
     for member in members.iter() {
         let mut parts = Vec::new();
@@ -20,12 +21,21 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
                 config.stop_reservation_ms.saturating_sub(seen.reservation_age_ms(member.id, now_ms));
             parts.push(format!("may stop, reserved for another {}", seconds(left_ms)));
         }
-        let auto = config.auto.as_ref().filter(|_| member.attributes.is_auto);
-        if let Some(auto) = auto.filter(|_| is_unreachable(member.id) && member.is_started()) {
+
+        let auto = if member.attributes.is_auto { config.auto.as_ref() } else { None };
+        if let Some(auto) = auto
+            && is_unreachable(member.id)
+            && member.is_started()
+        {
             parts.push(format!("unreachable for {}", seconds(seen.silent_ms(member.id))));
-            let after_ms = auto.replace_after_ms.filter(|_| !member.is_leaving());
-            parts.extend(after_ms.map(|ms| format!("replaceable after {}", seconds(ms))));
-        } else if let Some(auto) = auto.filter(|_| member.is_learner) {
+            if let Some(after_ms) = auto.replace_after_ms
+                && !member.is_leaving()
+            {
+                parts.push(format!("replaceable after {}", seconds(after_ms)));
+            }
+        } else if let Some(auto) = auto
+            && member.is_learner
+        {
             let dead = members.voters().find(|voter| voter.attributes.is_auto && is_unreachable(voter.id));
             parts.push(match dead {
                 _ if !member.is_started() => "admitted, catching up".into(),
@@ -34,12 +44,15 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
                 None => "not needed, and about to become a spare again".into(),
             });
         }
+
+        // The note shows whole seconds.
         if auto.is_some() && seen.losses(member.id).span_ms() >= 1000 {
             parts.push(format!("has kept disconnecting for {}", seconds(seen.losses(member.id).span_ms())));
         }
         if member.peer_urls == placeholder_urls(member.id) {
             parts.push("its successor has its address".into());
         }
+
         if !parts.is_empty() {
             notes.push(MemberNote {
                 id: Some(member.id),
@@ -50,6 +63,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
             });
         }
     }
+
     notes.extend(seen.applicants().map(|host| MemberNote {
         id: None,
         name: host.name.clone(),

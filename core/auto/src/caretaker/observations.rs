@@ -19,17 +19,27 @@ struct Peer {
     contact_ms: u64,
     /// When its last raft message arrived, or else when it first appeared in the membership.
     heard_ms: u64,
-    /// The number of its reservation, and when that number was first seen.
-    reservation: (u64, u64),
+    /// The number of its reservation to stop.
+    reservation: u64,
+    /// When that number was first seen.
+    reserved_ms: u64,
     losses: Losses,
+}
+
+/// A newcomer that asks to be admitted.
+#[derive(Debug)]
+struct Applicant {
+    host: Host,
+    /// The time of its last request.
+    asked_ms: u64,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     /// All members, including the local one.
     peers: BTreeMap<u64, Peer>,
-    /// The applicants in the order of their arrival, each with the time of its last request.
-    applicants: Vec<(Host, u64)>,
+    /// The applicants in the order of their arrival.
+    applicants: Vec<Applicant>,
     /// The time of the last tick. Silence is measured up to here, so that a stall of this process does not count as one.
     ticked_ms: u64,
 }
@@ -39,25 +49,31 @@ impl Observations {
         let settings = member.settings();
         let members = member.state().members();
         self.ticked_ms = now_ms;
+
         self.peers.retain(|id, _| members.get(*id).is_some());
         for listed in members.iter() {
             let fresh = Peer {
                 contact_ms: now_ms,
                 heard_ms: now_ms,
-                reservation: (0, now_ms),
+                reservation: 0,
+                reserved_ms: now_ms,
                 losses: Losses::default(),
             };
             let peer = self.peers.entry(listed.id).or_insert(fresh);
+
             if listed.id == settings.member_id || connected.is_active(listed.id) {
                 peer.contact_ms = now_ms;
                 peer.losses.on_connected(now_ms);
             }
             peer.losses.tick(now_ms, settings.election_ms);
-            if peer.reservation.0 != listed.attributes.stop_reservation {
-                peer.reservation = (listed.attributes.stop_reservation, now_ms);
+
+            if peer.reservation != listed.attributes.stop_reservation {
+                peer.reservation = listed.attributes.stop_reservation;
+                peer.reserved_ms = now_ms;
             }
         }
-        self.applicants.retain(|(host, asked_ms)| {
+
+        self.applicants.retain(|Applicant { host, asked_ms }| {
             let id = host.learner_id();
             let is_fresh = now_ms < asked_ms + APPLICATION_TIMEOUTS * settings.election_ms;
             is_fresh && members.get(id).is_none() && !members.is_removed(id)
@@ -88,16 +104,19 @@ impl Observations {
         if state::member::peer_urls(&host.peer_urls).as_ref() != Ok(&host.peer_urls) {
             return Err(Obstacle::InvalidUrls);
         }
-        match self.applicants.iter().position(|(other, _)| other.peer_urls == host.peer_urls) {
-            Some(at) => self.applicants[at] = (host, now_ms),
-            None if self.applicants.len() < APPLICANTS_MAX => self.applicants.push((host, now_ms)),
+
+        let known = self.applicants().position(|other| other.peer_urls == host.peer_urls);
+        let applicant = Applicant { host, asked_ms: now_ms };
+        match known {
+            Some(at) => self.applicants[at] = applicant,
+            None if self.applicants.len() < APPLICANTS_MAX => self.applicants.push(applicant),
             None => return Err(Obstacle::TooManyApplicants(APPLICANTS_MAX)),
         }
         Ok(())
     }
 
     pub fn applicants(&self) -> impl Iterator<Item = &Host> {
-        self.applicants.iter().map(|(host, _)| host)
+        self.applicants.iter().map(|applicant| &applicant.host)
     }
 
     /// How long there has been neither a connection to the member nor a message from it.
@@ -120,6 +139,6 @@ impl Observations {
     }
 
     pub fn reservation_age_ms(&self, id: u64, now_ms: u64) -> u64 {
-        self.peers.get(&id).map_or(0, |peer| now_ms.saturating_sub(peer.reservation.1))
+        self.peers.get(&id).map_or(0, |peer| now_ms.saturating_sub(peer.reserved_ms))
     }
 }

@@ -93,6 +93,8 @@ impl Findings<'_> {
         self.voters().count() - self.replaceable(auto, 0).count() < self.size(auto)
     }
 
+    /// True if a voter is missing, and the larger quorum would not depend on the new one. A sole voter has no such
+    /// choice.
     fn may_grow(&self, auto: &Auto) -> bool {
         let voters = self.voters().count();
         voters < self.size(auto) && (voters == 1 || self.dependable() >= quorum(voters + 1))
@@ -106,11 +108,11 @@ impl Findings<'_> {
         let staying = self.voters().filter(|found| !found.member.is_reserved());
         let sound = staying.filter(|found| found.is_current && found.failing_ms == 0).count();
         let can_spare = sound >= quorum(self.voters().count());
+
         self.voters().filter(move |found| {
-            found.member.attributes.is_auto
-                && (found.unreachable_ms >= for_ms
-                    || found.has_left(auto)
-                    || can_spare && found.failing_ms >= for_ms)
+            let is_dead = found.unreachable_ms >= for_ms || found.has_left(auto);
+            let is_failing = can_spare && found.failing_ms >= for_ms;
+            found.member.attributes.is_auto && (is_dead || is_failing)
         })
     }
 
@@ -126,6 +128,7 @@ impl Findings<'_> {
         if self.is_corrupt {
             return Err(Obstacle::Corrupt);
         }
+
         if let Some(step) = self.remove_dead_surplus(auto).or_else(|| self.withdraw_unstarted(auto)) {
             return Ok(step);
         }
@@ -154,6 +157,7 @@ impl Findings<'_> {
                     && !self.applicants.iter().any(|host| found.member.peer_urls == host.peer_urls)
             }
         };
+
         let mut added = self
             .members
             .iter()
@@ -171,10 +175,14 @@ impl Findings<'_> {
         if !learner.is_current || !successor.is_started() || successor.is_reserved() {
             return None;
         }
+
         // Growing comes first. Otherwise successors that die before their promotion would shrink the cluster step by step.
         if self.may_grow(auto) {
             return Some(Step::new(StepKind::Promote, successor));
         }
+
+        // The successor replaces the voter that has its name, or else one that has released its address, or else the
+        // one that has been gone for longest.
         let dead = self.replaceable(auto, auto.replace_after_ms?).max_by_key(
             |Finding { member, unreachable_ms, failing_ms, .. }| {
                 let is_namesake = member.attributes.name == successor.attributes.name;
@@ -186,16 +194,21 @@ impl Findings<'_> {
 
     fn admit(&self, auto: &Auto) -> Result<Step, Obstacle> {
         let dead = || self.replaceable(auto, 0).map(|found| found.member);
-        if !self.has_place(auto) || !self.may_grow(auto) && dead().next().is_none() {
+        let is_needed = self.may_grow(auto) || dead().next().is_some();
+        if !self.has_place(auto) || !is_needed {
             return Err(self.why_no_place(auto));
         }
         if self.members.len() - self.voters().count() >= self.learners_max {
             return Err(Obstacle::TooManyLearners);
         }
+
+        // A host with the name or the address of a dead voter goes first. The stable sort keeps the others in the
+        // order of their arrival.
         let mut applicants = self.applicants.clone();
         applicants.sort_by_key(|host| {
             !dead().any(|dead| dead.attributes.name == host.name || has_address(dead, host))
         });
+
         let mut obstacle = match self.has_silent_applicant {
             true => Obstacle::Unreachable,
             false => Obstacle::Admitting,

@@ -72,18 +72,27 @@ impl Relocation {
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) {
         let query = cx.query();
         let members = cx.member.state().members();
-        let Some(own) = members.get(query.member_id).filter(|_| cx.member.is_published()) else { return };
-        cx.out.events.extend(self.proposed.take_if(|step| step.has_taken_effect(members)).map(Event::Step));
+        let Some(own) = members.get(query.member_id) else { return };
+        if !cx.member.is_published() {
+            return;
+        }
+
+        if let Some(step) = self.proposed.take_if(|step| step.has_taken_effect(members)) {
+            cx.out.events.push(Event::Step(step));
+        }
+
         self.is_settled |= own.peer_urls == auto.peer_urls;
         if !self.is_settled || own.peer_urls == placeholder_urls(own.id) {
             self.on_claim(own.id, auto.peer_urls.clone(), members);
         }
+
         if self.round.is_none() && !self.claims.is_empty() && cx.now_ms >= self.next_round_ms {
             self.next_round_ms = cx.now_ms + LOOKUP_TIMEOUTS * auto.election_ms;
             let registered = self.claims.keys().filter_map(|id| Some(&members.get(*id)?.peer_urls));
             let hosts = registered.chain(self.claims.values()).collect();
             self.round = Some(cx.out.requests.start_round(hosts, &query, auto.election_ms));
         }
+
         let Some(round) = self.round.take_if(|round| round.is_complete()) else { return };
         // `None` if the round has not asked at these URLs.
         let answers_at = |id: u64, urls: &Urls| {
@@ -95,22 +104,25 @@ impl Relocation {
             Some(answers_at(member.id, &member.peer_urls)? && !is_useless)
         };
         self.is_settled |= stays(own) == Some(true);
+
         let step = std::mem::take(&mut self.claims).into_iter().find_map(|(id, peer_urls)| {
             let member = members.get(id)?;
             let has_moved = answers_at(id, &peer_urls)? && !stays(member)?;
+            if !has_moved {
+                return None;
+            }
+
             let has_address =
                 |other: &&Member| other.id != id && other.peer_urls.iter().any(|url| peer_urls.contains(url));
             match members.iter().find(has_address) {
-                _ if !has_moved => None,
                 // The registered owner of the address has died or moved too.
                 Some(owner) => owner.attributes.is_auto.then(|| Step::new(StepKind::Vacate, owner)),
                 None => Some(Step { peer_urls, ..Step::new(StepKind::Relocate, member) }),
             }
         });
-        if step
-            .as_ref()
-            .and_then(Step::conf_change)
-            .is_some_and(|change| cx.member.propose_change(change).is_ok())
+
+        if let Some(change) = step.as_ref().and_then(Step::conf_change)
+            && cx.member.propose_change(change).is_ok()
         {
             self.proposed = step;
         }

@@ -73,8 +73,9 @@ struct Sighting {
 pub(super) struct Rivalry {
     lineage: Lineage,
     sightings: BTreeMap<u64, Sighting>,
-    /// The disputes of the last error in the log, and its time.
-    logged: (Vec<u64>, u64),
+    /// The disputes that were last logged.
+    logged_disputes: Vec<u64>,
+    logged_ms: u64,
 }
 
 /// The part of the local member's report that concerns rivals.
@@ -131,17 +132,20 @@ impl Rivalry {
         if query.cluster_id != cluster_id {
             return self.is_related(cluster_id, query.cluster_id, &query.lineage);
         }
+
         let mut merged = self.lineage.clone();
         merged.merge(&query.lineage);
         merged != self.lineage
     }
 
+    /// True if the lineage of either cluster names the other, or both have a common ancestor.
     fn is_related(&self, own_id: u64, other_id: u64, other: &Lineage) -> bool {
         let names = |lineage: &Lineage, id| {
             lineage.ancestors.contains_key(&id)
                 || lineage.rivals.contains(&id)
                 || lineage.defeated.contains_key(&id)
         };
+
         names(other, own_id)
             || names(&self.lineage, other_id)
             || other.ancestors.keys().any(|id| self.lineage.ancestors.contains_key(id))
@@ -237,9 +241,11 @@ impl Rivalry {
     /// Logs the disputes when they change, and once a minute.
     pub fn log(&mut self, cluster_id: u64, now_ms: u64) {
         let disputes = self.disputes();
-        if disputes == self.logged.0 && (disputes.is_empty() || now_ms < self.logged.1 + REMINDER_MS) {
+        let needs_reminder = !disputes.is_empty() && now_ms >= self.logged_ms + REMINDER_MS;
+        if disputes == self.logged_disputes && !needs_reminder {
             return;
         }
+
         if disputes.is_empty() {
             log::info!("no other cluster is known to continue this cluster's data any longer");
         } else {
@@ -256,7 +262,9 @@ impl Rivalry {
                 "two clusters continue the same data after a recovery; each may have acknowledged writes that the other lacks"
             );
         }
-        self.logged = (disputes, now_ms);
+
+        self.logged_disputes = disputes;
+        self.logged_ms = now_ms;
     }
 
     /// The number of the rival's decision against the local cluster; 0 if none is known.
@@ -276,6 +284,7 @@ impl Rivalry {
             |id: u64| self.sightings.get(&id).into_iter().flat_map(|sighting| sighting.reports.values());
         let disputes = self.disputes();
         let first = disputes.first().map(|id| (*id, lineage_of(seen(*id))));
+
         let local = side(own.cluster_id, vec![own], first.as_ref().map(|(id, lineage)| (*id, lineage)));
         let rivals = disputes.iter().map(|id| Side {
             is_stranger: self.sightings.get(id).is_some_and(|sighting| sighting.is_stranger),
@@ -295,15 +304,18 @@ impl Rivalry {
         if own.leader == 0 {
             return Err(KeepRefusal::NoLeader(own.cluster_id));
         }
+
         for id in &losers {
+            // The higher number wins, so this decision overrides one that the rival has made.
             let number = self.decision_of(*id, own.cluster_id).saturating_add(1);
             self.lineage.defeated.insert(*id, number.max(self.lineage.decision_against(*id)));
         }
+
         // The losers get the time to give up before they count as a dispute again.
-        self.sightings.values_mut().for_each(|sighting| {
+        for sighting in self.sightings.values_mut() {
             sighting.first_ms = sighting.last_ms;
             sighting.is_dispute = false;
-        });
+        }
         Ok(losers.into_iter().collect())
     }
 }
@@ -339,7 +351,9 @@ fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Cl
         |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
     let reports = || round.members().filter(is_peer).chain([own]);
     let leader = if reports().any(|report| report.leader != 0) { Claim::Leader } else { Claim::None };
+    // A recovery by an earlier release has recorded no point, so the logs cannot be compared.
     let Some(point) = point else { return leader };
+
     let positions = || reports().filter_map(|report| report.position);
     if positions().any(|at| at.committed.term > point.last.term || at.committed.index > point.last.index) {
         return Claim::Certain;
@@ -369,14 +383,17 @@ fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Cl
 fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &Lineage)>) -> Side {
     reports.sort_by_key(|report| report.member_id);
     reports.dedup_by_key(|report| report.member_id);
+
     let lineage = lineage_of(reports.iter().copied());
     let common_revision = other.and_then(|(other_id, other)| match other.ancestors.get(&cluster_id) {
         Some(point) => Some(point.as_ref().filter(|point| point.fate == Fate::Kept)?.old_revision),
         None => Some(lineage.ancestors.get(&other_id)?.as_ref()?.revision),
     });
+
     let revision = reports.iter().filter_map(|report| Some(report.position?.revision)).max();
     let members =
         || reports.iter().filter_map(|report| report.members.iter().find(|m| m.id == report.member_id));
+
     Side {
         cluster_id,
         answers: !reports.is_empty(),

@@ -91,11 +91,13 @@ pub(super) fn placeholder_urls(id: u64) -> Urls {
 pub(super) fn may_have_attributes_after(leader: &Member, id: u64, index: u64) -> bool {
     let node = leader.consensus().node();
     let sets_them = |entry: Entry| {
-        let request =
-            entry.data.as_ref().filter(|_| entry.r#type() == EntryType::EntryNormal).map(command::read);
-        matches!(request.map(|request| request.map(|request| request.command)),
-            Some(Ok(Command::MemberAttributes { member, .. })) if member == id)
+        if entry.r#type() != EntryType::EntryNormal {
+            return false;
+        }
+        let Some(Ok(request)) = entry.data.as_ref().map(command::read) else { return false };
+        matches!(request.command, Command::MemberAttributes { member, .. } if member == id)
     };
+
     (index + 1..=node.last_index()).any(|index| node.entry(index).is_none_or(sets_them))
 }
 
@@ -111,6 +113,7 @@ impl Step {
         use ConfChangeType::*;
         let id = self.member_id;
         let peer_urls = self.peer_urls.clone();
+
         let (kind, context) = match self.kind {
             StepKind::Vacate => {
                 (ConfChangeUpdateNode, Some(membership::update_context(id, placeholder_urls(id))))
@@ -133,6 +136,7 @@ impl Step {
             | StepKind::Cancel
             | StepKind::Announce => return None,
         };
+
         Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id), context })
     }
 
@@ -141,15 +145,19 @@ impl Step {
         if let Some(change) = self.conf_change() {
             return leader.append_change(change);
         }
+
         // The entry replaces all attributes, so it would undo a publication that is not applied yet.
         if may_have_attributes_after(leader, self.member_id, leader.applied_index()) {
             return None;
         }
+
         let member = leader.state().members().get(self.member_id)?.clone();
-        let number = leader.applied_index();
         if self.kind == StepKind::Announce {
             return leader.append_attributes(member.id, Attributes { is_auto: true, ..member.attributes });
         }
+
+        // Members measure a reservation's age from the change of its number, so each one gets a new number.
+        let number = leader.applied_index();
         let mut append = |stop_reservation| {
             leader.append_attributes(member.id, Attributes { stop_reservation, ..member.attributes.clone() })
         };
@@ -169,6 +177,7 @@ impl Step {
                 .conf_change()
                 .is_some_and(|change| change.r#type() == ConfChangeType::ConfChangeRemoveNode);
         };
+
         match self.kind {
             StepKind::Vacate => member.peer_urls == placeholder_urls(member.id),
             StepKind::Admit | StepKind::Relocate => member.peer_urls == self.peer_urls,

@@ -27,8 +27,11 @@ pub(super) struct StopGuard {
     /// The round that asks the other voters whether they stop too.
     round: Option<Round>,
     next_round_ms: u64,
-    /// The local applied index at the start of the round before the last one, and of the last one.
-    applied: [Option<u64>; 2],
+    /// The local applied index at the start of the last round.
+    applied_at_last_round: Option<u64>,
+    /// The local applied index at the start of the round before it. A voter that has applied this has caught up.
+    caught_up_index: Option<u64>,
+    /// True while the leader's verdict is awaited.
     is_asking: bool,
     /// The last refusal that was logged.
     refusal: String,
@@ -59,15 +62,16 @@ impl StopGuard {
         if cx.seen.live_leader(cx.member).is_some() {
             self.led_ms = cx.now_ms;
         }
+
         let local = cx.member.state().members().get(cx.member.settings().member_id);
         let round = self.round.take_if(|round| round.is_complete());
         if local.is_none_or(|local| local.is_learner) {
             self.release("this member has no vote");
         } else if round.as_ref().is_some_and(|round| all_stop(round, cx)) {
             self.release("no other voter stays running");
-        } else if round
-            .zip(self.applied[0])
-            .is_some_and(|(round, index)| all_stay_under_go(&round, index, cx))
+        } else if let Some(round) = &round
+            && let Some(index) = self.caught_up_index
+            && all_stay_under_go(round, index, cx)
         {
             self.release("the leader is Go etcd, and all other voters run");
         } else if cx.now_ms >= self.led_ms + LEADERLESS_TIMEOUTS * cx.election_ms() {
@@ -81,8 +85,12 @@ impl StopGuard {
             let hosts: Vec<_> = running_peers(cx).map(|voter| voter.peer_urls.clone()).collect();
             self.round = Some(cx.out.requests.start_round(hosts.iter().collect(), &query, timeout_ms));
             self.next_round_ms = cx.now_ms + timeout_ms;
-            self.applied = [self.applied[1], Some(cx.member.applied_index())];
-            return !std::mem::replace(&mut self.is_asking, true);
+            self.caught_up_index = self.applied_at_last_round;
+            self.applied_at_last_round = Some(cx.member.applied_index());
+
+            let must_ask = !self.is_asking;
+            self.is_asking = true;
+            return must_ask;
         }
         false
     }
@@ -130,6 +138,7 @@ fn all_stay_under_go(round: &Round, index: u64, cx: &Context<'_>) -> bool {
         let report = round.member(settings.cluster_id, voter.id);
         is_foreign(voter) || report.is_some_and(|report| keeps_following(report, leader, index))
     };
+
     let voters = members.voters().count();
     members.get(leader).is_some_and(is_foreign)
         && voters > quorum(voters)

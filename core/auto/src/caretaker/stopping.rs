@@ -42,7 +42,8 @@ impl StopRequests {
         out: &mut Outputs,
     ) {
         if self.0.len() >= STOP_REQUESTS_MAX {
-            return out.answer(requester, Verdict::No("too many requests".into()));
+            out.answer(requester, Verdict::No("too many requests".into()));
+            return;
         }
         self.0.push(StopRequest { requester, name, action, arrived_ms: now_ms, is_pending: false });
     }
@@ -71,6 +72,7 @@ impl StopRequests {
             if request.arrived_ms > inspected_ms || step.is_some() {
                 return true;
             }
+
             match judge(findings, &request.name, request.action) {
                 Ok(next) => {
                     step = Some(next);
@@ -80,6 +82,7 @@ impl StopRequests {
             }
             request.is_pending
         });
+
         (step, answers)
     }
 
@@ -103,11 +106,14 @@ impl StopRequests {
                 "{name} is safe to stop; no other member will be until it is back or replaced, or {lifetime} has passed"
             )),
         };
+
         self.answer(|request| request.is_pending, &verdict, cx.out);
     }
 
     fn answer(&mut self, which: impl Fn(&mut StopRequest) -> bool, verdict: &Verdict, out: &mut Outputs) {
-        self.0.extract_if(.., which).for_each(|request| out.answer(request.requester, verdict.clone()));
+        for request in self.0.extract_if(.., which) {
+            out.answer(request.requester, verdict.clone());
+        }
     }
 }
 
@@ -128,6 +134,7 @@ fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step
     if matches!(action, StopAction::Cancel | StopAction::CancelLeaving) {
         return cancel(findings, target, action);
     }
+
     check_safe(findings, found).map_err(|hazard| Verdict::No(hazard.to_string()))?;
     match action {
         StopAction::DryRun => {
@@ -152,10 +159,12 @@ fn cancel(findings: &Findings<'_>, target: &Member, action: StopAction) -> Resul
     if target.is_leaving() || target.is_reserved() && action == StopAction::Cancel {
         return Ok(Step::new(StepKind::Cancel, target));
     }
+
     // A leader that is cut off may not know the latest reservation.
     if findings.voters().filter(|found| found.is_current).count() < quorum(findings.voters().count()) {
         return Err(Verdict::No("too few voters are up to date".into()));
     }
+
     let state = if action == StopAction::Cancel { "has no reservation" } else { "is not leaving" };
     Err(Verdict::Yes(format!("{} {state}", target.name_or_id())))
 }
@@ -186,6 +195,7 @@ fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazar
     if target.is_starting {
         return Err(Hazard::Starting(name));
     }
+
     let mut members = findings.members.iter().map(|found| found.member);
     if let Some(other) = members.find(|other| other.id != id && other.is_reserved()) {
         return Err(match other.is_leaving() {
@@ -193,12 +203,14 @@ fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazar
             false => Hazard::OtherStopped(other.name_or_id()),
         });
     }
+
     let others = || findings.voters().filter(|found| found.member.id != id);
     let voters = findings.voters().count();
     let left = others().filter(|found| found.is_current).count();
     if left >= quorum(voters) {
         return Ok(());
     }
+
     let lagging = others().filter(|found| !found.is_current);
     let lagging = lagging.map(|found| found.member.name_or_id()).collect();
     Err(Hazard::NoQuorum { name, left, voters, lagging })

@@ -19,7 +19,7 @@ use std::{
 const NEARBY: &str = "aside-";
 /// The segments that a new member's log needs at first: the open one, the spare, and the next.
 const LOG_SEGMENTS: u64 = 3;
-/// The name of the mark in `aside/N`.
+/// The name of the file in `aside/N` that says that the copy may be deleted.
 const EXPENDABLE: &str = "expendable";
 /// The files without a number that a member leaves in `member` and `member/snap`.
 const OWN_FILES: [&str; 7] =
@@ -38,6 +38,7 @@ impl DataDir {
         let target = self.target(number);
         disk.create_dir_all(&target.join("member"))?;
         disk::ancestors::sync(disk, &target.join("member"), 3)?;
+
         // The log goes first, because a log must never lose its database.
         match wal::move_segments(disk, wal_dir, &target.join("member/wal")) {
             Err(error) if error.kind() == ErrorKind::CrossesDevices => {
@@ -46,6 +47,7 @@ impl DataDir {
             }
             moved => moved?,
         }
+
         for (from, to) in [(&self.layout.snap_dir, "member/snap"), (&self.path.join("member"), "member")] {
             match self.move_files(from, &target.join(to)) {
                 Err(error) if error.kind() == ErrorKind::CrossesDevices => {
@@ -55,6 +57,7 @@ impl DataDir {
                 moved => moved?,
             }
         }
+
         if !ticket.keeps_moved {
             disk.open(&target.join(EXPENDABLE), OpenMode::Create)?;
             disk.sync_dir(&target)?;
@@ -75,6 +78,7 @@ impl DataDir {
             let size = |path: &PathBuf| {
                 self.disk.open(path, OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
             };
+
             let log_bytes = LOG_SEGMENTS * self.layout.segment_bytes;
             is_short(&self.path, 2 * copies.iter().map(size).sum::<u64>() + log_bytes)
                 || is_short(&self.layout.wal_dir, log_bytes)
@@ -90,21 +94,24 @@ impl DataDir {
         Ok(())
     }
 
-    /// Deletes a member's files in a copy, and the directories that are then empty. The mark goes last.
+    /// Deletes a member's files in a copy, and the directories that are then empty. [`EXPENDABLE`] goes last.
     fn delete_if_expendable(&self, number: u32) -> wal::Result<()> {
         let disk = &*self.disk;
         let target = self.target(number);
         if !disk.exists(&target.join(EXPENDABLE))? {
             return Ok(());
         }
+
         let [wal_dir, snap_dir, member] = self.member_dirs().map(|dir| nearby(&dir, number));
         let within = |dir| target.join(dir);
         let damaged = [&snap_dir, &within("member/snap")].map(|dir| dir.join(wal::DAMAGED_DIR));
         let others = [snap_dir, member, within("member/snap"), within("member")];
+
         for dir in [wal_dir, within("member/wal")].iter().chain(&damaged).chain(&others) {
             if !disk.exists(dir)? {
                 continue;
             }
+
             for suffix in ["wal", "snap", "snap.db"] {
                 wal::purge(disk, dir, suffix, 0)?;
             }
@@ -114,6 +121,7 @@ impl DataDir {
             }
             self.remove_named(dir, &OWN_FILES)?;
         }
+
         log::info!(path:% = target.display(); "deleted expendable data that had been set aside");
         Ok(self.remove_named(&target, &[EXPENDABLE])?)
     }
@@ -122,7 +130,9 @@ impl DataDir {
     fn remove_named(&self, dir: &Path, names: &[&str]) -> io::Result<()> {
         let (named, others): (Vec<_>, Vec<_>) =
             self.disk.list(dir)?.into_iter().partition(|name| names.contains(&name.as_str()));
-        named.iter().try_for_each(|name| self.disk.remove_file(&dir.join(name)))?;
+        for name in &named {
+            self.disk.remove_file(&dir.join(name))?;
+        }
         if others.is_empty() { self.disk.remove_dir_all(dir) } else { Ok(()) }
     }
 
@@ -162,12 +172,14 @@ impl DataDir {
         }
         self.disk.create_dir_all(to)?;
         disk::ancestors::sync(&*self.disk, to, 1)?;
+
         for name in self.disk.list(from)? {
             let path = from.join(&name);
             let is_in_use = self.layout.wal_dir.starts_with(&path) || self.layout.snap_dir == path;
             if is_in_use || name.starts_with(NEARBY) || matches!(name.as_str(), "wal" | "lost+found") {
                 continue;
             }
+
             match self.disk.rename(&path, &to.join(&name)) {
                 // A directory of another user cannot be moved.
                 Err(error)
@@ -178,6 +190,7 @@ impl DataDir {
                 moved => moved?,
             }
         }
+
         self.disk.sync_dir(to)?;
         self.disk.sync_dir(from)
     }

@@ -30,6 +30,7 @@ impl DataDir {
         for id in self.read_member_file(RECOVERED_FROM)?.split_whitespace() {
             lineage.ancestors.insert(u64::from_str_radix(id, 16).map_err(io::Error::other)?, None);
         }
+
         for line in self.read_member_file(RECOVERED_AT)?.lines() {
             let point: RecoveryPoint = serde_json::from_str(line)?;
 
@@ -39,6 +40,7 @@ impl DataDir {
                 *known = Some(point);
             }
         }
+
         let text = self.read_member_file(FILE)?;
         let stored: Stored = if text.is_empty() { Stored::default() } else { serde_json::from_str(&text)? };
         if stored.cluster_id == cluster_id {

@@ -37,6 +37,7 @@ pub(super) fn started_plan<'a>(local: &Host, plans: &'a [Plan], round: &Round) -
             && round.members().any(|report| report.cluster_id == cluster_id)
             && plans[at + 1..].iter().all(|later| later.hosts.iter().any(has_started))
     };
+
     plans.iter().enumerate().rev().find(may_follow).map(|(_, plan)| plan)
 }
 
@@ -58,6 +59,7 @@ pub(super) fn listed_reports<'a>(
     if !absent.is_empty() {
         return Err(Wait::HostsAbsent(absent));
     }
+
     // One host may be listed under several addresses.
     reports.sort_by_key(|report| &report.host);
     reports.dedup_by_key(|report| &report.host);
@@ -67,6 +69,7 @@ pub(super) fn listed_reports<'a>(
     if !reports.iter().any(|report| report.host == *local) {
         return Err(Wait::NotListed(local.peer_urls.clone()));
     }
+
     for (at, EmptyReport { host, .. }) in reports.iter().enumerate() {
         if reports[..at].iter().any(|other| other.host.name == host.name) {
             return Err(Wait::SharedName(host.name.clone()));
@@ -76,6 +79,7 @@ pub(super) fn listed_reports<'a>(
             return Err(Wait::SharedUrl(url.clone()));
         }
     }
+
     Ok(reports)
 }
 
@@ -104,6 +108,7 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
     {
         return Ok(Progress::Agreed(last.clone()));
     }
+
     for EmptyReport { host, listed, .. } in reports {
         if *listed != hosts {
             return Err(Wait::Unconfirmed { name: host.name.clone(), hosts: hosts.len() });
@@ -113,7 +118,11 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
             return Err(Wait::WrongAdvertisement { name: host.name.clone(), urls: host.peer_urls.clone() });
         }
     }
-    plans.iter().try_for_each(|plan| check_accounted(plan, &hosts, round))?;
+
+    for plan in plans {
+        check_accounted(plan, &hosts, round)?;
+    }
+
     // Choose the lowest ballot that every host has endorsed or can still endorse.
     let lowest_after =
         |plan: &Plan| plan.ballot.saturating_add(u64::from(plan.hosts != hosts || plan.size != size));
@@ -126,10 +135,14 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
 /// Fails if a founder of an earlier plan may have committed entries out of sight. That needs a majority of founders that are
 /// not among `hosts`. One whose address has another empty host has no entries left, but may have helped to commit them.
 fn check_accounted(plan: &Plan, hosts: &[Host], round: &Round) -> Result<(), Wait> {
-    let is_gone = |host: &Host| matches!(round.answers.get(&host.peer_urls), Some(Answer::Empty(now)) if now.host != *host);
+    let is_gone = |host: &Host| match round.answers.get(&host.peer_urls) {
+        Some(Answer::Empty(report)) => report.host != *host,
+        _ => false,
+    };
     let absent = || plan.founders().iter().filter(|founder| !hosts.contains(founder));
     let unlisted: Vec<String> =
         absent().filter(|founder| !is_gone(founder)).map(|founder| founder.name.clone()).collect();
+
     if unlisted.is_empty() || absent().count() < quorum(plan.size) {
         return Ok(());
     }

@@ -21,6 +21,7 @@ pub(super) fn ignore_defeated_clusters(round: &mut Round) {
         })
     };
     let defeated: Vec<u64> = round.members().filter(is_defeated).map(|report| report.cluster_id).collect();
+
     round.answers.retain(
         |_, answer| !matches!(answer, Answer::Member(report) if defeated.contains(&report.cluster_id)),
     );
@@ -34,6 +35,7 @@ pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses)
         _ => None,
     };
     let listed: Vec<u64> = addresses.iter().flatten().filter_map(cluster_id).collect();
+
     round.answers.retain(|_, answer| match answer {
         Answer::Member(report) => listed.is_empty() || listed.contains(&report.cluster_id),
         _ => true,
@@ -46,6 +48,7 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
     let Some(report) = with_leader().max_by_key(|report| report.applied_index) else {
         return Err(no_quorum(round));
     };
+
     if let Some(other) = with_leader().find(|other| other.cluster_id != report.cluster_id) {
         let low = report.cluster_id.min(other.cluster_id);
         let high = report.cluster_id.max(other.cluster_id);
@@ -54,6 +57,7 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
         });
         return Err(Wait::TwoClusters { low, high, is_disputed });
     }
+
     match report.cluster_version.as_deref().and_then(|text| Version::parse(text).ok()) {
         Some(version) if version > release.minor_only() => Err(Wait::ClusterNewer { version, release }),
         _ => Ok(report),
@@ -77,6 +81,7 @@ fn no_quorum(round: &Round) -> Wait {
     let cluster_id = latest.cluster_id;
     let answering = survivors().count();
     let voters = voters().count();
+
     if answering >= quorum(voters) {
         return Wait::Election(cluster_id);
     }
@@ -88,6 +93,7 @@ fn no_quorum(round: &Round) -> Wait {
 pub(super) fn obstacle(report: &MemberReport, round: &Round) -> Wait {
     let leader = report.members.iter().find(|member| member.id == report.leader);
     let name = leader.map(|leader| leader.name.clone()).unwrap_or_default();
+
     let delay = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
         Some(Answer::Member(MemberReport { obstacle: Some(text), is_full, .. })) => Delay::Stated {
             text: text.clone(),

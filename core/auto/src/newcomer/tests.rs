@@ -47,7 +47,7 @@ impl Trial {
                 }
             }
         }
-        Some(&self.newcomer.waiting.0)
+        Some(&self.newcomer.waiting.reason)
     }
 
     fn answer(

@@ -33,7 +33,7 @@ impl Newcomer {
         match self.target {
             0 if self.ticket.joins_only => WaitKind::Cluster,
             0 => WaitKind::Founding,
-            _ if self.is_spare => WaitKind::Spare,
+            _ if self.waiting.is_spare => WaitKind::Spare,
             _ => WaitKind::Admission,
         }
     }

@@ -34,15 +34,20 @@ impl Surplus {
         let idle = findings.idle_learner(auto);
         let idle_ms = lasted_ms(&mut self.learner_since_ms, idle.is_some());
         let surplus_ms = lasted_ms(&mut self.voters_since_ms, findings.has_surplus(auto));
+
         if !findings.has_quorum() {
             return None;
         }
         if idle_ms >= Some(IDLE_LEARNER_TIMEOUTS * auto.election_ms) {
             return Some(Step::new(StepKind::Dismiss, idle?.member));
         }
+
         // The wait lets the operator stop the hosts that are to go.
         let is_due = surplus_ms? >= auto.replace_after_ms? && !findings.is_corrupt;
-        let voter = findings.last_running_voter().filter(|_| is_due)?;
+        if !is_due {
+            return None;
+        }
+        let voter = findings.last_running_voter()?;
         Some(Step::new(StepKind::Shrink, voter.member))
     }
 }
@@ -60,9 +65,13 @@ impl Findings<'_> {
     pub fn heir(&self) -> Option<u64> {
         let is_due = self.voters().any(|found| found.member.id == self.leader_id && found.is_stopping)
             && self.staying_sizes().max()? < self.voters().count();
+        if !is_due {
+            return None;
+        }
+
         let is_fit =
             |found: &&Finding<'_>| found.is_dependable() && !found.is_stopping && found.size.is_some();
-        self.voters().find(is_fit).filter(|_| is_due).map(|found| found.member.id)
+        self.voters().find(is_fit).map(|found| found.member.id)
     }
 
     fn has_surplus(&self, auto: &Auto) -> bool {
@@ -71,7 +80,11 @@ impl Findings<'_> {
 
     /// Returns the removal of a dead or failing voter that needs no successor.
     pub(super) fn remove_dead_surplus(&self, auto: &Auto) -> Option<Step> {
-        let dead = self.replaceable(auto, auto.replace_after_ms?).filter(|_| self.has_surplus(auto));
+        if !self.has_surplus(auto) {
+            return None;
+        }
+
+        let dead = self.replaceable(auto, auto.replace_after_ms?);
         let dead = dead.max_by_key(|found| (found.unreachable_ms, found.failing_ms))?;
         Some(Step::new(StepKind::Shrink, dead.member))
     }
@@ -86,18 +99,23 @@ impl Findings<'_> {
                 && !found.is_starting
                 && found.size.is_some()
         };
+        if !self.voters().all(is_sound) {
+            return None;
+        }
+
         let voters = self.voters().count();
         let all_stay = !self.voters().any(|found| found.is_stopping);
         let may_go = |found: &Finding<'_>| all_stay || found.is_stopping && voters == quorum(voters);
         let others = self.voters().filter(|found| found.member.id != self.leader_id && may_go(found));
-        let last =
-            others.max_by_key(|found| (found.member.attributes.name.len(), &found.member.attributes.name));
-        last.filter(|_| self.voters().all(is_sound))
+        others.max_by_key(|found| (found.member.attributes.name.len(), &found.member.attributes.name))
     }
 
     /// The learner under `auto`, if no place is free or about to be.
     fn idle_learner(&self, auto: &Auto) -> Option<&Finding<'_>> {
         let is_staying = |found: &Finding<'_>| !found.member.is_reserved();
-        self.learner().filter(|_| !self.has_place(auto) && self.voters().all(is_staying))
+        if self.has_place(auto) || !self.voters().all(is_staying) {
+            return None;
+        }
+        self.learner()
     }
 }
