@@ -30,8 +30,11 @@ const SIGHTINGS_MIN: u32 = 3;
 /// Election timeouts between two checks that raise no suspicion. Each check opens a connection.
 const PAUSE_TIMEOUTS: u64 = 10;
 
-/// Checks in a row that nobody answers before a member says that its registered URLs are stale, and until it says so again.
-const STALE_CHECKS: (u32, u32) = (3, 600);
+/// Unanswered checks in a row after which a member warns that its registered URLs are stale.
+const STALE_WARNING_CHECKS: u32 = 3;
+/// Unanswered checks between two such warnings.
+const STALE_REMINDER_CHECKS: u32 = 600;
+
 pub const MEMBERS_PATH: &str = "/members";
 
 /// The request of a check that is in flight.
@@ -47,8 +50,9 @@ enum Question {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Responder {
     ThisProcess,
+    /// Another process with this member's ID and cluster ID.
     Twin,
-    /// There was no response, or it came from a stranger.
+    /// There was no response, or it came from another member or cluster.
     Unknown,
 }
 
@@ -124,6 +128,7 @@ impl CloneCheck {
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
         self.by_peers.tick(cx, out);
+
         // A cluster's only member checks its URLs only to warn that they are stale.
         let own = cx.member.state().members().get(cx.member.settings().member_id);
         let moved_from = own.map(|own| &own.peer_urls[..]).filter(|urls| has_moved(process, urls));
@@ -133,6 +138,7 @@ impl CloneCheck {
             self.sightings = 0;
             return;
         };
+
         if self.in_flight.is_none() && (cx.now_ms >= self.next_check_ms || urls != self.urls) {
             self.urls = urls.to_vec();
             self.ask(Question::Process, cx, out);
@@ -146,7 +152,8 @@ impl CloneCheck {
 
     pub fn on_response(
         &mut self,
-        (token, response): (u64, &Response),
+        token: u64,
+        response: &Response,
         process: &Process,
         cx: &mut Context<'_>,
         out: &mut Outputs,
@@ -154,7 +161,8 @@ impl CloneCheck {
         let was_suspect = self.is_suspect(process, cx.member);
         let was_clone = self.is_clone();
         self.by_peers.on_response(token, response, process, cx);
-        self.on_own_response((token, response), process, cx, out);
+        self.on_own_response(token, response, process, cx, out);
+
         let member_id = cx.member.settings().member_id;
         if self.is_clone() && !was_clone {
             log::error!(
@@ -163,6 +171,7 @@ impl CloneCheck {
                 "another process answers for this member at its registered peer URLs"
             );
         }
+
         // A sole voter has skipped the campaign at its start.
         let is_only_voter = || cx.member.state().members().voters().map(|voter| voter.id).eq([member_id]);
         if was_suspect && !self.is_suspect(process, cx.member) && is_only_voter() {
@@ -172,21 +181,28 @@ impl CloneCheck {
 
     fn on_own_response(
         &mut self,
-        (token, response): (u64, &Response),
+        token: u64,
+        response: &Response,
         process: &Process,
         cx: &Context<'_>,
         out: &mut Outputs,
     ) {
         let Some((_, question)) = self.in_flight.take_if(|(awaited, _)| *awaited == token) else { return };
-        let settings = cx.member.settings();
-        let own = (settings.cluster_id, settings.member_id);
+        let member::Settings { cluster_id, member_id, .. } = *cx.member.settings();
         self.has_other_token = status::parse(response).is_some_and(|status| process.has_other_token(&status));
+
         let not_found = response.as_ref().ok().filter(|response| response.status == 404);
         let responder = match question {
-            Question::Process if not_found.is_some() => return self.ask(Question::Members, cx, out),
+            Question::Process if not_found.is_some() => {
+                self.ask(Question::Members, cx, out);
+                return;
+            }
             Question::Process => Responder::of(response, process, cx.member),
-            Question::Members if !self.has_served_members && listed(response, own).is_some() => {
-                return self.ask(Question::Stream, cx, out);
+            Question::Members
+                if !self.has_served_members && listed(response, cluster_id, member_id).is_some() =>
+            {
+                self.ask(Question::Stream, cx, out);
+                return;
             }
             Question::Stream
                 if not_found.is_some_and(|refusal| refusal.body.starts_with(b"error sender not found")) =>
@@ -205,8 +221,9 @@ impl CloneCheck {
             Question::Members => MEMBERS_PATH.to_owned(),
             Question::Stream => format!("/raft/stream/message/{}", hex(settings.member_id)),
         };
+
         self.has_served_members = false;
-        let token = status::get(&self.urls, &path, String::new(), settings.election_ms, cx, out);
+        let token = status::get(&self.urls, &path, settings.election_ms, cx, out);
         self.in_flight = Some((token, question));
     }
 
@@ -214,8 +231,10 @@ impl CloneCheck {
         let was_suspect = self.is_suspect(process, cx.member);
         let is_alone = self.registered_urls(process, cx.member).is_none();
         let responder = if is_alone && responder == Responder::Twin { Responder::Unknown } else { responder };
+
         self.has_checked = true;
         self.sightings = if responder == Responder::Twin { self.sightings + 1 } else { 0 };
+
         let timeouts = match responder {
             Responder::Twin => 0,
             Responder::Unknown if was_suspect || has_moved(process, &self.urls) => 1,
@@ -223,10 +242,11 @@ impl CloneCheck {
         };
         let settings = cx.member.settings();
         self.next_check_ms = cx.now_ms + timeouts * settings.election_ms;
+
         let is_missed = responder == Responder::Unknown && has_moved(process, &self.urls);
-        self.misses = if is_missed { self.misses % STALE_CHECKS.1 + 1 } else { 0 };
+        self.misses = if is_missed { self.misses % STALE_REMINDER_CHECKS + 1 } else { 0 };
         // Under `auto` the member registers its new address itself.
-        if self.misses == STALE_CHECKS.0 && !process.is_auto {
+        if self.misses == STALE_WARNING_CHECKS && !process.is_auto {
             warn_of_stale_urls(&self.urls, process, settings.member_id);
         }
     }
@@ -249,8 +269,11 @@ pub fn has_moved(process: &Process, registered: &[String]) -> bool {
 }
 
 /// Returns the member's entry, if the response is a member list of this cluster.
-pub fn listed(response: &Response, (cluster_id, member_id): (u64, u64)) -> Option<peer::Member> {
-    let cluster = response.as_ref().ok()?.header("X-Etcd-Cluster-ID")?;
-    let members: Vec<peer::Member> = status::parse(response).filter(|_| cluster == hex(cluster_id))?;
+pub fn listed(response: &Response, cluster_id: u64, member_id: u64) -> Option<peer::Member> {
+    if response.as_ref().ok()?.header("X-Etcd-Cluster-ID")? != hex(cluster_id) {
+        return None;
+    }
+
+    let members: Vec<peer::Member> = status::parse(response)?;
     members.into_iter().find(|member| member.id == member_id)
 }

@@ -1,4 +1,4 @@
-//! The surroundings that all policies share: the member, the time, and the way to peers and to the driver.
+//! The inputs and outputs that all policies share: the member, the time, and the queues for peers and for the driver.
 
 use crate::Event;
 use call::{
@@ -39,7 +39,8 @@ impl Outputs {
     pub fn request(
         &mut self,
         urls: &[String],
-        (method, path): (&'static str, &str),
+        method: &'static str,
+        path: &str,
         body: String,
         timeout_ms: u64,
     ) -> u64 {

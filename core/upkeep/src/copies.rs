@@ -24,14 +24,15 @@ impl CopyCheck {
         if let Some(urls) = &self.original {
             return Err(Fault::Copy { original: urls.join(",") });
         }
+
         let members = cx.member.state().members();
         let settings = cx.member.settings();
         let has_moved =
             members.get(settings.member_id).is_some_and(|own| clones::has_moved(process, &own.peer_urls));
         if process.is_auto && has_moved && !cx.member.is_published() && self.pending.is_empty() {
             for urls in members.iter().map(|member| member.peer_urls.clone()) {
-                self.pending
-                    .insert(status::get(&urls, PATH, String::new(), settings.election_ms, cx, out), urls);
+                let token = status::get(&urls, PATH, settings.election_ms, cx, out);
+                self.pending.insert(token, urls);
             }
         }
         Ok(())

@@ -72,6 +72,7 @@ impl CorruptionCheck {
         let take = |tokens: &mut Vec<u64>| {
             tokens.iter().position(|token| *token == TOKEN).map(|at| tokens.remove(at)).is_some()
         };
+
         if take(&mut cx.jobs.cut_off) {
             self.rounds.give_up();
         }
@@ -120,7 +121,9 @@ impl CorruptionCheck {
             Some(Step::Next(ask)) => self.fetch(ask, cx, out),
             Some(Step::Over { corrupt, checked, kind }) => {
                 log_verdict(kind, checked, &corrupt);
-                corrupt.into_iter().for_each(|id| cx.member.raise_corrupt(id));
+                for id in corrupt {
+                    cx.member.raise_corrupt(id);
+                }
             }
         }
     }
@@ -133,6 +136,7 @@ fn log_verdict(kind: Kind, checked: usize, corrupt: &[u64]) {
             log::info!("number-of-hashes-checked" = checked; "finished compaction hash check")
         }
     }
+
     for &id in corrupt {
         match kind {
             Kind::Periodic => log::warn!("peer-id":% = hex(id); "found hash mismatch"),

@@ -45,7 +45,7 @@ struct Round {
 impl Round {
     fn ask(&mut self, peer: Peer, cx: &Context<'_>, out: &mut Outputs) {
         let path = if peer.is_go { "/version" } else { process::PATH };
-        let token = status::get(&peer.urls, path, String::new(), cx.member.settings().election_ms, cx, out);
+        let token = status::get(&peer.urls, path, cx.member.settings().election_ms, cx, out);
         self.pending.insert(token, peer);
     }
 
@@ -74,34 +74,41 @@ pub struct GoChecks {
     seeds: Vec<Vec<String>>,
     is_stored: bool,
     round: Option<Round>,
-    /// The `asked_at` of the last round, and the time of the next if no member starts.
-    last: Option<(u64, u64)>,
+    /// The `asked_at` of the last round.
+    last_asked_at: Option<u64>,
+    /// The time of the next round, unless a member starts earlier.
+    next_round_ms: u64,
     next_report_ms: u64,
 }
 
 impl GoChecks {
     pub fn new(stored: Option<Choice>, seeds: Vec<Vec<String>>, member: &mut member::Member) -> GoChecks {
         member.resume_apply_rule(stored.unwrap_or_default());
-        GoChecks { seeds, is_stored: stored.is_some(), round: None, last: None, next_report_ms: 0 }
+        GoChecks {
+            seeds,
+            is_stored: stored.is_some(),
+            round: None,
+            last_asked_at: None,
+            next_round_ms: 0,
+            next_report_ms: 0,
+        }
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
         let state = cx.member.state();
         let rule = cx.member.apply_rule();
         let is_mixed = state.may_have_older_go() && state.members().version() >= Some(state::version::V3_4);
-        let is_due =
-            self.last.is_none_or(|(asked_at, next_ms)| asked_at != rule.changes() || cx.now_ms >= next_ms);
+        let is_due = self.last_asked_at != Some(rule.changes()) || cx.now_ms >= self.next_round_ms;
+
         if self.round.is_none() && (is_mixed || rule.holds_entry()) && is_due {
             let mut round = Round { asked_at: rule.changes(), ..Round::default() };
             for peer in state.members().iter().filter(|peer| peer.id != cx.member.settings().member_id) {
-                round.ask(
-                    Peer { name: peer.name_or_id(), urls: peer.peer_urls.clone(), is_go: false },
-                    cx,
-                    out,
-                );
+                let peer = Peer { name: peer.name_or_id(), urls: peer.peer_urls.clone(), is_go: false };
+                round.ask(peer, cx, out);
             }
             self.round = Some(round);
         }
+
         if let Some(round) = self.round.take_if(|round| round.pending.is_empty()) {
             self.conclude(round, process, cx, out);
         }
@@ -110,6 +117,7 @@ impl GoChecks {
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>, out: &mut Outputs) {
         let Some(round) = &mut self.round else { return };
         let Some(peer) = round.pending.remove(&token) else { return };
+
         if peer.is_go {
             if let Some(Versions { server, .. }) = status::parse(response) {
                 round.fixed.extend(ApplyChecks::of_go(&server));
@@ -120,6 +128,7 @@ impl GoChecks {
             match status.apply_checks {
                 _ if status.cluster_id != cluster_id || status.member_id == member_id => {}
                 Some(choice) => round.choices.push(choice),
+                // An earlier build reports no choice.
                 None => round.fixed.push(ApplyChecks::All),
             }
         } else if response.as_ref().is_ok_and(|response| response.status == 404) {
@@ -129,42 +138,50 @@ impl GoChecks {
 
     fn conclude(&mut self, mut round: Round, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
         let is_ignorant = !round.has_answer() && !self.is_stored;
-        if is_ignorant && !std::mem::replace(&mut round.has_asked_seeds, true) {
+        if is_ignorant && !round.has_asked_seeds {
+            round.has_asked_seeds = true;
             for urls in &self.seeds {
                 round.ask(Peer { name: urls.join(","), urls: urls.clone(), is_go: false }, cx, out);
             }
             self.round = Some(round);
             return;
         }
+
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         let is_alone =
             process.was_forced || cx.member.state().members().voters().all(|voter| voter.id == member_id);
         let may_report = cx.now_ms >= self.next_report_ms;
+        self.last_asked_at = Some(round.asked_at);
         if is_ignorant && !is_alone {
-            self.last = Some((round.asked_at, cx.now_ms + election_ms));
+            self.next_round_ms = cx.now_ms + election_ms;
             if cx.member.apply_rule().holds_entry() && may_report {
                 self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
                 log::error!(see = "docs/upgrade.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
             }
             return;
         }
-        self.last = Some((round.asked_at, cx.now_ms + INTERVAL_TIMEOUTS * election_ms));
+
+        self.next_round_ms = cx.now_ms + INTERVAL_TIMEOUTS * election_ms;
         let before = cx.member.apply_rule().choice;
         let choice = round.choose(before, cx.member.consensus().status().commit);
-        if !std::mem::replace(&mut self.is_stored, true) || choice != before {
+        if !self.is_stored || choice != before {
+            self.is_stored = true;
             out.events.push(Event::ChecksChosen(choice));
         }
         if choice.checks != before.checks {
             log::info!(checks:serde = choice.checks, see = "docs/upgrade.md"; "applying entries with the permission checks of the Go members");
         }
+
         let conflict =
             apply_checks::conflict(round.go.iter().map(|(name, version)| (&name[..], &version[..])));
-        if let Some(advice) =
-            conflict.as_ref().filter(|_| cx.member.state().auth().is_enabled() && may_report)
+        if let Some(advice) = &conflict
+            && cx.member.state().auth().is_enabled()
+            && may_report
         {
             self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
             log::warn!(see = "docs/upgrade.md"; "{advice}");
         }
+
         cx.member.confirm_apply_rule(choice, conflict, round.asked_at);
     }
 }

@@ -97,8 +97,8 @@ impl Handover {
 
     pub fn tick(&mut self, member: &mut Member, is_disk_nearly_full: bool, is_outvoted: bool) {
         self.now += 1;
-        let now = self.now;
         let timeout = member.consensus().node().election_ticks() as u64;
+
         let of_disk = diagnose(member, timeout).or(is_disk_nearly_full.then_some(Reason::FullDisk));
         let reason = if is_outvoted { Some(Reason::Outvoted) } else { of_disk };
         self.remember(reason, timeout, member);
@@ -109,19 +109,22 @@ impl Handover {
 
         let id = member.settings().member_id;
         if !member.consensus().is_leader() {
-            self.last_followed = now;
+            self.last_followed = self.now;
         } else if self.blocking_ticks > STEP_DOWN_TIMEOUTS * timeout {
             log::error!(
                 "local-member-id":% = hex(id), see = "docs/recovery.md";
                 "stepping down instead of sending a snapshot, because this member's data differs from a majority's"
             );
             member.node_mut().step_down();
-        } else if let Some(trouble) = self.trouble.filter(|_| reason.is_some()) {
+        } else if reason.is_some()
+            && let Some(trouble) = self.trouble
+        {
             let hearing = if trouble.reason == Reason::SlowLog { 0 } else { HEARING_TIMEOUTS * timeout };
             let Some(successor) = self.attempt(trouble.first_seen + hearing, Reluctance::Avoids, member)
             else {
                 return;
             };
+
             let cause = if is_outvoted { "data" } else { "disk" };
             log::warn!(
                 "local-member-id":% = hex(id), "transferee-member-id":% = hex(successor),
@@ -145,6 +148,7 @@ impl Handover {
         if self.now < due.max(self.next_attempt) || node.transferee().is_some() {
             return None;
         }
+
         let successor =
             node.successors(reluctance_max).into_iter().min_by_key(|id| *id == self.last_successor)?;
         self.next_attempt = self.now + RETRY_TIMEOUTS * node.election_ticks() as u64;
@@ -156,17 +160,17 @@ impl Handover {
     fn remember(&mut self, reason: Option<Reason>, timeout: u64, member: &Member) {
         let now = self.now;
         let id = member.settings().member_id;
+
         if let Some(reason) = reason {
             if self.trouble.is_none() {
                 log::warn!("local-member-id":% = hex(id), reason:% = reason; "this member should not lead");
             }
             let first_seen = self.trouble.map_or(now, |trouble| trouble.first_seen);
             self.trouble = Some(Trouble { reason, first_seen, last_seen: now });
-        } else if self
-            .trouble
-            .take_if(|trouble| now - trouble.last_seen > MEMORY_TIMEOUTS * timeout)
-            .is_some()
+        } else if let Some(trouble) = self.trouble
+            && now - trouble.last_seen > MEMORY_TIMEOUTS * timeout
         {
+            self.trouble = None;
             log::info!("local-member-id":% = hex(id); "this member is fit to lead again");
         }
     }
@@ -195,6 +199,7 @@ fn diagnose(member: &Member, timeout: u64) -> Option<Reason> {
     if is_at_limit || is_in_the_way || node.outrun_ticks() >= OUTRUN_TIMEOUTS * timeout {
         return Some(Reason::SlowLog);
     }
-    let patience = DATABASE_TIMEOUTS * timeout + SYNCS_PER_BATCH * node.sync_ticks();
-    (member.database_wait_ticks() >= patience).then_some(Reason::HungDatabase)
+
+    let wait_ticks_max = DATABASE_TIMEOUTS * timeout + SYNCS_PER_BATCH * node.sync_ticks();
+    (member.database_wait_ticks() >= wait_ticks_max).then_some(Reason::HungDatabase)
 }

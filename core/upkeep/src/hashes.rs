@@ -55,9 +55,9 @@ impl Round {
         let path = messages::process::PATH;
         let timeout_ms = cx.member.settings().election_ms;
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != own.member_id);
-        let pending = peers
-            .map(|peer| (status::get(&peer.peer_urls, path, String::new(), timeout_ms, cx, out), peer.id))
-            .collect();
+        let pending =
+            peers.map(|peer| (status::get(&peer.peer_urls, path, timeout_ms, cx, out), peer.id)).collect();
+
         let statuses = [(own.member_id, own.clone())].into();
         let snapshots_installed = cx.member.snapshots_installed();
         Round {
@@ -85,6 +85,7 @@ impl Round {
         revisions.sort_unstable_by(|a, b| b.cmp(a));
         let common =
             revisions.get(survey::quorum(member) - 1).map(|revision| self.own.revision.min(*revision));
+
         let can_hash =
             |revision: &i64| *revision > state.mvcc().compact_revision() && *revision <= state.revision();
         common.filter(can_hash).unwrap_or(state.revision())
@@ -93,10 +94,12 @@ impl Round {
     /// Returns false if this member cannot hash its rows at the chosen revision. As in Go, a compaction at revision 0
     /// leaves its hash in the place of the current one.
     fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
-        let at = (self.revision(cx.member), cx.member.state().mvcc().compact_revision());
+        let revision = self.revision(cx.member);
+        let compact_revision = cx.member.state().mvcc().compact_revision();
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != self.own.member_id);
         let peers = peers.map(|peer| (peer.id, &peer.peer_urls[..]));
-        let survey = Survey::start(peers, at, Patience::resting(cx.member), cx, out);
+        let survey = Survey::start(peers, revision, compact_revision, Patience::resting(cx.member), cx, out);
+
         let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(survey.asked_revision()) else {
             return false;
         };
@@ -159,7 +162,8 @@ impl HashCheck {
     }
 
     fn set_outvoted(&mut self, is_outvoted: bool, out: &mut Outputs) {
-        if std::mem::replace(&mut self.is_outvoted, is_outvoted) != is_outvoted {
+        if self.is_outvoted != is_outvoted {
+            self.is_outvoted = is_outvoted;
             out.events.push(Event::Outvoted(is_outvoted));
         }
     }
@@ -174,12 +178,16 @@ impl HashCheck {
         let first_ms =
             || cx.now_ms + Rng::new(process.number).between(self.interval_ms / 2, self.interval_ms);
         let is_due = cx.now_ms >= *self.next_round_ms.get_or_insert_with(first_ms);
+
+        // Earlier rounds say nothing about the database that a snapshot has brought.
         let installed = cx.member.snapshots_installed();
-        if std::mem::replace(&mut self.snapshots_installed, installed) != installed {
+        if self.snapshots_installed != installed {
+            self.snapshots_installed = installed;
             self.was_outvoted = false;
             self.set_outvoted(false, out);
             self.compare_by(cx.now_ms + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
         }
+
         // A cluster's only member compares nothing, but must end the alert about a peer that was removed.
         let has_work = cx.member.state().members().len() > 1 || self.has_mismatch();
         match &mut self.round {
@@ -237,20 +245,27 @@ impl HashCheck {
         if round.snapshots_installed != cx.member.snapshots_installed()
             || cx.member.installing_index().is_some()
         {
-            return self.plan_next_round(true, cx);
+            self.plan_next_round(true, cx);
+            return;
         }
+
         round.drop_unsettled(&mut survey, own_hash);
         survey.mix_in(&round.statuses, &round.own, own_hash);
         self.record(&survey, own_hash, cx.member);
+
         let compared = survey.hashes.len();
         survey.hashes.insert(round.own.member_id, own_hash);
         let majority = survey.majority_hash(cx.member);
         let is_undecided = majority.is_none() && !self.differing.is_empty();
         out.events.push(Event::HashesCompared { compared, differing: self.differing.len(), is_undecided });
-        let is_odd = majority.is_some_and(|hash| hash != own_hash);
-        let was_odd = std::mem::replace(&mut self.was_outvoted, is_odd);
-        self.set_outvoted(was_odd && is_odd || self.is_outvoted && majority != Some(own_hash), out);
-        self.plan_next_round(survey.has_gaps || is_odd && !was_odd, cx);
+
+        let is_minority = majority.is_some_and(|hash| hash != own_hash);
+        let is_confirmed = is_minority && self.was_outvoted;
+        let needs_confirmation = is_minority && !self.was_outvoted;
+        let stays_outvoted = self.is_outvoted && majority != Some(own_hash);
+        self.was_outvoted = is_minority;
+        self.set_outvoted(is_confirmed || stays_outvoted, out);
+        self.plan_next_round(survey.has_gaps || needs_confirmation, cx);
 
         let differing = survey.hashes.keys().copied().filter(|id| self.differing.contains(id));
         let peers = survey::names(differing, cx.member);
@@ -271,6 +286,7 @@ impl HashCheck {
                 self.differing.insert(peer);
             }
         }
+
         self.suspects.retain(|peer| member.state().members().get(*peer).is_some());
         self.differing.retain(|peer| self.suspects.contains(peer));
     }
@@ -278,15 +294,17 @@ impl HashCheck {
     fn plan_next_round(&mut self, is_inconclusive: bool, cx: &Context<'_>) {
         let repeats = (is_inconclusive || self.suspects != self.differing) && self.retries < RETRIES_MAX;
         self.retries = if repeats { self.retries + 1 } else { 0 };
+
         let retry_ms = RETRY_TIMEOUTS * cx.member.settings().election_ms;
         let pause_ms = match repeats {
             true => retry_ms,
             false if !self.has_mismatch() => self.interval_ms,
             false => retry_ms.max(self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH),
         };
+
         // This member hashes for each member's rounds.
-        let busy_ms = if repeats { 0 } else { std::mem::take(&mut self.busy_ms) }
-            * cx.member.state().members().len() as u64;
+        let own_busy_ms = if repeats { 0 } else { std::mem::take(&mut self.busy_ms) };
+        let busy_ms = own_busy_ms * cx.member.state().members().len() as u64;
         self.next_round_ms =
             Some(cx.now_ms + pause_ms.min(self.interval_ms).max(busy_ms * 100 / BUSY_PERCENT_MAX));
     }

@@ -48,9 +48,7 @@ impl LateLeader {
                 .filter(|voter| ![leader, *member_id].contains(&voter.id));
             // A request also opens its connection, so it takes at least two round trips.
             self.in_flight = others
-                .map(|voter| {
-                    status::get(&voter.peer_urls, "/version", String::new(), election_ms / 2, cx, out)
-                })
+                .map(|voter| status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out))
                 .collect();
             self.answered = 0;
             self.next_test_ms = cx.now_ms + election_ms;

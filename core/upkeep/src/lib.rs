@@ -118,6 +118,7 @@ impl Upkeep {
         let repair::Findings { repair, is_outvoted, read_again_unix_ms, apply_checks, seeds } =
             config.findings;
         let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
+
         Upkeep {
             strangers: Strangers::new(&config.process, member, now_ms),
             process: config.process,
@@ -128,7 +129,7 @@ impl Upkeep {
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(|interval_ms| HashCheck::new(interval_ms, is_outvoted)),
             refused_snapshot: 0,
-            restored: repair.is_none().then(|| RestoreCheck::start(member, now_ms)).flatten(),
+            restored: if repair.is_none() { RestoreCheck::start(member, now_ms) } else { None },
             repair,
             support: Support::default(),
             needs_restart: false,
@@ -158,28 +159,37 @@ impl Upkeep {
         if self.repair.is_none() && !self.is_suspended(cx.member) {
             self.corruption.tick(cx, &mut self.out);
         }
+
         if let Some(urls) = self.repair.as_ref().and_then(|repair| repair.registered_urls(cx.member)) {
             self.clones.set_reported_urls(urls);
         }
         self.copies.tick(&self.process, cx, &mut self.out)?;
         self.clones.tick(&self.process, cx, &mut self.out);
+
         self.support.tick(cx);
         self.go_checks.tick(&self.process, cx, &mut self.out);
         self.space.tick(self.may_serve(), cx, &mut self.out);
+
         if let Some(repair) = &mut self.repair {
-            let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
-            let progress = if rests { None } else { repair.tick(cx, &mut self.out)? };
+            // A clone is always behind its original, and must not take that for damage.
+            let is_paused = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
+            let progress = if is_paused { None } else { repair.tick(cx, &mut self.out)? };
             self.needs_restart |=
                 matches!(progress, Some(Progress::Admitted(..) | Progress::ReadAgain { .. }));
+
             if matches!(progress, Some(Progress::Repaired(_))) {
                 self.repair = None;
-                let soon_ms = cx.now_ms + cx.member.settings().election_ms;
-                self.hashes.iter_mut().for_each(|hashes| hashes.compare_by(soon_ms));
+                if let Some(hashes) = &mut self.hashes {
+                    hashes.compare_by(cx.now_ms + cx.member.settings().election_ms);
+                }
             }
             self.out.events.extend(progress.map(Event::Repair));
             return Ok(());
         }
-        if let Some(hashes) = self.hashes.as_mut().filter(|_| self.restored.is_none()) {
+
+        if self.restored.is_none()
+            && let Some(hashes) = &mut self.hashes
+        {
             hashes.tick(&self.process, cx, &mut self.out);
         }
         self.strangers.tick(&self.process, cx, &mut self.out);
@@ -226,6 +236,7 @@ impl Upkeep {
         if let Some(conflict) = member.consensus().node().lasting_conflict() {
             return Err(Fault::OtherHistory(conflict));
         }
+
         if !member.consensus().node().has_lost_entries() || self.clones.is_undecided(&self.process, member) {
             return Ok(());
         }
@@ -233,6 +244,7 @@ impl Upkeep {
         if self.repair.is_none() && member.applied_index() < member.consensus().node().status().commit {
             return Ok(());
         }
+
         match (member.node_mut().take_lost_entries(), &mut self.repair) {
             (Some(lost), Some(repair)) => repair.on_lost_entries(lost, member),
             (Some(lost), None) => Err(repair::lost_entries(lost)),
@@ -311,11 +323,12 @@ impl Upkeep {
     pub fn answer_repair_query(&mut self, request: &HttpRequest, cx: &mut Context<'_>) -> HttpResponse {
         let can_offer = self.may_serve() && cx.member.is_published() && !self.is_outvoted();
         let description = status::describe(&self.process, cx);
-        self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), description, cx)
+        self.support.answer(request, self.repair.as_ref().map(Repair::step), can_offer, description, cx)
     }
 
+    /// Passes a peer's response to all policies. Each ignores the responses to the requests of the others.
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
-        self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        self.clones.on_response(token, response, &self.process, cx, &mut self.out);
         self.copies.on_response(token, response, &self.process, cx);
         self.relay.on_response(token, response, &mut self.out);
         self.strangers.on_response(token, response, &self.process, cx, &mut self.out);
@@ -323,6 +336,7 @@ impl Upkeep {
         self.go_checks.on_response(token, response, cx, &mut self.out);
         self.corruption.on_response(token, response, cx, &mut self.out);
         self.space.on_response(token, response, &mut self.out);
+
         if let Some(repair) = &mut self.repair {
             repair.on_response(token, response, cx, &mut self.out);
         }

@@ -90,8 +90,14 @@ pub struct Repair {
     /// The last tick at which nothing held the task up.
     unhindered_ms: u64,
     last_step: Option<Step>,
-    /// The last reason for waiting that was logged, and when.
-    reported: Option<(String, u64)>,
+    reported: Option<LoggedReason>,
+}
+
+/// The last reason for waiting that was logged.
+#[derive(Debug)]
+struct LoggedReason {
+    text: String,
+    at_ms: u64,
 }
 
 /// Converts raft's proof of lost entries.
@@ -112,8 +118,10 @@ impl Repair {
             Task::Admission(_) => member.node_mut().set_abstaining(true),
             Task::Refill(refill) => refill.limit_votes(member),
         }
+
         let mut contacts = Contacts::default();
         contacts.learn(known, member.settings().member_id, out);
+
         Repair {
             damage,
             task,
@@ -191,33 +199,42 @@ impl Repair {
         let election_ms = cx.member.settings().election_ms;
         let took_ms = cx.now_ms - self.started_ms;
         if self.waits {
-            return Ok((took_ms >= FIRST_READ_TIMEOUTS * election_ms)
-                .then_some(Progress::ReadAgain { needs_refill: false }));
+            let is_due = took_ms >= FIRST_READ_TIMEOUTS * election_ms;
+            return Ok(is_due.then_some(Progress::ReadAgain { needs_refill: false }));
         }
+
         if self.last_step.replace(step) != Some(step) {
             log::warn!(step = step.label(), see = "docs/recovery.md"; "repairing this member: {step}");
         }
+
         let listed = cx.member.state().members().iter().map(contacts::of_member).collect();
         self.contacts.learn_new(listed, cx.member.settings().member_id, out);
         if !matches!(self.task, Task::Refill(_)) {
             self.sources.tick(&self.contacts, cx, out);
         }
+
         let outcome = match &mut self.task {
             Task::Database(fetch) => fetch.tick(&mut self.contacts, &self.sources, cx),
             Task::Admission(wait) => wait.tick(&mut self.contacts, &self.sources, cx),
             Task::Refill(refill) => refill.tick(&mut self.contacts, cx),
         };
+
         match outcome {
             Outcome::Pending(reason) => {
                 self.contacts.poll(step, cx, out);
                 if reason.is_none() {
                     self.unhindered_ms = cx.now_ms;
                 }
-                let is_due = took_ms >= PATIENT_TIMEOUTS * election_ms;
-                self.report(reason.filter(|_| is_due || step == Step::AwaitsNewTerm), cx);
+
+                // The wait for a new term needs an operator, so it is logged at once.
+                let is_due = took_ms >= PATIENT_TIMEOUTS * election_ms || step == Step::AwaitsNewTerm;
+                if is_due && let Some(reason) = reason {
+                    self.report(reason, cx);
+                }
+
                 let is_held_up = cx.now_ms - self.unhindered_ms >= NEXT_READ_TIMEOUTS * election_ms;
-                Ok((self.damage.is_failed_read && is_held_up)
-                    .then_some(Progress::ReadAgain { needs_refill: false }))
+                let reads_again = self.damage.is_failed_read && is_held_up;
+                Ok(reads_again.then_some(Progress::ReadAgain { needs_refill: false }))
             }
             Outcome::NeedsRefill if self.damage.is_failed_read => {
                 Ok(Some(Progress::ReadAgain { needs_refill: true }))
@@ -233,6 +250,7 @@ impl Repair {
                     0,
                     "the proof needs a member that was silent in raft"
                 );
+
                 log::warn!(term = admission.term; "the other members work without this one; moving its damaged files aside");
                 Ok(Some(Progress::Admitted(self.damage.clone(), admission)))
             }
@@ -244,16 +262,13 @@ impl Repair {
         }
     }
 
-    fn report(&mut self, reason: Option<String>, cx: &Context<'_>) {
-        let Some(reason) = reason else { return };
-        let due_ms = self.reported.as_ref().map_or(0, |(last, at_ms)| {
-            at_ms
-                + if *last == reason {
-                    REMINDER_MS
-                } else {
-                    PATIENT_TIMEOUTS * cx.member.settings().election_ms
-                }
-        });
+    fn report(&mut self, reason: String, cx: &Context<'_>) {
+        let due_ms = match &self.reported {
+            None => 0,
+            Some(last) if last.text == reason => last.at_ms + REMINDER_MS,
+            Some(last) => last.at_ms + PATIENT_TIMEOUTS * cx.member.settings().election_ms,
+        };
+
         if cx.now_ms >= due_ms {
             let hope = match self.damage.is_failed_read {
                 true => {
@@ -262,7 +277,7 @@ impl Repair {
                 false => "",
             };
             log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {hope}{reason}");
-            self.reported = Some((reason, cx.now_ms));
+            self.reported = Some(LoggedReason { text: reason, at_ms: cx.now_ms });
         }
     }
 }

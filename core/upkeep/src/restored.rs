@@ -67,7 +67,7 @@ struct Peer {
 
 impl Peer {
     /// Judges a peer whose keys agree. This member has had the `own` counts from `own_index` on.
-    fn judge_counts(&mut self, (own_index, own): (u64, Counts)) -> Verdict {
+    fn judge_counts(&mut self, own: Counts, own_index: u64) -> Verdict {
         match &self.status {
             Some(status) if status.index < own_index && self.recounts < RECOUNTS_MAX => {
                 self.recounts += 1;
@@ -104,8 +104,9 @@ struct Local {
     reads_begun: u64,
     /// The number of the last linearizable read that was confirmed.
     read_confirmed: u64,
-    /// This member's counts, and the index since which they are unchanged.
-    counts: (u64, Counts),
+    counts: Counts,
+    /// The index since which `counts` are unchanged.
+    counts_index: u64,
 }
 
 impl Local {
@@ -122,7 +123,8 @@ impl Local {
     }
 
     fn read(&mut self, member: &mut Member) {
-        if !std::mem::replace(&mut self.is_reading, true) {
+        if !self.is_reading {
+            self.is_reading = true;
             self.reads_begun += 1;
             member.read(TOKEN);
         }
@@ -135,7 +137,9 @@ impl Local {
             self.is_reading = false;
             self.read_confirmed = self.reads_begun;
         }
-        self.is_reading &= !take(&mut jobs.cut_off);
+        if take(&mut jobs.cut_off) {
+            self.is_reading = false;
+        }
     }
 
     /// Returns `None` while the verdict waits for a read or a hash of this member.
@@ -148,6 +152,7 @@ impl Local {
     ) -> Option<Verdict> {
         let HashKv { hash, hash_revision: revision, compact_revision, .. } = answer.hash;
         let mvcc = cx.member.state().mvcc();
+
         // A snapshot from the leader can lower this member's revisions.
         if revision < caught_up.revision.min(mvcc.revision())
             || compact_revision < caught_up.compact_revision.min(mvcc.compact_revision())
@@ -155,6 +160,8 @@ impl Local {
             let may_lag = asked_ms < caught_up.at_ms + LAG_TIMEOUTS * cx.member.settings().election_ms;
             return Some(if may_lag { Verdict::Incomparable } else { Verdict::Differs });
         }
+
+        // The peer is ahead. After a linearizable read that began later than its answer, lag no longer explains that.
         if revision > mvcc.revision() || compact_revision > mvcc.compact_revision() {
             if self.read_confirmed > answer.reads_before {
                 return Some(Verdict::Differs);
@@ -162,6 +169,7 @@ impl Local {
             self.read(cx.member);
             return None;
         }
+
         let is_comparable =
             |own: &&HashKv| (own.hash_revision, own.compact_revision) == (revision, compact_revision);
         match self.hashes.iter().find(is_comparable) {
@@ -170,7 +178,10 @@ impl Local {
             Some(_) if mvcc.compactions_queued() > 0 => Some(Verdict::Incomparable),
             Some(_) => Some(Verdict::Differs),
             None if compact_revision < mvcc.compact_revision() => Some(Verdict::Incomparable),
-            None => (!self.hash(revision, cx)).then_some(Verdict::Incomparable),
+            None => {
+                let is_hashing = self.hash(revision, cx);
+                if is_hashing { None } else { Some(Verdict::Incomparable) }
+            }
         }
     }
 }
@@ -190,11 +201,13 @@ impl RestoreCheck {
     pub fn start(member: &mut Member, now_ms: u64) -> Option<RestoreCheck> {
         let index = member.applied_index();
         let is_restored = index > 0 && member.consensus().node().term_of(index) == Some(1);
-        is_restored.then(|| {
-            member.hold_disk_snapshots();
-            let next_report_ms = now_ms + FIRST_REPORT_TIMEOUTS * member.settings().election_ms;
-            RestoreCheck { next_report_ms, ..RestoreCheck::default() }
-        })
+        if !is_restored {
+            return None;
+        }
+
+        member.hold_disk_snapshots();
+        let next_report_ms = now_ms + FIRST_REPORT_TIMEOUTS * member.settings().election_ms;
+        Some(RestoreCheck { next_report_ms, ..RestoreCheck::default() })
     }
 
     /// Returns false if raft must get no message from this peer.
@@ -211,11 +224,14 @@ impl RestoreCheck {
             self.next_report_ms = cx.now_ms + REPORT_TIMEOUTS * cx.member.settings().election_ms;
             self.report(cx.member);
         }
+
         self.local.take_read(cx.jobs);
         let counts = status::counts(cx.member);
-        if counts != self.local.counts.1 {
-            self.local.counts = (cx.member.state().consistent_index(), counts);
+        if counts != self.local.counts {
+            self.local.counts = counts;
+            self.local.counts_index = cx.member.state().consistent_index();
         }
+
         if self.caught_up.is_none() && cx.member.is_published() {
             let mvcc = cx.member.state().mvcc();
             self.caught_up = Some(CaughtUp {
@@ -223,8 +239,11 @@ impl RestoreCheck {
                 revision: mvcc.revision(),
                 compact_revision: mvcc.compact_revision(),
             });
-            self.peers.values_mut().for_each(|peer| peer.next_ask_ms = 0);
+            for peer in self.peers.values_mut() {
+                peer.next_ask_ms = 0;
+            }
         }
+
         self.ask_peers(cx, out);
         let Some(caught_up) = self.caught_up else {
             // All members hash during the election, so that a correct restore does not serve later for this check.
@@ -234,14 +253,15 @@ impl RestoreCheck {
             return Ok(false);
         };
         self.judge_answers(caught_up, cx);
+
         let own = cx.member.settings().member_id;
         let agrees = |id| id == own || self.peers.get(&id).is_some_and(|peer| peer.agrees);
-        if cx.member.state().members().voters().filter(|voter| agrees(voter.id)).count()
-            >= survey::quorum(cx.member)
-        {
+        let agreeing = cx.member.state().members().voters().filter(|voter| agrees(voter.id)).count();
+        if agreeing >= survey::quorum(cx.member) {
             cx.member.release_disk_snapshots();
             return Ok(true);
         }
+
         if self.differing().len() >= survey::quorum(cx.member) {
             return Err(Fault::RestoredBesideOthers { peers: survey::names(self.differing(), cx.member) });
         }
@@ -254,6 +274,7 @@ impl RestoreCheck {
             peer.status_token = None;
             peer.status = status::parse(response);
         }
+
         let next_ask_ms = self.next_attempt_ms(cx);
         let reads_before = self.local.reads_begun;
         let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
@@ -279,25 +300,17 @@ impl RestoreCheck {
         let members = cx.member.state().members();
         let own = cx.member.settings().member_id;
         self.peers.retain(|id, _| members.get(*id).is_some());
+
         for voter in members.voters().filter(|voter| voter.id != own) {
             let peer = self.peers.entry(voter.id).or_default();
-            if !peer.agrees
-                && peer.token.is_none()
-                && peer.unjudged.is_none()
-                && cx.now_ms >= peer.next_ask_ms
-            {
+            let is_idle = peer.token.is_none() && peer.unjudged.is_none();
+            if !peer.agrees && is_idle && cx.now_ms >= peer.next_ask_ms {
                 let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
                 peer.token =
                     Some(survey::ask(&voter.peer_urls, 0, survey::Patience::prompt(timeout_ms), cx, out));
                 peer.asked_ms = cx.now_ms;
-                peer.status_token = Some(status::get(
-                    &voter.peer_urls,
-                    messages::process::PATH,
-                    String::new(),
-                    timeout_ms,
-                    cx,
-                    out,
-                ));
+                peer.status_token =
+                    Some(status::get(&voter.peer_urls, messages::process::PATH, timeout_ms, cx, out));
             }
         }
     }
@@ -305,16 +318,23 @@ impl RestoreCheck {
     fn judge_answers(&mut self, caught_up: CaughtUp, cx: &mut Context<'_>) {
         let mut has_judged = false;
         for peer in self.peers.values_mut() {
-            let Some(answer) = peer.unjudged.filter(|_| peer.status_token.is_none()) else { continue };
+            if peer.status_token.is_some() {
+                continue;
+            }
+            let Some(answer) = peer.unjudged else { continue };
             let Some(verdict) = self.local.judge(answer, peer.asked_ms, caught_up, cx) else { continue };
+
+            // The counts are comparable only once this member has applied as much as the peer had.
             let is_behind = |status: &Status| cx.member.state().consistent_index() < status.index;
             if verdict == Verdict::Agrees && peer.status.as_ref().is_some_and(is_behind) {
                 continue;
             }
+
             let verdict = match verdict {
-                Verdict::Agrees => peer.judge_counts(self.local.counts),
+                Verdict::Agrees => peer.judge_counts(self.local.counts, self.local.counts_index),
                 other => other,
             };
+
             peer.unjudged = None;
             peer.agrees = verdict == Verdict::Agrees;
             has_judged = true;
@@ -328,6 +348,7 @@ impl RestoreCheck {
                 self.local.hashes.clear();
             }
         }
+
         if has_judged && self.peers.values().all(|peer| peer.unjudged.is_none()) {
             self.local.hashes.retain(|own| own.hash_revision == cx.member.state().revision());
         }
@@ -348,6 +369,7 @@ impl RestoreCheck {
                  same file with `etcdutl snapshot restore`"
             }
         };
+
         log::error!(
             revision = member.state().revision(), "differing-peers" = survey::names(differing, member),
             "peers-without-answer" = unknown, action, see = "docs/errors.md";

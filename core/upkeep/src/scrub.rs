@@ -81,11 +81,13 @@ impl Scrub {
             self.completed_ms = Some(cx.now_ms);
             self.due_ms = cx.now_ms + self.config.map_or(0, |config| config.interval_ms / 2);
         }
+
         let Some(config) = self.config else { return };
         if let Step::Read(slice) = self.step {
             self.finish_slice(slice, config, cx);
         }
         self.add_checksums(cx.member);
+
         let from = match self.step {
             Step::Idle if cx.now_ms >= self.due_ms => {
                 self.started_ms = cx.now_ms;
@@ -96,6 +98,7 @@ impl Scrub {
             Step::Paused(page) if cx.now_ms >= self.due_ms => page,
             _ => return,
         };
+
         let read_tx = cx.member.state().read_tx().clone();
         cx.jobs.reads.push(ReadJob::Scrub { read_tx, from, bytes: config.slice_bytes });
         self.step = Step::Reading;
@@ -111,6 +114,7 @@ impl Scrub {
             self.step = Step::Paused(page);
             return;
         }
+
         self.step = Step::Idle;
         self.due_ms = self.started_ms + config.interval_ms;
         if self.has_read_cache {
@@ -130,6 +134,7 @@ impl Scrub {
         if !member.is_published() || reaches(GROWTH_MAX * read_tx.size_in_use(), NEARLY_FULL_PERCENT, quota) {
             return;
         }
+
         let before = std::mem::replace(&mut self.unchecked_pages, read_tx.unchecked_pages());
         if self.unchecked_pages > before {
             log::info!(pages = self.unchecked_pages; "the database has pages without a checksum; a defragmentation will add them");

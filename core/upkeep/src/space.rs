@@ -111,10 +111,12 @@ impl Space {
 
     pub(crate) fn tick(&mut self, has_sound_data: bool, cx: &mut Context<'_>, out: &mut Outputs) {
         self.disks.tick(cx.now_ms, out);
+
         // Until the member has published its attributes, its state may be that of an old part of the log.
         if !has_sound_data || !cx.member.is_published() {
             return;
         }
+
         self.alarms.tick(cx, out);
         if let Some(reclaim) = &mut self.reclaim {
             reclaim.tick(cx, out);

@@ -71,7 +71,12 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
 }
 
 /// Queues a `GET` request that names the cluster, and returns its token.
-pub fn get(
+pub fn get(urls: &[String], path: &str, timeout_ms: u64, cx: &Context<'_>, out: &mut Outputs) -> u64 {
+    get_with_body(urls, path, String::new(), timeout_ms, cx, out)
+}
+
+/// Like [`get`], for the routes that take their arguments in the body, as etcd's `/members/hashkv` does.
+pub fn get_with_body(
     urls: &[String],
     path: &str,
     body: String,
@@ -80,7 +85,7 @@ pub fn get(
     out: &mut Outputs,
 ) -> u64 {
     let settings = cx.member.settings();
-    let token = out.request(urls, ("GET", path), body, timeout_ms);
+    let token = out.request(urls, "GET", path, body, timeout_ms);
     out.requests.last_mut().expect("a request was just queued").headers = vec![
         ("X-Etcd-Cluster-ID", notation::hex(settings.cluster_id)),
         ("X-Server-Version", settings.release.to_string()),

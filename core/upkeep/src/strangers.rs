@@ -102,22 +102,32 @@ impl Strangers {
         });
         self.waits_until_ms.take_if(|until_ms| cx.now_ms >= *until_ms);
         self.report(cx);
+
+        // The callers are probed in turn, one at a time.
         let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_ms);
-        if let Some((id, caller)) = next.filter(|_| self.probe.is_none() && may_be_stray(process, cx.member))
+        if let Some((id, caller)) = next
+            && self.probe.is_none()
+            && may_be_stray(process, cx.member)
             && caller.probed_ms.is_none_or(|at_ms| cx.now_ms - at_ms >= election_ms)
         {
             caller.probed_ms = Some(cx.now_ms);
-            let token = status::get(&caller.urls, MEMBERS_PATH, String::new(), election_ms, cx, out);
+            let token = status::get(&caller.urls, MEMBERS_PATH, election_ms, cx, out);
             self.probe = Some(Probe { token, caller: *id, is_listed: false });
         }
     }
 
     fn report(&mut self, cx: &Context<'_>) {
-        let patience_ms = PATIENT_TIMEOUTS * cx.member.settings().election_ms;
-        let lasting =
-            self.callers.iter().filter(|(_, caller)| caller.last_ms - caller.first_ms >= patience_ms);
-        let ids: Vec<String> = lasting.filter(|_| cx.member.is_published()).map(|(id, _)| hex(*id)).collect();
+        // Until the member has published its attributes, its membership may be that of an old part of the log.
+        if !cx.member.is_published() {
+            self.reported = 0;
+            return;
+        }
+
+        let grace_ms = PATIENT_TIMEOUTS * cx.member.settings().election_ms;
+        let lasting = self.callers.iter().filter(|(_, caller)| caller.last_ms - caller.first_ms >= grace_ms);
+        let ids: Vec<String> = lasting.map(|(id, _)| hex(*id)).collect();
         self.reported = ids.len();
+
         if !ids.is_empty() && cx.now_ms >= self.next_report_ms {
             self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
             log::error!(
@@ -137,15 +147,15 @@ impl Strangers {
         out: &mut Outputs,
     ) {
         let Some(probe) = self.probe.take_if(|probe| probe.token == token) else { return };
-        let Some(caller) = self.callers.get(&probe.caller).filter(|_| may_be_stray(process, cx.member))
-        else {
+        let Some(caller) = self.callers.get(&probe.caller) else { return };
+        if !may_be_stray(process, cx.member) {
             return;
-        };
+        }
+
         let member::Settings { cluster_id, member_id, election_ms, .. } = *cx.member.settings();
         if !probe.is_listed {
-            if [member_id, probe.caller].iter().all(|id| listed(response, (cluster_id, *id)).is_some()) {
-                let token =
-                    status::get(&caller.urls, LINEARIZABLE_PATH, String::new(), 2 * election_ms, cx, out);
+            if [member_id, probe.caller].iter().all(|id| listed(response, cluster_id, *id).is_some()) {
+                let token = status::get(&caller.urls, LINEARIZABLE_PATH, 2 * election_ms, cx, out);
                 self.probe = Some(Probe { token, is_listed: true, ..probe });
             }
         } else if status::parse::<bool>(response).is_some() {

@@ -50,14 +50,8 @@ pub fn slowest_hash_ms(member: &Member) -> u64 {
 /// Asks for the hash at `revision`, or at the peer's current revision if that is 0. Returns the request's token.
 pub fn ask(urls: &[String], revision: i64, patience: Patience, cx: &Context<'_>, out: &mut Outputs) -> u64 {
     let Patience { timeout_ms, rests } = patience;
-    status::get(
-        urls,
-        "/members/hashkv",
-        format!(r#"{{"revision":{revision},"rests":{rests}}}"#),
-        timeout_ms,
-        cx,
-        out,
-    )
+    let body = format!(r#"{{"revision":{revision},"rests":{rests}}}"#);
+    status::get_with_body(urls, "/members/hashkv", body, timeout_ms, cx, out)
 }
 
 /// Decodes the response to [`ask`] with this revision. etcd before 3.6 does not state the revision that it has hashed.
@@ -96,7 +90,8 @@ impl Survey {
     /// Asks the members with these IDs and peer URLs.
     pub fn start<'a>(
         peers: impl Iterator<Item = (u64, &'a [String])>,
-        (revision, compact_revision): (i64, i64),
+        revision: i64,
+        compact_revision: i64,
         patience: Patience,
         cx: &Context<'_>,
         out: &mut Outputs,
@@ -149,6 +144,7 @@ impl Survey {
                 BuildHasherDefault::<DefaultHasher>::new().hash_one(facts) as u32
             };
             let difference = digest(peer) ^ digest(reference);
+
             // An earlier build does not say whether it runs on a stand-in.
             if difference != 0 && (peer.compact_revision.is_some() || self.hashes.contains_key(id)) {
                 *self.hashes.entry(*id).or_insert(hash) ^= difference;

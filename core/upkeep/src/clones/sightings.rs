@@ -58,6 +58,7 @@ impl Sightings {
         if !self.in_flight.is_empty() || cx.now_ms < self.next_ms {
             return;
         }
+
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         match is_needed(cx.member) {
             None => self.twins = 0,
@@ -65,7 +66,7 @@ impl Sightings {
             Some(true) => {
                 let body = http::json_text(&Sighting { member_id });
                 for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
-                    let token = status::get(
+                    let token = status::get_with_body(
                         &peer.peer_urls,
                         process::SIGHTING_PATH,
                         body.clone(),
@@ -84,6 +85,7 @@ impl Sightings {
         if !self.in_flight.remove(&token) {
             return;
         }
+
         let responder = Responder::of(response, process, cx.member);
         if responder != Responder::Unknown || self.in_flight.is_empty() {
             self.conclude(responder, cx);
@@ -110,26 +112,23 @@ impl Relay {
     /// Queues the response, at once or when the member in question has answered.
     pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, cx: &Context<'_>, out: &mut Outputs) {
         let asked = serde_json::from_slice::<Sighting>(&request.body).ok();
-        let asked = asked.and_then(|sighting| cx.member.state().members().get(sighting.member_id));
-        match asked.filter(|_| self.waiting.len() < QUESTIONS_MAX) {
-            Some(member) => {
+        let asked = asked.and_then(|query| cx.member.state().members().get(query.member_id));
+
+        match asked {
+            Some(member) if self.waiting.len() < QUESTIONS_MAX => {
                 // The asking member waits for a whole election timeout.
                 let timeout_ms = cx.member.settings().election_ms / 2;
-                self.waiting.insert(
-                    status::get(&member.peer_urls, process::PATH, String::new(), timeout_ms, cx, out),
-                    id,
-                );
+                let token = status::get(&member.peer_urls, process::PATH, timeout_ms, cx, out);
+                self.waiting.insert(token, id);
             }
-            None => out.responses.push((id, nobody())),
+            _ => out.responses.push((id, nobody())),
         }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, out: &mut Outputs) {
         if let Some(id) = self.waiting.remove(&token) {
-            out.responses.push((
-                id,
-                status::parse::<Status>(response).map_or_else(nobody, |status| http::json(&status)),
-            ));
+            let answer = status::parse::<Status>(response).map_or_else(nobody, |status| http::json(&status));
+            out.responses.push((id, answer));
         }
     }
 }

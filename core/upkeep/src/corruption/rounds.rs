@@ -99,20 +99,24 @@ impl Rounds {
             }
             due
         };
+
         // Leave the timers alone while a round runs, so that a check that becomes due meanwhile runs afterwards.
         // Otherwise, if both kinds of check had the same interval, one kind would never run.
         if self.round.is_some() {
             return None;
         }
+
         let periodic_is_first =
             self.intervals.compaction_ms.is_none() || self.next_periodic_ms <= self.next_compaction_ms;
         if periodic_is_first && due(self.intervals.periodic_ms, &mut self.next_periodic_ms) && leads_others {
             self.round = Some(Round::First);
             return Some(Query::OwnHash);
         }
+
         if !due(self.intervals.compaction_ms, &mut self.next_compaction_ms) || !leads_others {
             return None;
         }
+
         let mut left: Vec<_> =
             compactions.iter().copied().filter(|hash| hash.revision > self.agreed_revision).collect();
         left.sort_by_key(|hash| std::cmp::Reverse(hash.revision));
@@ -184,6 +188,7 @@ impl Rounds {
                 Some((*id, hash.hash))
             })
             .collect();
+
         if comparable.iter().any(|(_, hash)| *hash != own.hash) {
             let mut holders: BTreeMap<u32, Vec<u64>> = BTreeMap::from([(own.hash, vec![self.own])]);
             for (id, hash) in comparable {
@@ -191,10 +196,12 @@ impl Rounds {
             }
             return over(minority(&holders, peers.len() + 1));
         }
+
         if comparable.len() == peers.len() {
             self.agreed_revision = own.revision;
             return over(Vec::new());
         }
+
         match left.first().map(|hash| hash.revision) {
             Some(revision) => {
                 self.round = Some(Round::Compactions { left, checked });
@@ -216,6 +223,7 @@ fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) 
     if same_moment && first.hash != second.hash {
         return Some(own);
     }
+
     let wrong = |peer: &HashKv| {
         peer.current_revision > second.current_revision
             || peer.compact_revision > second.compact_revision

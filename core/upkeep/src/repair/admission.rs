@@ -25,6 +25,7 @@ use super::{
 };
 use crate::Context;
 use call::peer;
+use messages::log::EntryId;
 use proto::raftpb::{Message, MessageType};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,10 +50,16 @@ struct Heartbeats {
     last_ms: u64,
 }
 
+/// The result of either proof. See [`Admission`] for the fields.
+struct Proof {
+    term: u64,
+    barrier: Option<u64>,
+    members: Vec<peer::Member>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wait {
-    /// The term and index of the barrier.
-    barrier: Option<(u64, u64)>,
+    barrier: Option<EntryId>,
     heartbeats: Heartbeats,
     /// The term that each member has reported since `survey_from_ms`.
     terms: BTreeMap<u64, u64>,
@@ -95,7 +102,9 @@ impl Wait {
         }
 
         for contact in &contacts.0 {
-            if let Some(answer) = contact.answer().filter(|_| contact.reply_asked_ms >= self.survey_from_ms) {
+            if let Some(answer) = contact.answer()
+                && contact.reply_asked_ms >= self.survey_from_ms
+            {
                 self.note_term(answer.member_id, answer.term);
             }
         }
@@ -104,19 +113,23 @@ impl Wait {
     pub fn tick(&mut self, contacts: &mut Contacts, compared: &Sources, cx: &mut Context<'_>) -> Outcome {
         let member::Settings { member_id, cluster_id, .. } = *cx.member.settings();
         self.note_answers(contacts, cx);
+
+        // The leader of the highest known term would refill the log, so the other members must not contradict its
+        // data.
         let leading =
             contacts.answers().filter(|answer| answer.leads()).map(|answer| (answer.term, answer.member_id));
         let (_, leader) = leading.fold((self.heartbeats.term, self.heartbeats.leader), Ord::max);
         if !compared.allows(leader) {
             return Outcome::Pending(compared.replace_leader(leader, contacts));
         }
+
         let proof = match contacts.get(self.heartbeats.leader).map(|leader| &leader.reply) {
             Some(Reply::Unaware(members)) => self.survey_terms(members, cx),
             _ => Err(None),
         };
-        let proof = proof.map(|(term, members)| (term, None, members));
+
         match proof.or_else(|reason| self.pass_barrier(contacts).ok_or(reason)) {
-            Ok((term, barrier, members)) if members.iter().any(|member| member.id == member_id) => {
+            Ok(Proof { term, barrier, members }) if members.iter().any(|member| member.id == member_id) => {
                 let admission = Admission { member_id, cluster_id, term, barrier, members };
                 match admission.flaw(None) {
                     None => Outcome::Admitted(admission),
@@ -129,27 +142,39 @@ impl Wait {
         }
     }
 
-    /// Asks the leader for a barrier. Returns its term, that index and its members once it has committed one.
-    fn pass_barrier(&mut self, contacts: &mut Contacts) -> Option<(u64, Option<u64>, Vec<peer::Member>)> {
+    /// Asks the leader for a barrier. Returns the proof once the leader has committed one.
+    fn pass_barrier(&mut self, contacts: &mut Contacts) -> Option<Proof> {
         let leader = contacts.answers().filter(|answer| answer.leads()).max_by_key(|answer| answer.term)?;
-        self.barrier.take_if(|(term, _)| *term != leader.term);
-        self.barrier = self.barrier.or(leader.barrier.map(|index| (leader.term, index)));
-        if let Some((term, index)) = self.barrier {
-            return (leader.commit >= index).then(|| (term, Some(index), leader.members.clone()));
+
+        self.barrier.take_if(|barrier| barrier.term != leader.term);
+        self.barrier = self.barrier.or(leader.barrier.map(|index| EntryId { term: leader.term, index }));
+        if let Some(EntryId { term, index }) = self.barrier {
+            let is_committed = leader.commit >= index;
+            return is_committed.then(|| Proof {
+                term,
+                barrier: Some(index),
+                members: leader.members.clone(),
+            });
         }
-        contacts.get_mut(leader.member_id).filter(|contact| contact.is_settled())?.wish = Some(Wish::Forget);
+
+        if let Some(contact) = contacts.get_mut(leader.member_id)
+            && contact.is_settled()
+        {
+            contact.wish = Some(Wish::Forget);
+        }
         None
     }
 
-    /// Asks the voters for their terms. Returns the leader's term and members once all have answered.
+    /// Asks the voters for their terms. Returns the proof once all have answered, and none is ahead of the leader.
     fn survey_terms(
         &mut self,
         members: &[peer::Member],
         cx: &mut Context<'_>,
-    ) -> Result<(u64, Vec<peer::Member>), Option<SilentVoters>> {
+    ) -> Result<Proof, Option<SilentVoters>> {
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         let voters = members.iter().filter(|member| !member.is_learner && member.id != member_id);
         let silent: Vec<_> = voters.filter(|voter| !self.terms.contains_key(&voter.id)).collect();
+
         if cx.now_ms >= self.next_probe_ms.max(self.survey_from_ms) && !silent.is_empty() {
             self.next_probe_ms = cx.now_ms + election_ms;
             cx.jobs.messages.extend(silent.iter().map(|voter| term_probe(member_id, voter.id)));
@@ -157,11 +182,16 @@ impl Wait {
         if !silent.is_empty() {
             return Err(Some(SilentVoters(silent.iter().map(|voter| voter.name.clone()).collect())));
         }
+
         let Heartbeats { term, first_ms, last_ms, .. } = self.heartbeats;
         let has_quorum =
             last_ms - first_ms > QUORUM_CHECK_TIMEOUTS * election_ms && cx.now_ms - last_ms < election_ms;
         let is_highest = self.terms.values().all(|reported| *reported <= term);
-        if has_quorum && is_highest && !members.is_empty() { Ok((term, members.to_vec())) } else { Err(None) }
+        if has_quorum && is_highest && !members.is_empty() {
+            Ok(Proof { term, barrier: None, members: members.to_vec() })
+        } else {
+            Err(None)
+        }
     }
 }
 

@@ -118,29 +118,39 @@ impl Contacts {
     pub fn learn(&mut self, members: Vec<peer::Member>, own: u64, out: &mut Outputs) {
         let mut introduced = Vec::new();
         for member in members {
+            // ID 0 stands for a peer of which only the URLs are known. It gives way to a member with one of those
+            // URLs.
             let shares_url =
                 |known: &peer::Member| known.peer_urls.iter().any(|url| member.peer_urls.contains(url));
             if member.id == 0 && self.0.iter().any(|contact| shares_url(&contact.member)) {
                 continue;
             }
             self.0.retain(|contact| contact.member.id != 0 || !shares_url(&contact.member));
+
             let has_room = self.0.len() < CONTACTS_MAX;
-            match self.get_mut(member.id).filter(|_| member.id != 0) {
+            let known = if member.id == 0 { None } else { self.get_mut(member.id) };
+            match known {
                 Some(contact) => contact.member = member,
                 None if member.id != own && has_room => {
-                    introduced.extend((member.id != 0).then(|| member.clone()));
+                    if member.id != 0 {
+                        introduced.push(member.clone());
+                    }
                     self.0.push(Contact { member, ..Contact::default() });
                 }
                 None => {}
             }
         }
-        out.events.extend((!introduced.is_empty()).then_some(Event::Introduce(introduced)));
+
+        if !introduced.is_empty() {
+            out.events.push(Event::Introduce(introduced));
+        }
     }
 
     pub fn poll(&mut self, step: Step, cx: &Context<'_>, out: &mut Outputs) {
         let member::Settings { cluster_id, member_id, election_ms, request_timeout_ms, .. } =
             *cx.member.settings();
         let is_due = |contact: &&mut Contact| contact.in_flight.is_none() && cx.now_ms >= contact.next_ms;
+
         for contact in self.0.iter_mut().filter(is_due) {
             let query = Query {
                 cluster_id,
@@ -149,12 +159,15 @@ impl Contacts {
                 wish: contact.wish.take(),
                 successor: contact.successor.take(),
             };
-            let (route, body) = match contact.is_unaware() {
-                true => (("GET", "/members"), String::new()),
-                false => (("POST", PATH), call::http::json_text(&query)),
+            let urls = &contact.member.peer_urls;
+            let timeout_ms = request_timeout_ms / 2;
+            let token = match contact.is_unaware() {
+                true => out.request(urls, "GET", "/members", String::new(), timeout_ms),
+                false => out.request(urls, "POST", PATH, call::http::json_text(&query), timeout_ms),
             };
-            contact.in_flight =
-                Some(out.request(&contact.member.peer_urls, route, body, request_timeout_ms / 2));
+
+            contact.in_flight = Some(token);
+
             contact.asked_ms = cx.now_ms;
             contact.next_ms = cx.now_ms + election_ms / POLLS_PER_TIMEOUT;
         }
@@ -164,21 +177,25 @@ impl Contacts {
         let Some(contact) = self.0.iter_mut().find(|contact| contact.in_flight == Some(token)) else {
             return;
         };
+
         let settings = cx.member.settings();
         let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
         let reply = match response {
-            Ok(_) if contact.is_unaware() => status::parse(response)
-                .filter(|_| cluster == Some(&notation::hex(settings.cluster_id)))
-                .map(Reply::Unaware),
+            Ok(_) if contact.is_unaware() => {
+                let is_own_cluster = cluster == Some(&notation::hex(settings.cluster_id));
+                if is_own_cluster { status::parse(response).map(Reply::Unaware) } else { None }
+            }
             Ok(received) if received.status == 404 => Some(Reply::Unaware(Vec::new())),
             // A successor may have taken over the address of a removed member.
             _ => status::parse(response)
                 .filter(|answer: &Answer| [0, answer.member_id].contains(&contact.member.id))
                 .map(|answer| Reply::Answer(Box::new(answer))),
         };
+
         contact.in_flight = None;
         contact.reply = reply.unwrap_or_default();
         contact.reply_asked_ms = contact.asked_ms;
+
         let members = contact.reply.members().to_vec();
         self.learn(members, settings.member_id, out);
     }
@@ -196,6 +213,7 @@ impl Contacts {
             };
             format!("{} {condition}", contact.name())
         };
+
         format!(
             "the other members show no intact majority with a leader ({}). An election ends this wait; otherwise start \
              them or repair the network. Only if a majority is damaged or lost for good, use `quorate restore`",

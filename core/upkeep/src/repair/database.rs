@@ -32,18 +32,22 @@ impl Fetch {
         if !cx.member.lacks_database() {
             return Outcome::Repaired;
         }
+
         self.hand_over(contacts, cx);
         let wrong_leader = compared.replace_leader(cx.member.consensus().status().leader, contacts);
         let is_sending = contacts.answers().any(|answer| answer.is_sending);
         if is_sending || !cx.member.needs_offer() {
             return Outcome::Pending(wrong_leader);
         }
+
         let applied = cx.member.applied_index();
         let offering = contacts.answers().filter(|answer| answer.can_offer && answer.applied >= applied);
         let mut sources: Vec<_> = offering.filter(|answer| compared.allows(answer.member_id)).collect();
         if sources.iter().any(|answer| compared.is_backed(answer.member_id)) {
             sources.retain(|answer| compared.is_backed(answer.member_id));
         }
+
+        // The leader is asked first, and each further request goes to the next source.
         sources.sort_by_key(|answer| !answer.leads());
         let Some(source) = sources.get(self.requests as usize % sources.len().max(1)).map(|a| a.member_id)
         else {
@@ -55,6 +59,7 @@ impl Fetch {
             }
             return Outcome::Pending(Some(contacts.describe_lack_of_majority()));
         };
+
         self.only_unaware_since_ms = None;
         if cx.now_ms >= self.next_request_ms
             && contacts.get(self.source).is_none_or(Contact::is_settled)
@@ -64,8 +69,9 @@ impl Fetch {
             let timeouts = 2u64.saturating_pow(self.requests).min(PAUSE_TIMEOUTS_MAX);
             self.next_request_ms = cx.now_ms + timeouts * cx.member.settings().election_ms;
             self.source = source;
-            self.requests = self.requests + 1;
+            self.requests += 1;
         }
+
         let reason =
             "no copy of the database has arrived; check the free disk space, and the other members' logs";
         Outcome::Pending((self.requests > 2).then(|| reason.into()))
@@ -76,6 +82,7 @@ impl Fetch {
         if !cx.member.consensus().is_leader() || cx.member.consensus().node().transferee().is_some() {
             return;
         }
+
         let is_intact =
             |contact: &Contact| contact.is_unaware() || contact.answer().is_some_and(|a| a.step.is_none());
         let voters = cx.member.state().members().voters().map(|voter| voter.id);
@@ -94,11 +101,13 @@ impl Fetch {
             let unaware = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_unaware));
             unaware.count() > voters().count() / 2
         };
+
         // The stand-in's own list may be old or empty, because it applies nothing while it hears a leader.
         let is_majority =
             contacts.member_lists().next().is_some() && contacts.member_lists().all(has_unaware_majority);
+
         self.only_unaware_since_ms = is_majority.then(|| self.only_unaware_since_ms.unwrap_or(cx.now_ms));
-        let patience_ms = UNAWARE_TIMEOUTS * cx.member.settings().election_ms;
-        self.only_unaware_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= patience_ms)
+        let wait_ms = UNAWARE_TIMEOUTS * cx.member.settings().election_ms;
+        self.only_unaware_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= wait_ms)
     }
 }

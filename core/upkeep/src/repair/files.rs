@@ -89,6 +89,7 @@ pub(super) enum Stage {
     Refill,
 }
 
+/// The content of the file that says that a repair is unfinished.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Mark {
     pub damage: Damage,
@@ -135,6 +136,7 @@ impl Files {
             self.note_failed_read(&FailedRead { evidence: damage.evidence, ..FailedRead::default() })?;
             return Ok(true);
         }
+
         let before = self.read_mark()?;
         if let Some(before) = &before {
             // A member that has not finished a refill is still short of its log, whatever else is damaged.
@@ -145,6 +147,7 @@ impl Files {
                 return Ok(false);
             }
         }
+
         self.write_mark(&Mark {
             damage,
             stage: Stage::Found,
@@ -184,7 +187,8 @@ impl Files {
     }
 
     fn end_repair(&self) -> io::Result<()> {
-        self.remove_mark().and_then(|()| damaged::remove_stand_in(&*self.disk, &self.layout))
+        self.remove_mark()?;
+        damaged::remove_stand_in(&*self.disk, &self.layout)
     }
 
     /// See [`Stage::NoLog`].
@@ -193,6 +197,7 @@ impl Files {
         Ok(was_missing && wal::Wal::exists(&*self.disk, &self.layout.wal_dir).map_err(io::Error::other)?)
     }
 
+    /// A mark that cannot be parsed counts as damage to the log, which is the worst that it could have said.
     pub(super) fn read_mark(&self) -> io::Result<Option<Mark>> {
         let path = self.layout.damage_mark();
         let unreadable = |error| Mark {
@@ -204,6 +209,7 @@ impl Files {
             stage: Stage::Found,
             admission: None,
         };
+
         let bytes = small_file::read(&*self.disk, &path)?;
         Ok(bytes.map(|bytes| serde_json::from_slice(&bytes).unwrap_or_else(unreadable)))
     }
@@ -232,7 +238,8 @@ impl Files {
 
     pub(super) fn take_failed_read(&self) -> io::Result<Option<FailedRead>> {
         let note = self.failed_read();
-        small_file::remove(&*self.disk, &self.failed_read_path()).map(|()| note)
+        small_file::remove(&*self.disk, &self.failed_read_path())?;
+        Ok(note)
     }
 
     /// Records [`crate::Event::Outvoted`].

@@ -12,30 +12,34 @@
 use super::{Admission, Outcome, contacts::Contacts, protocol::Wish};
 use crate::Context;
 use member::{Member, raft::LostEntries};
+use messages::log::EntryId;
 use proto::raftpb::{Message, MessageType};
 
 #[derive(Clone, Debug)]
 pub(super) struct Refill {
-    /// The term and the index of the floor.
-    floor: (u64, u64),
+    /// The member votes only for a candidate whose log reaches this entry.
+    floor: EntryId,
     /// Set while the leader still counts on entries that the member has lost.
     lost: Option<LostEntries>,
 }
 
 impl Refill {
     pub fn new(admission: &Admission) -> Refill {
-        let floor = admission.barrier.map_or((admission.term + 1, 0), |index| (admission.term, index));
+        let floor = match admission.barrier {
+            Some(index) => EntryId { term: admission.term, index },
+            None => EntryId { term: admission.term + 1, index: 0 },
+        };
         Refill { floor, lost: None }
     }
 
     pub fn limit_votes(&self, member: &mut Member) {
-        member.node_mut().set_vote_floor(self.floor);
+        member.node_mut().set_vote_floor((self.floor.term, self.floor.index));
         member.node_mut().set_abstaining(false);
     }
 
     /// The member may have acknowledged any entry of that leader, also one after the barrier.
     pub fn on_lost_entries(&mut self, lost: LostEntries, member: &mut Member) {
-        self.floor = self.floor.max((lost.term + 1, 0));
+        self.floor = self.floor.max(EntryId { term: lost.term + 1, index: 0 });
         self.lost = Some(lost);
         self.limit_votes(member);
     }
@@ -45,6 +49,7 @@ impl Refill {
         self.lost.and_then(|lost| contacts.get(lost.leader)).is_some_and(|leader| leader.is_unaware())
     }
 
+    /// Returns false if raft must not get this message.
     pub fn passes(&mut self, message: &Message, member: &Member) -> bool {
         let Some(lost) = self.lost else { return true };
         match message.r#type() {
@@ -62,10 +67,11 @@ impl Refill {
 
     pub fn tick(&mut self, contacts: &mut Contacts, cx: &mut Context<'_>) -> Outcome {
         if cx.member.is_published() {
-            self.floor = (0, 0);
+            self.floor = EntryId::default();
             self.limit_votes(cx.member);
             return Outcome::Repaired;
         }
+
         let Some(leader) = self.lost.and_then(|lost| contacts.get_mut(lost.leader)) else {
             let has_leader =
                 contacts.answers().any(|answer| answer.leads()) || contacts.0.iter().any(|c| c.is_unaware());
@@ -75,6 +81,7 @@ impl Refill {
             leader.wish = Some(Wish::Forget);
             return Outcome::Pending(None);
         }
+
         let id = leader.member.id;
         let endpoints = leader.member.client_urls.join(",");
         let is_voter = |contact: &&super::contacts::Contact| {

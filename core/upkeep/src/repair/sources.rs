@@ -12,6 +12,7 @@ use crate::{
 use messages::process::Status;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The fewest sources among which two can outvote another.
 const SOURCES_MIN: usize = 3;
 /// Comparisons in a row after which the repair goes on, although some hashes were not comparable.
 const ATTEMPTS_MAX: usize = 3;
@@ -73,6 +74,8 @@ impl Sources {
         if self.comparison.is_some() {
             return;
         }
+
+        // A source that is up for the first time may change the result, so the comparison starts again.
         let up: Vec<&Contact> =
             contacts.0.iter().filter(|contact| contact.member.id != 0 && contact.is_intact()).collect();
         let seen = self.seen.len();
@@ -83,10 +86,12 @@ impl Sources {
             self.next_ms = 0;
             self.gathers_until_ms = Some(cx.now_ms + election_ms);
         }
+
         let is_gathering = up.len() < contacts.0.len() && Some(cx.now_ms) < self.gathers_until_ms;
         if is_gathering && contacts.0.len() >= SOURCES_MIN {
             return;
         }
+
         if (!self.is_decided || !self.contradicted.is_empty()) && cx.now_ms >= self.next_ms {
             self.comparison = self.compare(&up, cx, out);
             self.is_decided |= self.comparison.is_none();
@@ -101,14 +106,17 @@ impl Sources {
         if up.len() < SOURCES_MIN || by_revision.is_empty() {
             return None;
         }
+
         // Most sources have reached the middle revision. Its owner may be the odd one, so each attempt takes another.
         by_revision.sort_by_key(|status| std::cmp::Reverse(status.revision));
         let reference = by_revision[(by_revision.len() / 2 + self.attempts) % by_revision.len()].clone();
+
         let peers = up.iter().map(|source| (source.member.id, &source.member.peer_urls[..]));
         let timeout_ms = survey::timeout_for_ms(reference.database_bytes, cx.member);
         let survey = Survey::start(
             peers,
-            (reference.revision, reference.compact_revision?),
+            reference.revision,
+            reference.compact_revision?,
             survey::Patience::prompt(timeout_ms),
             cx,
             out,
@@ -122,9 +130,15 @@ impl Sources {
         if let Some(hash) = survey.hashes.get(&reference.member_id).copied() {
             survey.mix_in(&statuses, &reference, hash);
         }
+
         let count = |hash: &u32| survey.hashes.values().filter(|other| *other == hash).count();
         let most = survey.hashes.values().map(count).max().unwrap_or(0);
-        for (id, hash) in survey.hashes.iter().filter(|_| most > 1) {
+        let is_conclusive = survey.hashes.len() == asked;
+        if most < 2 {
+            return is_conclusive;
+        }
+
+        for (id, hash) in &survey.hashes {
             if count(hash) == most {
                 self.contradicted.remove(id);
                 self.backed.insert(*id);
@@ -136,7 +150,8 @@ impl Sources {
                 );
             }
         }
-        survey.hashes.len() == asked
+
+        is_conclusive
     }
 
     /// If the leader is contradicted, asks it to hand over, and returns the reason for waiting. The leader alone can
@@ -145,12 +160,14 @@ impl Sources {
         if !self.contradicted.contains(&leader) {
             return None;
         }
+
         let may_lead = |contact: &&Contact| {
             self.is_backed(contact.member.id) && !contact.member.is_learner && contact.is_intact()
         };
         let successor = contacts.0.iter().find(may_lead)?.member.id;
         let leader = contacts.get_mut(leader)?;
         leader.successor = Some(successor);
+
         Some(format!(
             "the other members contradict the data of the leader {}; run `etcdctl --endpoints={} move-leader {successor:x}`",
             leader.name(),

@@ -97,15 +97,19 @@ pub fn open(
     identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Findings), StartError> {
     let (opened, repair) = open_or_plan(files, options, beginning, identify)?;
+
     let is_read = repair.as_ref().is_none_or(|plan| !plan.damage.is_failed_read);
     let passed = if is_read { files.take_failed_read()? } else { None };
-    if let Some(FailedRead { evidence, .. }) = passed.as_ref().filter(|_| repair.is_none()) {
+    if repair.is_none()
+        && let Some(FailedRead { evidence, .. }) = &passed
+    {
         damaged::remove_stand_in(&*files.disk, &files.layout)?;
         log::warn!(
             error = evidence.as_str(), see = "docs/recovery.md";
             "a read had failed, but this member's files have now passed their check; going on with them"
         );
     }
+
     let findings = Findings {
         repair,
         is_outvoted: outvoted_note::exists(&*files.disk, &files.layout)?,
@@ -128,16 +132,21 @@ fn open_or_plan(
     if files.is_log_back()? {
         files.remove_mark()?;
     }
+
     let mark = files.read_mark()?;
     let admission = mark.as_ref().and_then(|mark| mark.admission.clone());
     let is_refilling = mark.as_ref().is_some_and(|mark| mark.stage > Stage::Found && admission.is_some());
-    if let Some(Mark { damage, .. }) = mark.clone().filter(|_| !is_refilling && !options.forces_new_cluster) {
+    if !is_refilling
+        && !options.forces_new_cluster
+        && let Some(Mark { damage, .. }) = mark.clone()
+    {
         // An earlier build may have taken newer data for damage.
         if let Err(newer @ restart::Error::NewerData(_)) = restart::check_release(&**disk, layout) {
             return Err(Fault::from(newer).into());
         }
-        return begin(files, options, (damage, admission), identify);
+        return begin(files, options, damage, admission, identify);
     }
+
     let mut attempt = || {
         let bolt = options.bolt.clone();
         let state = options.state.clone();
@@ -148,13 +157,15 @@ fn open_or_plan(
                     .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?))
             }
             Some(Mark { damage, stage, admission: Some(admission) }) => {
-                open_for_refill(files, options, (damage, stage), admission)
+                open_for_refill(files, options, damage, stage, admission)
                     .map(|(opened, plan)| (opened, Some(plan)))
             }
             _ => restart::open(disk, layout, bolt, state, &mut beginning).map(|opened| (opened, None)),
         };
         opened.map_err(Fault::from)
     };
+
+    // A failed read is not damage, so the files get a second attempt.
     let outcome =
         attempt().or_else(|fault| match files.damage(&fault).filter(|damage| damage.is_failed_read) {
             Some(damage) if files.failed_read().is_none() => {
@@ -163,10 +174,12 @@ fn open_or_plan(
             Some(_) => attempt(),
             None => Err(fault),
         });
+
     outcome.or_else(|fault| {
         let damage = files.damage(&fault).ok_or(fault)?;
+        // A member that has not finished a refill is still short of its log, whatever else is damaged.
         let part = mark.map(|mark| mark.damage.part).filter(|part| *part == Part::Log).unwrap_or(damage.part);
-        begin(files, options, (Damage { part, ..damage }, admission), identify)
+        begin(files, options, Damage { part, ..damage }, admission, identify)
     })
 }
 
@@ -188,7 +201,8 @@ fn has_log(files: &Files) -> Result<bool, Fault> {
 fn begin(
     files: &Files,
     options: &StartOptions,
-    (mut damage, admission): (Damage, Option<Admission>),
+    mut damage: Damage,
+    admission: Option<Admission>,
     identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let disk = &files.disk;
@@ -197,7 +211,8 @@ fn begin(
         path:% = files.path(damage.part).display(), part:% = damage.part, error = damage.evidence, see = "docs/recovery.md";
         "this member's data cannot be used"
     );
-    let (ids, contacts, is_alone) = survey(files, options, admission);
+
+    let KnownMembers { ids, contacts, is_alone } = known_members(files, options, admission);
     let recent = files.recent_repairs(options.unix_ms)?.len();
     let obstacle = match options.repairs_max {
         _ if is_alone || options.forces_new_cluster => Some(Obstacle::Alone),
@@ -207,18 +222,18 @@ fn begin(
     if let Some(obstacle) = obstacle {
         return refuse(files, damage, obstacle);
     }
+
     if damage.is_failed_read && files.failed_read().is_some_and(|note| note.needs_refill) {
         damage.part = Part::Log;
     }
+
     if damage.part == Part::Database {
         let opened = damaged::open_without_database(disk, layout, options.state.clone());
         match opened.and_then(|opened| Ok((damaged::is_sole_voter(&opened)?, opened))).map_err(Fault::from) {
             Ok((true, _)) => return refuse(files, damage, Obstacle::Alone),
             Ok((false, opened)) => {
-                return Ok((
-                    opened,
-                    Some(plan(files, damage, Task::Database(Default::default()), contacts)?),
-                ));
+                let plan = plan(files, damage, Task::Database(Default::default()), contacts)?;
+                return Ok((opened, Some(plan)));
             }
             Err(fault) => {
                 let further = files.damage(&fault).ok_or(fault)?;
@@ -229,6 +244,8 @@ fn begin(
             }
         }
     }
+
+    // From here on the log counts as damaged. Its files stay untouched until the other members have admitted this one.
     let urls: Vec<String> = contacts.iter().flat_map(|contact| contact.peer_urls.clone()).collect();
     let ids = match ids {
         _ if urls.is_empty() => Err(Obstacle::Alone),
@@ -263,6 +280,7 @@ fn mark_log(files: &Files, damage: &Damage) -> Result<(), Fault> {
     if damage.is_failed_read {
         return Ok(());
     }
+
     if has_log(files)? || files.read_mark()?.is_some_and(|mark| mark.stage != Stage::NoLog) {
         files.record(damage.clone())?;
     } else if !files.disk.list(&files.layout.snap_dir)?.is_empty() {
@@ -271,26 +289,32 @@ fn mark_log(files: &Files, damage: &Damage) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns this member's IDs, all members that it can name, and whether those show that no other voter exists.
-fn survey(
-    files: &Files,
-    options: &StartOptions,
-    admission: Option<Admission>,
-) -> (Option<(u64, u64)>, Vec<peer::Member>, bool) {
+/// The membership, as far as the damaged files, an earlier admission and the flags tell it.
+struct KnownMembers {
+    /// The IDs of this member and of its cluster.
+    ids: Option<(u64, u64)>,
+    contacts: Vec<peer::Member>,
+    /// True if the stored members show that no other voter exists.
+    is_alone: bool,
+}
+
+fn known_members(files: &Files, options: &StartOptions, admission: Option<Admission>) -> KnownMembers {
     let salvage = damaged::salvage(&*files.disk, &files.layout);
     let ids = salvage.ids.or(admission.as_ref().map(|admission| (admission.member_id, admission.cluster_id)));
     let mut members: Vec<peer::Member> = salvage.members.iter().map(of_member).collect();
     members.extend(admission.into_iter().flat_map(|admission| admission.members));
+
     let is_alone = match ids {
         Some((own, _)) => {
             !members.is_empty() && members.iter().all(|member| member.is_learner || member.id == own)
         }
         None => members.len() == 1,
     };
+
     members.extend(
         options.seeds.iter().map(|urls| peer::Member { peer_urls: urls.clone(), ..Default::default() }),
     );
-    (ids, members, is_alone)
+    KnownMembers { ids, contacts: members, is_alone }
 }
 
 fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, StartError> {
@@ -308,7 +332,8 @@ fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, Sta
 fn open_for_refill(
     files: &Files,
     options: &StartOptions,
-    (damage, mut stage): (Damage, Stage),
+    damage: Damage,
+    mut stage: Stage,
     admission: Admission,
 ) -> Result<(Opened, Plan), restart::Error> {
     let disk = &files.disk;
@@ -318,6 +343,8 @@ fn open_for_refill(
             .write_mark(&Mark { damage: damage.clone(), stage, admission: Some(admission.clone()) })
             .map(|()| stage)
     };
+
+    // The admission comes from a file, so it is checked again before any data is given up.
     if stage <= Stage::MoveAside
         && let Some(reason) = admission.flaw(damaged::salvage(&**disk, layout).ids)
     {
@@ -326,6 +353,7 @@ fn open_for_refill(
             reason,
         });
     }
+
     if stage == Stage::RemoveOldCopies {
         damaged::remove_stand_in(&**disk, layout)?;
         damaged::remove_copies(&**disk, layout)?;
@@ -339,21 +367,25 @@ fn open_for_refill(
         );
         stage = reach(Stage::CreateLog)?;
     }
+
     let Admission { member_id, cluster_id, term, .. } = admission;
     let beginning = || match stage {
         Stage::CreateLog => Ok(Bootstrap::Join { member_id, cluster_id }),
         _ => Err(wal::Error::FileNotFound.into()),
     };
     let mut opened = restart::open(disk, layout, options.bolt.clone(), options.state.clone(), beginning)?;
+
     if opened.log.hard_state.term() < term {
         // A vote for itself keeps the member from voting in this term, in which it may have voted before.
         opened.log.hard_state = HardState::new(term, member_id, opened.log.hard_state.commit());
         opened.wal.append_state(&opened.log.hard_state);
         opened.wal.sync()?;
     }
+
     if stage == Stage::CreateLog {
         reach(Stage::Refill)?;
     }
+
     let plan = Plan {
         damage: damage.clone(),
         task: Task::Refill(Refill::new(&admission)),

@@ -42,7 +42,8 @@ impl Support {
     pub fn answer(
         &mut self,
         request: &HttpRequest,
-        (own_step, can_offer): (Option<Step>, bool),
+        own_step: Option<Step>,
+        can_offer: bool,
         description: Status,
         cx: &mut Context<'_>,
     ) -> HttpResponse {
@@ -52,6 +53,7 @@ impl Support {
         if query.cluster_id != cx.member.settings().cluster_id {
             return http::text_error(412, "cluster ID mismatch");
         }
+
         let barrier = self.help(&query, can_offer, cx);
         let member = &*cx.member;
         let status = cx.member.consensus().status();
@@ -75,13 +77,11 @@ impl Support {
     fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<u64> {
         let Query { member_id: id, step, .. } = *query;
         let at_ms = cx.now_ms;
-        let name = cx
-            .member
-            .state()
-            .members()
-            .get(id)
-            .filter(|_| id != cx.member.settings().member_id)?
-            .name_or_id();
+        if id == cx.member.settings().member_id {
+            return None;
+        }
+        let name = cx.member.state().members().get(id)?.name_or_id();
+
         let before = self.reports.get(&id).copied();
         if before.is_none_or(|before| before.step != step) {
             log::warn!("member-id":% = notation::hex(id), name, step = step.label(); "a member repairs itself: {step}");
@@ -90,20 +90,25 @@ impl Support {
         let report = self.reports.entry(id).or_insert(Report { step, at_ms, next_wish_ms });
         report.step = step;
         report.at_ms = at_ms;
-        if at_ms < next_wish_ms || query.wish.is_none() && query.successor.is_none() {
+
+        let asks_for_help = query.wish.is_some() || query.successor.is_some();
+        if at_ms < next_wish_ms || !asks_for_help {
             return None;
         }
         report.next_wish_ms = at_ms + cx.member.settings().election_ms / 2;
+
         let node = cx.member.consensus().node();
-        if let Some(successor) = query.successor.filter(|id| {
-            node.transferee().is_none() && node.successors(member::raft::Reluctance::Avoids).contains(id)
-        }) {
+        if let Some(successor) = query.successor
+            && node.transferee().is_none()
+            && node.successors(member::raft::Reluctance::Avoids).contains(&successor)
+        {
             log::error!(
                 name, "transferee-member-id":% = notation::hex(successor), see = "docs/recovery.md";
                 "a damaged member has found that the others contradict this member's data; handing over the leadership"
             );
             cx.member.transfer_leader(successor);
         }
+
         match query.wish? {
             Wish::Database if can_offer => cx.member.offer_database(id),
             Wish::Forget if cx.member.consensus().is_leader() => {

@@ -32,17 +32,17 @@ impl Seat {
                 peers: survey::names(self.used_at.clone(), cx.member),
             });
         }
+
         let member::Settings { member_id, election_ms, request_timeout_ms, .. } = *cx.member.settings();
         if cx.now_ms < self.next_ask_ms {
             return Ok(());
         }
         self.next_ask_ms = cx.now_ms + election_ms / 10;
+
         for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
             if !self.unused_at.contains(&peer.id) && self.pending.values().all(|id| *id != peer.id) {
-                let urls = &peer.peer_urls;
-                let path = clones::MEMBERS_PATH;
-                self.pending
-                    .insert(status::get(urls, path, String::new(), request_timeout_ms, cx, out), peer.id);
+                let token = status::get(&peer.peer_urls, clones::MEMBERS_PATH, request_timeout_ms, cx, out);
+                self.pending.insert(token, peer.id);
             }
         }
         Ok(())
@@ -51,7 +51,7 @@ impl Seat {
     pub fn on_response(&mut self, token: u64, response: &Response, member: &Member) {
         let Some(peer) = self.pending.remove(&token) else { return };
         let member::Settings { cluster_id, member_id, .. } = *member.settings();
-        if let Some(own) = clones::listed(response, (cluster_id, member_id)) {
+        if let Some(own) = clones::listed(response, cluster_id, member_id) {
             let peers = if own.client_urls.is_empty() { &mut self.unused_at } else { &mut self.used_at };
             peers.insert(peer);
         }

@@ -72,6 +72,7 @@ impl Alarms {
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         let listed = cx.member.state().alarms().list(AlarmType::Nospace as i32);
         self.active.retain(|id, _| listed.iter().any(|alarm| alarm.member_id == *id));
+
         for id in listed.iter().map(|alarm| alarm.member_id) {
             let new = Alarm { disarm_ms: None, check_ms: cx.now_ms + FIRST_CHECK_MS, question: None };
             let alarm = self.active.entry(id).or_insert(new);
@@ -88,6 +89,7 @@ impl Alarms {
         let Some((&id, _)) = self.active.iter().find(|(_, alarm)| alarm.question == Some(token)) else {
             return;
         };
+
         let obstacle = match status::parse::<Status>(response) {
             Some(status) if status.member_id == id && status.disarms => return,
             Some(status) if status.member_id == id => Obstacle::SwitchedOff,
@@ -108,6 +110,7 @@ impl Alarm {
         } else {
             (!is_member && cx.member.is_settled_leader(), after_ms.min(NON_MEMBER_MS))
         };
+
         self.disarm_ms = may_disarm.then(|| self.disarm_ms.unwrap_or(cx.now_ms + wait_ms));
         if self.disarm_ms.is_some_and(|due_ms| cx.now_ms >= due_ms)
             && cx.member.consensus().status().leader != 0
@@ -122,20 +125,15 @@ impl Alarm {
     fn check(&mut self, id: u64, disarms: bool, cx: &Context<'_>, out: &mut Outputs) {
         self.check_ms = cx.now_ms + CHECK_INTERVAL_MS;
         let settings = cx.member.settings();
-        match cx.member.state().members().get(id).filter(|_| id != settings.member_id) {
-            Some(peer) => {
+
+        match cx.member.state().members().get(id) {
+            Some(peer) if id != settings.member_id => {
                 let timeout_ms = settings.request_timeout_ms;
-                self.question = Some(status::get(
-                    &peer.peer_urls,
-                    messages::process::PATH,
-                    String::new(),
-                    timeout_ms,
-                    cx,
-                    out,
-                ));
+                self.question =
+                    Some(status::get(&peer.peer_urls, messages::process::PATH, timeout_ms, cx, out));
             }
-            None if disarms => {}
-            None => notify(SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff }, out),
+            _ if disarms => {}
+            _ => notify(SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff }, out),
         }
     }
 }

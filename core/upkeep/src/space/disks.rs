@@ -71,14 +71,18 @@ impl Disks {
     pub(super) fn on_measured(&mut self, measured: DiskSpace, out: &mut Outputs) {
         self.is_measuring = false;
         self.latest = measured;
+
         for volume in Volume::ALL {
             let Some(space) = self.space(volume) else { continue };
             let reached =
                 |margin| THRESHOLDS.into_iter().find(|percent| has_at_most(space, percent + margin));
+
+            // A threshold that the free space has left by the margin is forgotten, so that it can be logged again.
             let reported = &mut self.reported[volume as usize];
             *reported = reported.zip(reached(RECOVERY_PERCENT)).map(|(logged, near)| logged.max(near));
-            if let Some(percent) =
-                reached(0).filter(|percent| reported.is_none_or(|logged| *percent < logged))
+
+            if let Some(percent) = reached(0)
+                && reported.is_none_or(|logged| percent < logged)
             {
                 *reported = Some(percent);
                 notify(SpaceNotice::DiskLow { volume, percent, space }, out);

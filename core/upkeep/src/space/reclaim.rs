@@ -20,13 +20,27 @@ const PAUSE_MS: u64 = 300_000;
 /// That pause while writes are refused.
 const ALARM_PAUSE_MS: u64 = 5000;
 
+/// The revision that was current at a time.
+#[derive(Debug)]
+struct Sample {
+    at_ms: u64,
+    revision: i64,
+}
+
+#[derive(Debug)]
+struct LastCompaction {
+    /// When it was proposed, or last seen running.
+    at_ms: u64,
+    /// The fewest bytes that have been in use since.
+    lowest_bytes: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Reclaim {
     retention_ms: u64,
-    /// Times, each with the revision that was current then. Only the first sample can be older than the retention.
-    samples: VecDeque<(u64, i64)>,
-    /// When a compaction was last proposed or running, and the fewest bytes that have been in use since.
-    last: Option<(u64, u64)>,
+    /// Only the first sample can be older than the retention.
+    samples: VecDeque<Sample>,
+    last: Option<LastCompaction>,
 }
 
 impl Reclaim {
@@ -41,24 +55,33 @@ impl Reclaim {
         let size = state.read_tx().size();
         let used = state.read_tx().size_in_use();
         if state.mvcc().compactions_queued() > 0 {
-            self.last = Some((cx.now_ms, used));
+            self.last = Some(LastCompaction { at_ms: cx.now_ms, lowest_bytes: used });
             return;
         }
+
+        if let Some(last) = &mut self.last {
+            last.lowest_bytes = used.min(last.lowest_bytes);
+        }
+
         let has_alarm = has_alarm(cx.member);
-        let is_due = self.last.as_mut().is_none_or(|(since_ms, lowest)| {
-            *lowest = used.min(*lowest);
-            cx.now_ms >= *since_ms + if has_alarm { ALARM_PAUSE_MS } else { PAUSE_MS }
-                || reaches(used - *lowest, GROWTH_PERCENT, quota)
+        let pause_ms = if has_alarm { ALARM_PAUSE_MS } else { PAUSE_MS };
+        let is_due = self.last.as_ref().is_none_or(|last| {
+            cx.now_ms >= last.at_ms + pause_ms || reaches(used - last.lowest_bytes, GROWTH_PERCENT, quota)
         });
         let needs_room =
             has_alarm || reaches(used, WARNING_PERCENT, quota) || reaches(size, NEARLY_FULL_PERCENT, quota);
-        let is_wanted = needs_room && is_due && cx.member.is_settled_leader();
+        if !needs_room || !is_due || !cx.member.is_settled_leader() {
+            return;
+        }
+
         let is_new = |revision: &i64| *revision > state.mvcc().compact_revision().max(1);
-        let Some(revision) = old_revision.filter(|revision| is_wanted && is_new(revision)) else { return };
-        let is_old = |(at_ms, seen): &(u64, i64)| *seen >= revision && at_ms + self.retention_ms <= cx.now_ms;
+        let Some(revision) = old_revision.filter(is_new) else { return };
+
+        let is_old =
+            |sample: &Sample| sample.revision >= revision && sample.at_ms + self.retention_ms <= cx.now_ms;
         assert!(self.samples.iter().any(is_old), "revision {revision} is younger than the retention");
         if cx.member.compact_as_leader(revision) {
-            self.last = Some((cx.now_ms, used));
+            self.last = Some(LastCompaction { at_ms: cx.now_ms, lowest_bytes: used });
             notify(SpaceNotice::Reclaiming { revision }, out);
         }
     }
@@ -66,13 +89,15 @@ impl Reclaim {
     /// Notes the current revision. Returns the newest revision that was current a whole retention ago.
     fn sample(&mut self, revision: i64, now_ms: u64) -> Option<i64> {
         let step_ms = (self.retention_ms / 10).min(1000).max(self.retention_ms / SAMPLES_MAX);
-        if self.samples.back().is_none_or(|(at_ms, last)| *last != revision && now_ms >= at_ms + step_ms) {
-            self.samples.push_back((now_ms, revision));
+        if self.samples.back().is_none_or(|last| last.revision != revision && now_ms >= last.at_ms + step_ms)
+        {
+            self.samples.push_back(Sample { at_ms: now_ms, revision });
         }
-        let is_old = |(at_ms, _): &&(u64, i64)| now_ms - at_ms >= self.retention_ms;
+
+        let is_old = |sample: &&Sample| now_ms - sample.at_ms >= self.retention_ms;
         while self.samples.get(1).filter(is_old).is_some() {
             self.samples.pop_front();
         }
-        self.samples.front().filter(is_old).map(|(_, revision)| *revision)
+        self.samples.front().filter(is_old).map(|sample| sample.revision)
     }
 }

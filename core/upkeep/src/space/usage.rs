@@ -46,15 +46,23 @@ enum Step {
     Read(Box<Census>),
 }
 
+/// The bytes that were in use at a time.
+#[derive(Debug)]
+struct Sample {
+    at_ms: u64,
+    bytes: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct UsageMonitor {
-    /// Times, each with the bytes that were in use then.
-    samples: VecDeque<(u64, u64)>,
+    samples: VecDeque<Sample>,
     step: Step,
     /// The result of the last census, while the file is above the first threshold.
     data_bytes: Option<u64>,
-    /// The percentage in the last line, and the time until which only a higher one is logged.
-    reported: (u64, u64),
+    /// The percentage in the last log line.
+    reported_percent: u64,
+    /// Until this time, only a higher percentage is logged.
+    next_report_ms: u64,
 }
 
 impl UsageMonitor {
@@ -65,10 +73,11 @@ impl UsageMonitor {
     pub fn tick(&mut self, config: SpaceConfig, cx: &mut Context<'_>, out: &mut Outputs) {
         let state = cx.member.state();
         let used = state.read_tx().size_in_use();
-        if self.samples.back().is_none_or(|(at_ms, _)| cx.now_ms >= at_ms + SAMPLE_MS) {
-            self.samples.push_back((cx.now_ms, used));
+        if self.samples.back().is_none_or(|last| cx.now_ms >= last.at_ms + SAMPLE_MS) {
+            self.samples.push_back(Sample { at_ms: cx.now_ms, bytes: used });
             self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
         }
+
         if matches!(self.step, Step::Reading) {
             return;
         }
@@ -77,7 +86,8 @@ impl UsageMonitor {
             self.data_bytes = None;
             return;
         };
-        let is_news = percent > self.reported.0 || cx.now_ms >= self.reported.1;
+
+        let is_news = percent > self.reported_percent || cx.now_ms >= self.next_report_ms;
         let census = match step {
             Step::Read(census) => census,
             _ if is_news || self.data_bytes.is_none() => Box::new(Census::new(state.mvcc().index_len())),
@@ -92,9 +102,11 @@ impl UsageMonitor {
             self.step = Step::Reading;
             return;
         };
+
         self.data_bytes = Some((used as f64 * share) as u64);
         if is_news {
-            self.reported = (percent, cx.now_ms + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS));
+            self.reported_percent = percent;
+            self.next_report_ms = cx.now_ms + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS);
             let usage = self.usage(cx.member, cx.now_ms);
             let largest = census.into_largest(PREFIXES_NAMED);
             let action = action(&usage, config, cx.member);
@@ -108,16 +120,18 @@ impl UsageMonitor {
         let size = read_tx.size();
         let used = read_tx.size_in_use();
         let data_bytes = self.data_bytes.map(|bytes| bytes.min(used));
+
         // Growth counts from the lowest point, so that a compaction does not hide it.
-        let lowest = self.samples.iter().rev().min_by_key(|(_, bytes)| *bytes);
+        let lowest = self.samples.iter().rev().min_by_key(|sample| sample.bytes);
         let full_in_ms = quota.and_then(|quota| {
             if threshold(member) == Some(100) {
                 return Some(0);
             }
-            let (since_ms, before) = lowest.filter(|(_, before)| used > *before)?;
-            let ms_per_byte = now_ms.saturating_sub(*since_ms) as f64 / (used - before) as f64;
+            let lowest = lowest.filter(|lowest| used > lowest.bytes)?;
+            let ms_per_byte = now_ms.saturating_sub(lowest.at_ms) as f64 / (used - lowest.bytes) as f64;
             Some((quota.saturating_sub(used) as f64 * ms_per_byte) as u64)
         });
+
         Usage {
             quota_bytes: quota.unwrap_or(0),
             data_bytes: data_bytes.unwrap_or(0),
@@ -141,6 +155,7 @@ fn threshold(member: &Member) -> Option<u64> {
 fn action(usage: &Usage, config: SpaceConfig, member: &Member) -> String {
     let is_much = |bytes| reaches(bytes, WARNING_PERCENT, Some(usage.quota_bytes));
     let compact = format!("`etcdctl compact {}`", member.state().revision());
+
     if is_much(usage.data_bytes) {
         "delete keys and compact, or raise --quota-backend-bytes on every member".into()
     } else if !is_much(usage.data_bytes + usage.history_bytes) && usage.free_bytes >= usage.history_bytes {
