@@ -11,16 +11,39 @@ use std::collections::BTreeSet;
 
 /// Election timeouts for which a leader must be late without a break.
 const LATE_TIMEOUTS: u64 = 2;
-/// Election timeouts before a member hands over again. The pause doubles each time, since a leader can also be late
-/// because of a load that follows the leadership.
-const PAUSE_TIMEOUTS: (u64, u64) = (4, 256);
+/// Election timeouts before a member hands over for the second time.
+const PAUSE_TIMEOUTS_MIN: u64 = 4;
+/// Maximum election timeouts between two hand-overs. After twice as many without one, the pause is the shortest again.
+const PAUSE_TIMEOUTS_MAX: u64 = 256;
+
+/// The pause between two hand-overs. It doubles each time, since a leader can also be late because of a load that
+/// follows the leadership.
+#[derive(Debug, Default)]
+struct Backoff {
+    last_attempt_ms: Option<u64>,
+    pause_timeouts: u64,
+}
+
+impl Backoff {
+    fn is_over(&self, now_ms: u64, election_ms: u64) -> bool {
+        self.last_attempt_ms.is_none_or(|at_ms| now_ms - at_ms >= self.pause_timeouts * election_ms)
+    }
+
+    fn on_attempt(&mut self, now_ms: u64, election_ms: u64) {
+        let reset_ms = 2 * PAUSE_TIMEOUTS_MAX * election_ms;
+        self.pause_timeouts = match self.last_attempt_ms {
+            Some(at_ms) if now_ms - at_ms < reset_ms => PAUSE_TIMEOUTS_MAX.min(2 * self.pause_timeouts),
+            _ => PAUSE_TIMEOUTS_MIN,
+        };
+        self.last_attempt_ms = Some(now_ms);
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct LateLeader {
     late_since_ms: Option<u64>,
     attempts: u64,
-    /// The time of the last attempt, and the election timeouts until the next.
-    pause: Option<(u64, u64)>,
+    backoff: Backoff,
     /// A follower's test: its requests in flight, and the number that was answered in time.
     in_flight: BTreeSet<u64>,
     answered: usize,
@@ -34,18 +57,16 @@ impl LateLeader {
 
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         self.lead(cx);
+
         let node = cx.member.consensus().node();
         if !node.is_leader_late() {
             cx.member.node_mut().set_well_connected(false);
         } else if self.in_flight.is_empty() && cx.now_ms >= self.next_test_ms {
             let leader = node.status().leader;
             let member::Settings { member_id, election_ms, .. } = cx.member.settings();
-            let others = cx
-                .member
-                .state()
-                .members()
-                .voters()
-                .filter(|voter| ![leader, *member_id].contains(&voter.id));
+            let voters = cx.member.state().members().voters();
+            let others = voters.filter(|voter| voter.id != leader && voter.id != *member_id);
+
             // A request also opens its connection, so it takes at least two round trips.
             self.in_flight = others
                 .map(|voter| status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out))
@@ -74,10 +95,10 @@ impl LateLeader {
         let is_late = delay > 1 && 2 * delay >= ticks;
         node.set_late(is_late);
         self.late_since_ms = is_late.then(|| self.late_since_ms.unwrap_or(cx.now_ms));
-        let has_lasted = |since_ms: u64, timeouts: u64| cx.now_ms - since_ms >= timeouts * election_ms;
-        if !self.late_since_ms.is_some_and(|since_ms| has_lasted(since_ms, LATE_TIMEOUTS))
-            || !self.pause.is_none_or(|(since_ms, timeouts)| has_lasted(since_ms, timeouts))
-        {
+
+        let has_lasted =
+            self.late_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= LATE_TIMEOUTS * election_ms);
+        if !has_lasted || !self.backoff.is_over(cx.now_ms, election_ms) {
             return;
         }
         let Some(successor) =
@@ -85,14 +106,14 @@ impl LateLeader {
         else {
             return;
         };
+
         log::warn!(
             "transferee-member-id":% = hex(successor), "delay-ms" = delay * election_ms / ticks, see = "docs/tuning.md";
             "handing over the leadership because this member hears its majority late"
         );
         node.transfer_leader_at_once(successor);
-        let recent = self.pause.filter(|(since_ms, _)| !has_lasted(*since_ms, 2 * PAUSE_TIMEOUTS.1));
-        let timeouts = recent.map_or(PAUSE_TIMEOUTS.0, |(_, timeouts)| PAUSE_TIMEOUTS.1.min(2 * timeouts));
-        self.pause = Some((cx.now_ms, timeouts));
-        self.attempts = self.attempts + 1;
+
+        self.backoff.on_attempt(cx.now_ms, election_ms);
+        self.attempts += 1;
     }
 }
