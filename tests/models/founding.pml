@@ -5,7 +5,7 @@
 //   core/auto/src/newcomer/founding.rs   started_plan listed_reports advance check_accounted
 //   core/auto/src/protocol.rs            founders member_id
 //   core/auto/src/data_dir.rs            write_ticket has_data finish_start set_aside
-//   core/auto/src/caretaker/lookout.rs   evaluate may_elect
+//   core/auto/src/caretaker/host_poller.rs   evaluate may_elect
 //   core/auto/src/caretaker.rs           is_unused
 //
 // Hosts at ADDRESSES addresses make PLANS plans for SIZE voters, and lose LOSSES disks or logs. Each address gets a new host,

@@ -4,10 +4,10 @@
 //! It keeps no durable state of its own, so the next leader continues from the membership as it finds it.
 //! `tests/models/founding.pml` checks when a founder counts as unused.
 
-mod census;
+mod attribute_sync;
 mod failing;
+mod host_poller;
 mod leader;
-mod lookout;
 mod notes;
 mod observations;
 mod obstacle;
@@ -33,8 +33,8 @@ use call::{
     http::json,
     peer::{self, Request, RequestId},
 };
+use host_poller::HostPoller;
 use leader::Leader;
-use lookout::Lookout;
 use member::Member;
 use messages::{members::MemberNote, rivals::Side, stoppable::StopAction};
 use observations::Observations;
@@ -119,7 +119,7 @@ pub struct Caretaker {
     seen: Observations,
     /// Set while this member leads.
     leader: Option<Leader>,
-    lookout: Lookout,
+    host_poller: HostPoller,
     relocation: Relocation,
     /// The stop requests that were forwarded to the leader, by the token of the peer request.
     forwarded: BTreeMap<u64, Requester>,
@@ -132,11 +132,11 @@ impl Caretaker {
     /// Call this before the member's first turn.
     pub fn new(mut config: Config, member: &mut Member, now_ms: u64) -> Caretaker {
         if config.auto.is_some() {
-            Lookout::postpone_elections(member);
+            HostPoller::postpone_elections(member);
         }
 
-        let lookout = Lookout::new(take(&mut config.lineage));
-        Caretaker { config, lookout, started_ms: now_ms, ..Caretaker::default() }
+        let host_poller = HostPoller::new(take(&mut config.lineage));
+        Caretaker { config, host_poller, started_ms: now_ms, ..Caretaker::default() }
     }
 
     pub fn is_auto(&self) -> bool {
@@ -164,7 +164,7 @@ impl Caretaker {
 
         let auto = self.config.auto.as_ref()?;
         self.relocation.tick(auto, &mut cx);
-        self.lookout.tick(auto, &mut cx)
+        self.host_poller.tick(auto, &mut cx)
     }
 
     /// Begins or ends the leader's duties. A question can arrive between an election and the next tick.
@@ -189,7 +189,7 @@ impl Caretaker {
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
-        self.lookout.on_addresses(addresses);
+        self.host_poller.on_addresses(addresses);
     }
 
     /// Changes the number of voters that this member wants.
@@ -211,7 +211,7 @@ impl Caretaker {
         }
         let leader_round = self.leader.as_mut().and_then(Leader::round_mut);
         for round in
-            [leader_round, self.lookout.round_mut(), self.relocation.round_mut()].into_iter().flatten()
+            [leader_round, self.host_poller.round_mut(), self.relocation.round_mut()].into_iter().flatten()
         {
             round.on_response(token, response);
         }
@@ -314,14 +314,14 @@ impl Caretaker {
 
     /// The number of rival clusters that need an operator.
     pub fn dispute_count(&self) -> usize {
-        self.lookout.rivalry.disputes().len()
+        self.host_poller.rivalry.disputes().len()
     }
 
     /// True if a rival that needs an operator is neither an ancestor of the local cluster, nor has lost against it.
     pub fn knows_successor(&self) -> bool {
-        let lineage = self.lookout.rivalry.lineage();
+        let lineage = self.host_poller.rivalry.lineage();
         let succeeds = |id: &u64| !lineage.ancestors.contains_key(id) && lineage.decision_against(*id) == 0;
-        self.lookout.rivalry.disputes().iter().any(succeeds)
+        self.host_poller.rivalry.disputes().iter().any(succeeds)
     }
 
     /// True if the member leads, or has heard its leader within an election timeout.
@@ -331,22 +331,22 @@ impl Caretaker {
 
     /// Describes the local cluster, and then each rival that needs an operator.
     pub fn sides(&self, member: &Member) -> Vec<Side> {
-        self.lookout.rivalry.sides(&rivalry::report(&self.lookout.rivalry, member, &self.seen))
+        self.host_poller.rivalry.sides(&rivalry::report(&self.host_poller.rivalry, member, &self.seen))
     }
 
     /// Makes the rivals of the local cluster give up their data. Returns their IDs, or the reason for refusing.
     pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, KeepRefusal> {
-        let own = rivalry::report(&self.lookout.rivalry, member, &self.seen);
-        let losers = self.lookout.rivalry.keep(&own)?;
+        let own = rivalry::report(&self.host_poller.rivalry, member, &self.seen);
+        let losers = self.host_poller.rivalry.keep(&own)?;
 
         let ids: Vec<String> = losers.iter().map(|id| notation::hex(*id)).collect();
         log::warn!("rival-cluster-ids":serde = ids; "an operator has kept this cluster; its rivals will set their data aside");
         self.out.events.push(Event::Record {
             cluster_id: own.cluster_id,
-            lineage: self.lookout.rivalry.lineage().clone(),
+            lineage: self.host_poller.rivalry.lineage().clone(),
         });
 
-        self.lookout.search();
+        self.host_poller.search();
         Ok(losers)
     }
 
@@ -372,9 +372,11 @@ impl Caretaker {
         let has_token = auto.is_some_and(|auto| auto.token == query.token);
 
         // Any host can send a query, so its lineage is only a reason to ask the listed hosts.
-        if has_token && query.applicant.is_none() && self.lookout.rivalry.is_news(&query, settings.cluster_id)
+        if has_token
+            && query.applicant.is_none()
+            && self.host_poller.rivalry.is_news(&query, settings.cluster_id)
         {
-            self.lookout.search();
+            self.host_poller.search();
         }
 
         // A member that starts at a new address with another cluster token runs on a copy of the data. It must act on
@@ -387,7 +389,7 @@ impl Caretaker {
             && self.leader.is_some()
             && let Some(urls) = query.peer_urls
         {
-            self.relocation.on_claim(query.member_id, urls, members);
+            self.relocation.on_advertised_urls(query.member_id, urls, members);
         }
 
         let token_differs = is_outsider && auto.is_some() && !has_token;
@@ -412,7 +414,7 @@ impl Caretaker {
             has_token,
             token_differs,
             applied_index: member.applied_index(),
-            auto_members: Some(census::auto_members(members)),
+            auto_members: Some(attribute_sync::auto_members(members)),
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
             uptime_ms: Some(now_ms - self.started_ms),
@@ -421,7 +423,7 @@ impl Caretaker {
             is_full: Some(matches!(obstacle, Some(Obstacle::Full { .. }))),
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
             quota_bytes: settings.quota_bytes,
-            ..rivalry::report(&self.lookout.rivalry, member, &self.seen)
+            ..rivalry::report(&self.host_poller.rivalry, member, &self.seen)
         })
     }
 }

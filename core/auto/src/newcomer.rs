@@ -177,7 +177,7 @@ impl Newcomer {
         let mut actions = Vec::new();
         let election_ms = self.auto.election_ms;
         if let Some((round, _)) = &mut self.round {
-            round.identify_foreign(&mut self.requests, election_ms);
+            round.identify_legacy(&mut self.requests, election_ms);
         }
 
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
@@ -275,9 +275,9 @@ impl Newcomer {
             self.ticket.joins_only = true;
             return self.apply_to_cluster(round);
         }
-        if let Some((urls, _)) = round.answers.iter().find(|(_, answer)| matches!(answer, Answer::Foreign)) {
+        if let Some((urls, _)) = round.answers.iter().find(|(_, answer)| matches!(answer, Answer::Legacy)) {
             self.ticket.joins_only = true;
-            return Err(Wait::Foreign(urls.clone()));
+            return Err(Wait::Legacy(urls.clone()));
         }
         if self.ticket.joins_only {
             let data_dir = self.dir.path.clone();

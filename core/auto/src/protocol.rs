@@ -53,12 +53,12 @@ impl Plan {
     }
 
     /// The random value that all founders mix into their IDs.
-    fn token(&self) -> String {
+    fn id_salt(&self) -> String {
         self.hosts.iter().fold(self.ballot.to_string(), |token, host| format!("{token}-{:x}", host.nonce))
     }
 
     pub fn member_id(&self, founder: &Host) -> u64 {
-        member_id(&founder.peer_urls, &self.token(), None)
+        member_id(&founder.peer_urls, &self.id_salt(), None)
     }
 
     pub fn cluster_id(&self) -> u64 {
@@ -69,7 +69,7 @@ impl Plan {
         let initial =
             |host: &Host| InitialMember { name: host.name.clone(), peer_urls: host.peer_urls.clone() };
         let members = self.founders().iter().map(initial).collect();
-        NewCluster { token: self.token(), name: local.name.clone(), members }
+        NewCluster { token: self.id_salt(), name: local.name.clone(), members }
     }
 }
 
@@ -146,7 +146,7 @@ pub struct MemberReport {
     pub is_stopping: bool,
     /// True if the applicant, or a member at a new address, has another `--initial-cluster-token` than this member.
     pub token_differs: bool,
-    /// True if the member runs under `auto` with the sender's token. An earlier release does not say.
+    /// True if the member runs under `auto` with the sender's cluster token. An earlier release does not say.
     pub has_token: bool,
     /// 0 unless the member leads, or has just heard from its leader.
     pub leader: u64,

@@ -24,9 +24,9 @@ pub(crate) type Response = Result<ReceivedResponse, RequestError>;
 pub(crate) enum Answer {
     Empty(EmptyReport),
     Member(MemberReport),
-    /// The server does not know the request. Go etcd answers this way.
-    Foreign,
-    /// A server that knows neither the request nor etcd's `/version`. Only [`Round::identify_foreign`] finds this out.
+    /// The server does not know the request. Go etcd and older Quorate releases answer this way.
+    Legacy,
+    /// A server that knows neither the request nor etcd's `/version`. Only [`Round::identify_legacy`] finds this out.
     NotEtcd,
     /// A member whose `--initial-cluster-token` differs from that of the asking newcomer or copy.
     OtherToken,
@@ -36,7 +36,7 @@ pub(crate) enum Answer {
 impl Answer {
     fn parse(response: &Response) -> Answer {
         match response {
-            Ok(response) if response.status == 404 => Answer::Foreign,
+            Ok(response) if response.status == 404 => Answer::Legacy,
             Ok(response) if response.status == 200 => match serde_json::from_slice(&response.body) {
                 Ok(Report::Empty(report)) => Answer::Empty(report),
                 Ok(Report::Member(report)) if report.token_differs => Answer::OtherToken,
@@ -52,7 +52,7 @@ impl Answer {
         match response {
             Ok(received) if received.status < 500 => match serde_json::from_slice::<Versions>(&received.body)
             {
-                Ok(versions) if !versions.server.is_empty() => Answer::Foreign,
+                Ok(versions) if !versions.server.is_empty() => Answer::Legacy,
                 _ => Answer::NotEtcd,
             },
             failed => Answer::Failed(failure_text(failed)),
@@ -123,7 +123,7 @@ impl Requests {
 pub(crate) struct Round {
     /// The hosts that have not answered, by the token of their request.
     pending: BTreeMap<u64, Urls>,
-    /// True once the pending requests are those of [`Round::identify_foreign`].
+    /// True once the pending requests are those of [`Round::identify_legacy`].
     is_identifying: bool,
     pub answers: BTreeMap<Urls, Answer>,
 }
@@ -142,15 +142,15 @@ impl Round {
     }
 
     /// Extends a complete round, once: asks the hosts that answered 404 for their version, since any web server answers so.
-    pub fn identify_foreign(&mut self, requests: &mut Requests, timeout_ms: u64) {
+    pub fn identify_legacy(&mut self, requests: &mut Requests, timeout_ms: u64) {
         if !self.is_complete() || self.is_identifying {
             return;
         }
 
         self.is_identifying = true;
-        let foreign = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Foreign));
+        let legacy = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Legacy));
         self.pending =
-            foreign.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
+            legacy.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
     }
 
     pub fn includes(&self, host: &Urls) -> bool {

@@ -3,12 +3,12 @@
 //! An inspection is void if the membership changes before it ends. A step goes straight into the leader's own log, so it
 //! is never forwarded to a later leader that has decided otherwise. A healthy cluster is inspected only
 //! while a spare waits, because a hung disk shows in nothing but its member's report, while it has more voters than its
-//! size, and until its [`Census`] is done.
+//! size, and until its [`AttributeSync`] is done.
 //! `tests/models/replacement.pml` checks these rules.
 
 use super::{
     Context, Event,
-    census::Census,
+    attribute_sync::AttributeSync,
     check_quota,
     failing::{self, Disks, HUNG_TIMEOUTS},
     list_members,
@@ -86,7 +86,7 @@ pub(super) struct Leader {
     cleared: u32,
     lagging: Option<LaggingLearner>,
     disks: Disks,
-    census: Census,
+    attribute_sync: AttributeSync,
     surplus: Surplus,
     next_routine_ms: u64,
 }
@@ -111,7 +111,7 @@ impl Leader {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         let now_ms = cx.now_ms;
         self.stop_requests.refuse_late(cx);
-        self.census.watch(cx.member.state().members());
+        self.attribute_sync.watch(cx.member.state().members());
 
         if let Some(applied) = self.pending.take_if(|pending| pending.index <= cx.member.applied_index()) {
             self.finish(applied.step, cx);
@@ -173,7 +173,8 @@ impl Leader {
                 (is_whole && has_candidate).then(|| Obstacle::Full { voters: members.voters().count() });
         }
 
-        let needs_routine = has_candidate || members.voters().count() > auto.size || self.census.is_due();
+        let needs_routine =
+            has_candidate || members.voters().count() > auto.size || self.attribute_sync.is_due();
         let may_replace = has_candidate && !is_whole;
         let is_routine_due = needs_routine && cx.now_ms >= self.next_routine_ms;
         may_replace || is_routine_due || self.overdue_learner(auto, cx).is_some()
@@ -228,8 +229,8 @@ impl Leader {
         let findings = inspection.findings(is_settled, &self.disks, cx);
 
         if let Some(auto) = &cx.config.auto {
-            if let Some(heir) = findings.heir() {
-                cx.member.transfer_leader(heir);
+            if let Some(transferee) = findings.transferee() {
+                cx.member.transfer_leader(transferee);
                 return None;
             }
 
@@ -245,7 +246,7 @@ impl Leader {
             }
 
             if let Some(step) =
-                reduction.or_else(|| self.census.next_step(&inspection.round, inspection.commit, cx))
+                reduction.or_else(|| self.attribute_sync.next_step(&inspection.round, inspection.commit, cx))
             {
                 return Some(step);
             }
@@ -294,7 +295,7 @@ impl Inspection {
                 true => cx.is_stopping,
                 false => self.report(member.id, cx).is_some_and(|report| report.is_stopping),
             },
-            is_foreign: matches!(self.round.answers.get(&member.peer_urls), Some(Answer::Foreign)),
+            is_legacy: matches!(self.round.answers.get(&member.peer_urls), Some(Answer::Legacy)),
             size: match member.id == settings.member_id {
                 true => cx.config.auto.as_ref().map(|auto| auto.size),
                 false => self.report(member.id, cx).and_then(|report| report.size),
@@ -342,7 +343,7 @@ impl Inspection {
                     && report.disk_wait_ms < HUNG_TIMEOUTS * cx.election_ms()
             }
             // Go etcd does not say what it has applied.
-            Some(Answer::Foreign) => true,
+            Some(Answer::Legacy) => true,
             _ => false,
         };
 

@@ -34,7 +34,7 @@ pub(super) struct Finding<'a> {
     /// True if the member has been told to stop, and waits until that is safe.
     pub is_stopping: bool,
     /// True if the member runs, but makes no reports: it is Go etcd or an older Quorate.
-    pub is_foreign: bool,
+    pub is_legacy: bool,
     /// The member's `--quorate-cluster-size`, if it has answered and runs under `auto`.
     pub size: Option<usize>,
     /// How long a majority of the voters, including the leader, has had no contact with the member.
@@ -243,14 +243,14 @@ impl Findings<'_> {
         let name = member.name_or_id();
         let id = member.id;
 
-        let witnesses = self.voters().filter(|found| !found.is_foreign && found.member.id != id).count();
+        let witnesses = self.voters().filter(|found| !found.is_legacy && found.member.id != id).count();
         if !member.is_started() && !member.attributes.is_auto {
             Obstacle::Unstarted(name)
         } else if !member.attributes.is_auto {
             Obstacle::NotAuto { name, id }
         } else if auto.replace_after_ms.is_none() {
             Obstacle::ReplacementOff { name, id }
-        } else if witnesses < quorum(self.voters().count()) && self.voters().any(|found| found.is_foreign) {
+        } else if witnesses < quorum(self.voters().count()) && self.voters().any(|found| found.is_legacy) {
             Obstacle::NoWitnesses { name, id }
         } else {
             Obstacle::NotYetUnreachable(name)

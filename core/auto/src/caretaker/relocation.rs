@@ -47,7 +47,7 @@ pub(super) struct Relocation {
     /// True once the local member's registered URLs are known to be right.
     is_settled: bool,
     /// The URLs that members advertise in place of their registered ones, by member ID.
-    claims: BTreeMap<u64, Urls>,
+    advertised: BTreeMap<u64, Urls>,
     round: Option<Round>,
     next_round_ms: u64,
     proposed: Option<Step>,
@@ -59,13 +59,13 @@ impl Relocation {
     }
 
     /// Records the URLs that a member advertises, if they are valid and new.
-    pub fn on_claim(&mut self, id: u64, urls: Urls, members: &Membership) {
+    pub fn on_advertised_urls(&mut self, id: u64, urls: Urls, members: &Membership) {
         // The default of --initial-advertise-peer-urls is no address for peers.
         if members.get(id).is_some_and(|member| member.attributes.is_auto && member.peer_urls != urls)
             && urls != ["http://localhost:2380"]
             && peer_urls(&urls).as_ref() == Ok(&urls)
         {
-            self.claims.insert(id, urls);
+            self.advertised.insert(id, urls);
         }
     }
 
@@ -83,13 +83,13 @@ impl Relocation {
 
         self.is_settled |= own.peer_urls == auto.peer_urls;
         if !self.is_settled || own.peer_urls == placeholder_urls(own.id) {
-            self.on_claim(own.id, auto.peer_urls.clone(), members);
+            self.on_advertised_urls(own.id, auto.peer_urls.clone(), members);
         }
 
-        if self.round.is_none() && !self.claims.is_empty() && cx.now_ms >= self.next_round_ms {
+        if self.round.is_none() && !self.advertised.is_empty() && cx.now_ms >= self.next_round_ms {
             self.next_round_ms = cx.now_ms + LOOKUP_TIMEOUTS * auto.election_ms;
-            let registered = self.claims.keys().filter_map(|id| Some(&members.get(*id)?.peer_urls));
-            let hosts = registered.chain(self.claims.values()).collect();
+            let registered = self.advertised.keys().filter_map(|id| Some(&members.get(*id)?.peer_urls));
+            let hosts = registered.chain(self.advertised.values()).collect();
             self.round = Some(cx.out.requests.start_round(hosts, &query, auto.election_ms));
         }
 
@@ -105,7 +105,7 @@ impl Relocation {
         };
         self.is_settled |= stays(own) == Some(true);
 
-        let step = std::mem::take(&mut self.claims).into_iter().find_map(|(id, peer_urls)| {
+        let step = std::mem::take(&mut self.advertised).into_iter().find_map(|(id, peer_urls)| {
             let member = members.get(id)?;
             let has_moved = answers_at(id, &peer_urls)? && !stays(member)?;
             if !has_moved {

@@ -6,8 +6,8 @@
 //! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
 //!
 //! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader, or without peers,
-//! also disputes with any cluster that serves on its hosts, with its token. Such a *stranger* is never defeated, since
-//! nothing shows whose data it is. `quorate restore --join` compares the keys instead.
+//! also disputes with any cluster that serves on its hosts, with its cluster token. Such an unrelated cluster is never
+//! defeated, since nothing shows whose data it is. `quorate restore --join` compares the keys instead.
 
 #[cfg(test)]
 mod tests;
@@ -38,33 +38,36 @@ pub enum KeepRefusal {
     NoLeader(u64),
 }
 
-/// A doubt becomes a dispute after this many election timeouts. By then the members that started together have answered,
+/// A rival becomes a dispute after this many election timeouts. By then the members that started together have answered,
 /// and a leader that was only paused has stepped down.
-const DOUBT_TIMEOUTS: u64 = 5;
-/// A rival counts as out of sight when it has not answered for this many election timeouts.
-const SIGHT_TIMEOUTS: u64 = 10;
+const DISPUTE_TIMEOUTS: u64 = 5;
+/// A rival is forgotten when it has not answered for this many election timeouts.
+const FORGET_TIMEOUTS: u64 = 10;
 /// The error about a dispute is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
 
-/// The reason why the old cluster may not give up its data, from the weakest to the strongest.
+/// The risk that acknowledged writes are lost if the local cluster gives up its data, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Claim {
+enum LossRisk {
     None,
     /// A majority may hold entries that the recovered cluster lacks.
-    Doubt,
-    Leader,
+    Possible,
+    /// The local cluster has a leader, and so may acknowledge a write at any time.
+    HasLeader,
     /// Entries that the recovered cluster lacks are committed, or the dispute is on record.
     Certain,
 }
 
+/// A rival that has answered lately.
 #[derive(Debug, Default)]
-struct Sighting {
+struct Rival {
     first_ms: u64,
     last_ms: u64,
     /// Since when this cluster has had a leader in every round that saw the rival.
     led_since_ms: Option<u64>,
     is_dispute: bool,
-    is_stranger: bool,
+    /// True if no lineage links the two clusters.
+    is_unrelated: bool,
     /// The rival's members that answered last, by the URLs at which they did.
     reports: BTreeMap<Urls, MemberReport>,
 }
@@ -72,7 +75,7 @@ struct Sighting {
 #[derive(Debug, Default)]
 pub(super) struct Rivalry {
     lineage: Lineage,
-    sightings: BTreeMap<u64, Sighting>,
+    reachable: BTreeMap<u64, Rival>,
     /// The disputes that were last logged.
     logged_disputes: Vec<u64>,
     logged_ms: u64,
@@ -115,16 +118,16 @@ impl Rivalry {
         &self.lineage
     }
 
-    /// The IDs of the rivals that need an operator. A rival on record needs one even while it is out of sight.
+    /// The IDs of the rivals that need an operator. A rival on record needs one even while it does not answer.
     pub fn disputes(&self) -> Vec<u64> {
         let recorded = self.lineage.rivals.iter().filter(|id| self.lineage.decision_against(**id) == 0);
-        let seen = self.sightings.iter().filter(|(_, sighting)| sighting.is_dispute).map(|(id, _)| id);
+        let seen = self.reachable.iter().filter(|(_, rival)| rival.is_dispute).map(|(id, _)| id);
         recorded.chain(seen).copied().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// The addresses of the rivals in sight.
+    /// The addresses of the rivals that have answered lately.
     pub fn urls(&self) -> impl Iterator<Item = &Urls> {
-        self.sightings.values().flat_map(|sighting| sighting.reports.keys())
+        self.reachable.values().flat_map(|rival| rival.reports.keys())
     }
 
     /// True if the sender of a query claims to be a rival, or a peer whose record has more than the local one.
@@ -181,16 +184,16 @@ impl Rivalry {
         election_ms: u64,
     ) -> Option<Rejoin> {
         let others = self.sort_reports(own, round);
-        self.sightings.retain(|_, sighting| now_ms < sighting.last_ms + SIGHT_TIMEOUTS * election_ms);
+        self.reachable.retain(|_, rival| now_ms < rival.last_ms + FORGET_TIMEOUTS * election_ms);
         let mut may_yield = false;
         for (id, reports) in others {
             let theirs = lineage_of(reports.values());
             let is_related = self.is_related(own.cluster_id, id, &theirs);
-            let is_displaced = is_displaced(own, round, id);
+            let is_superseded = is_superseded(own, round, id);
             let is_disputed = reports.values().any(|report| report.disputes.contains(&own.cluster_id));
-            let displaces =
-                is_disputed && own.leader != 0 && reports.values().any(|it| is_stranded(it, round));
-            if !(is_related || is_displaced || displaces) {
+            let supersedes =
+                is_disputed && own.leader != 0 && reports.values().any(|it| is_isolated(it, round));
+            if !(is_related || is_superseded || supersedes) {
                 continue;
             }
 
@@ -201,40 +204,38 @@ impl Rivalry {
             if lost > won && reports.values().any(|report| report.leader != 0) {
                 return Some(Rejoin::Defeated);
             }
-            let claim = match theirs.ancestors.get(&own.cluster_id) {
+            let risk = match theirs.ancestors.get(&own.cluster_id) {
                 _ if won > 0
                     || self.lineage.rivals.contains(&id)
                     || theirs.rivals.contains(&own.cluster_id) =>
                 {
-                    Claim::Certain
+                    LossRisk::Certain
                 }
-                Some(point) => claim(own, round, point.as_ref()),
+                Some(point) => loss_risk(own, round, point.as_ref()),
                 // The members of an ancestor judge for themselves, and report a dispute.
-                None if self.lineage.ancestors.contains_key(&id) => Claim::None,
+                None if self.lineage.ancestors.contains_key(&id) => LossRisk::None,
                 // Both clusters were recovered from the same one.
-                None if is_related => Claim::Certain,
-                None if is_displaced => Claim::Doubt,
-                None => Claim::None,
+                None if is_related => LossRisk::Certain,
+                None if is_superseded => LossRisk::Possible,
+                None => LossRisk::None,
             };
             let is_ancestor = theirs.ancestors.contains_key(&own.cluster_id);
-            may_yield |= is_ancestor && claim == Claim::None;
-            // Only the recovered side repeats the other's report. Otherwise a doubt could never end.
+            may_yield |= is_ancestor && risk == LossRisk::None;
+            // Only the recovered side repeats the other's report. Otherwise a dispute could never end.
             let is_reported = is_disputed && !is_ancestor;
-            let sighting = self
-                .sightings
-                .entry(id)
-                .or_insert_with(|| Sighting { first_ms: now_ms, ..Sighting::default() });
-            sighting.last_ms = now_ms;
-            sighting.reports = reports;
-            sighting.is_stranger = !is_related;
-            sighting.led_since_ms = (claim == Claim::Leader).then(|| sighting.led_since_ms.unwrap_or(now_ms));
-            let has_lasted = |since_ms: u64| now_ms >= since_ms + DOUBT_TIMEOUTS * election_ms;
-            if claim == Claim::Certain || sighting.led_since_ms.is_some_and(has_lasted) {
+            let rival =
+                self.reachable.entry(id).or_insert_with(|| Rival { first_ms: now_ms, ..Rival::default() });
+            rival.last_ms = now_ms;
+            rival.reports = reports;
+            rival.is_unrelated = !is_related;
+            rival.led_since_ms = (risk == LossRisk::HasLeader).then(|| rival.led_since_ms.unwrap_or(now_ms));
+            let has_lasted = |since_ms: u64| now_ms >= since_ms + DISPUTE_TIMEOUTS * election_ms;
+            if risk == LossRisk::Certain || rival.led_since_ms.is_some_and(has_lasted) {
                 self.lineage.rivals.insert(id);
             }
-            sighting.is_dispute = has_lasted(sighting.first_ms) && (claim > Claim::None || is_reported);
+            rival.is_dispute = has_lasted(rival.first_ms) && (risk > LossRisk::None || is_reported);
         }
-        // With two recovered clusters in sight, one may lack writes that the other has.
+        // If two recovered clusters answer, one may lack writes that the other has.
         (may_yield && self.disputes().is_empty()).then_some(Rejoin::Recovered)
     }
 
@@ -269,8 +270,7 @@ impl Rivalry {
 
     /// The number of the rival's decision against the local cluster; 0 if none is known.
     fn decision_of(&self, rival_id: u64, own_id: u64) -> u64 {
-        let reports =
-            self.sightings.get(&rival_id).into_iter().flat_map(|sighting| sighting.reports.values());
+        let reports = self.reachable.get(&rival_id).into_iter().flat_map(|rival| rival.reports.values());
         reports.map(|report| report.lineage.decision_against(own_id)).max().unwrap_or(0)
     }
 
@@ -280,14 +280,13 @@ impl Rivalry {
 
     /// Describes the local cluster, and then each rival in a dispute.
     pub fn sides(&self, own: &MemberReport) -> Vec<Side> {
-        let seen =
-            |id: u64| self.sightings.get(&id).into_iter().flat_map(|sighting| sighting.reports.values());
+        let seen = |id: u64| self.reachable.get(&id).into_iter().flat_map(|rival| rival.reports.values());
         let disputes = self.disputes();
         let first = disputes.first().map(|id| (*id, lineage_of(seen(*id))));
 
         let local = side(own.cluster_id, vec![own], first.as_ref().map(|(id, lineage)| (*id, lineage)));
         let rivals = disputes.iter().map(|id| Side {
-            is_stranger: self.sightings.get(id).is_some_and(|sighting| sighting.is_stranger),
+            is_stranger: self.reachable.get(id).is_some_and(|rival| rival.is_unrelated),
             ..side(*id, seen(*id).collect(), Some((own.cluster_id, &self.lineage)))
         });
         [local].into_iter().chain(rivals).collect()
@@ -296,7 +295,7 @@ impl Rivalry {
     /// Decides for the local cluster, against all known rivals and ancestors. Returns their IDs, or why it refuses.
     pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, KeepRefusal> {
         let Lineage { ancestors, rivals, .. } = &self.lineage;
-        let seen = self.sightings.iter().filter(|(_, sighting)| !sighting.is_stranger).map(|(id, _)| id);
+        let seen = self.reachable.iter().filter(|(_, rival)| !rival.is_unrelated).map(|(id, _)| id);
         let losers: BTreeSet<u64> = ancestors.keys().chain(rivals).chain(seen).copied().collect();
         if losers.is_empty() {
             return Err(KeepRefusal::NoRival(own.cluster_id));
@@ -312,9 +311,9 @@ impl Rivalry {
         }
 
         // The losers get the time to give up before they count as a dispute again.
-        for sighting in self.sightings.values_mut() {
-            sighting.first_ms = sighting.last_ms;
-            sighting.is_dispute = false;
+        for rival in self.reachable.values_mut() {
+            rival.first_ms = rival.last_ms;
+            rival.is_dispute = false;
         }
         Ok(losers.into_iter().collect())
     }
@@ -332,38 +331,39 @@ fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineag
 }
 
 /// True if no peer keeps this member's data current. A founder without any data ends its founding instead.
-fn is_stranded(member: &MemberReport, round: &Round) -> bool {
+fn is_isolated(member: &MemberReport, round: &Round) -> bool {
     let is_led =
         round.members().chain([member]).any(|it| it.cluster_id == member.cluster_id && it.leader != 0);
     !member.is_unused && (!is_led || member.members.len() == 1)
 }
 
 /// True if a newcomer with the local member's settings would join that other cluster.
-fn is_displaced(own: &MemberReport, round: &Round, other_id: u64) -> bool {
+fn is_superseded(own: &MemberReport, round: &Round, other_id: u64) -> bool {
     let serves =
         |report: &MemberReport| report.cluster_id == other_id && report.leader != 0 && report.has_token;
-    is_stranded(own, round) && round.members().any(serves)
+    is_isolated(own, round) && round.members().any(serves)
 }
 
-/// Weighs what the local member and its peers have, against a cluster that was recovered at `point`.
-fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Claim {
+/// Compares the logs of the local member and its peers with a cluster that was recovered at `point`.
+fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> LossRisk {
     let is_peer =
         |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
     let reports = || round.members().filter(is_peer).chain([own]);
-    let leader = if reports().any(|report| report.leader != 0) { Claim::Leader } else { Claim::None };
+    let leader =
+        if reports().any(|report| report.leader != 0) { LossRisk::HasLeader } else { LossRisk::None };
     // A recovery by an earlier release has recorded no point, so the logs cannot be compared.
     let Some(point) = point else { return leader };
 
     let positions = || reports().filter_map(|report| report.position);
     if positions().any(|at| at.committed.term > point.last.term || at.committed.index > point.last.index) {
-        return Claim::Certain;
+        return LossRisk::Certain;
     }
 
     // After `etcdutl snapshot restore` or `--force-new-cluster`, another past may have the same cluster ID and a shorter log.
     let member_ids: Vec<u64> = own.members.iter().map(|member| member.id).collect();
     let has_other_members = !point.member_ids.is_empty() && !point.knows(&member_ids);
     if own.position.is_some_and(|at| at.revision > 1 && (has_other_members || !point.spans(at.revision))) {
-        return Claim::Certain;
+        return LossRisk::Certain;
     }
 
     // A follower may not have learned that its last entries are committed. That takes a majority that holds them.
@@ -376,7 +376,7 @@ fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Cl
         });
     let is_in_doubt =
         positions().any(|at| at.last > point.last) && possible_holders.count() >= quorum(voters().count());
-    leader.max(if is_in_doubt { Claim::Doubt } else { Claim::None })
+    leader.max(if is_in_doubt { LossRisk::Possible } else { LossRisk::None })
 }
 
 /// Describes a cluster from the reports of its members. `other` has the ID and the record of the opposite side.

@@ -133,14 +133,14 @@ fn all_stay_under_go(round: &Round, index: u64, cx: &Context<'_>) -> bool {
     let leader = cx.member.consensus().status().leader;
     let members = cx.member.state().members();
     let settings = cx.member.settings();
-    let is_foreign = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Foreign));
+    let is_legacy = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Legacy));
     let stays = |voter: &Member| {
         let report = round.member(settings.cluster_id, voter.id);
-        is_foreign(voter) || report.is_some_and(|report| keeps_following(report, leader, index))
+        is_legacy(voter) || report.is_some_and(|report| keeps_following(report, leader, index))
     };
 
     let voters = members.voters().count();
-    members.get(leader).is_some_and(is_foreign)
+    members.get(leader).is_some_and(is_legacy)
         && voters > quorum(voters)
         && members.voters().filter(|voter| voter.id != settings.member_id).all(stays)
 }

@@ -135,7 +135,7 @@ fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step
         return cancel(findings, target, action);
     }
 
-    check_safe(findings, found).map_err(|hazard| Verdict::No(hazard.to_string()))?;
+    check_safe(findings, found).map_err(|refusal| Verdict::No(refusal.to_string()))?;
     match action {
         StopAction::DryRun => {
             Err(Verdict::Yes(format!("{name} would be safe to stop now; nothing was reserved")))
@@ -171,7 +171,7 @@ fn cancel(findings: &Findings<'_>, target: &Member, action: StopAction) -> Resul
 
 /// Why a member is not safe to stop.
 #[derive(Debug, thiserror::Error)]
-enum Hazard {
+enum StopRefusal {
     #[error("{0} is still starting")]
     Starting(String),
     #[error(
@@ -189,18 +189,18 @@ enum Hazard {
 }
 
 /// Returns the reason why the member must not stop now, if there is one.
-fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazard> {
+fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), StopRefusal> {
     let id = target.member.id;
     let name = target.member.name_or_id();
     if target.is_starting {
-        return Err(Hazard::Starting(name));
+        return Err(StopRefusal::Starting(name));
     }
 
     let mut members = findings.members.iter().map(|found| found.member);
     if let Some(other) = members.find(|other| other.id != id && other.is_reserved()) {
         return Err(match other.is_leaving() {
-            true => Hazard::OtherLeaving { name: other.name_or_id(), id: other.id },
-            false => Hazard::OtherStopped(other.name_or_id()),
+            true => StopRefusal::OtherLeaving { name: other.name_or_id(), id: other.id },
+            false => StopRefusal::OtherStopped(other.name_or_id()),
         });
     }
 
@@ -213,7 +213,7 @@ fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazar
 
     let lagging = others().filter(|found| !found.is_current);
     let lagging = lagging.map(|found| found.member.name_or_id()).collect();
-    Err(Hazard::NoQuorum { name, left, voters, lagging })
+    Err(StopRefusal::NoQuorum { name, left, voters, lagging })
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a Empty
         Some(Answer::Empty(report)) => Ok(report),
         Some(Answer::Member(_)) => Err(Absence::Founded),
         Some(Answer::OtherToken) => Err(Absence::OtherCluster),
-        Some(Answer::Foreign) => Err(Absence::Foreign),
+        Some(Answer::Legacy) => Err(Absence::Legacy),
         Some(Answer::NotEtcd) => Err(Absence::NotEtcd),
         Some(Answer::Failed(error)) => Err(Absence::Silent(error.clone())),
         None => Err(Absence::NotAsked),

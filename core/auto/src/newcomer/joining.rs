@@ -100,7 +100,7 @@ pub(super) fn obstacle(report: &MemberReport, round: &Round) -> Wait {
             is_full: is_full.unwrap_or_else(|| text.ends_with(EARLIER_FULL)),
         },
         Some(Answer::OtherToken) => Delay::OtherToken,
-        Some(Answer::Foreign) => Delay::Foreign { leader: name },
+        Some(Answer::Legacy) => Delay::Legacy { leader: name },
         Some(Answer::NotEtcd) => Delay::NotEtcd { leader: name },
         Some(Answer::Failed(error)) => Delay::Silent { leader: name, error: error.clone() },
         _ => Delay::Asking,

@@ -13,7 +13,7 @@ pub(super) enum Wait {
          add` and start with --initial-cluster-state=existing",
         .0.join(",")
     )]
-    Foreign(Urls),
+    Legacy(Urls),
     #[error(
         "this host has seen a cluster, but none of its members answers; {}; to found an empty cluster \
          instead, delete {} on every host and restart them{}",
@@ -100,7 +100,7 @@ pub(super) enum Absence {
     #[error("runs a cluster that has another --initial-cluster-token")]
     OtherCluster,
     #[error("does not support auto")]
-    Foreign,
+    Legacy,
     #[error("is a web server, but no peer port of etcd; correct the list")]
     NotEtcd,
     #[error("does not answer ({0})")]
@@ -121,7 +121,7 @@ pub(super) enum Delay {
         "its leader {leader} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
          move-leader` to a member that was started with auto"
     )]
-    Foreign { leader: String },
+    Legacy { leader: String },
     #[error("a web server that is not etcd answers at the peer URL of its leader {leader}")]
     NotEtcd { leader: String },
     #[error("its leader {leader} does not answer ({error})")]

@@ -62,7 +62,7 @@ impl Findings<'_> {
     }
 
     /// The voter that should lead, if the leader waits to stop while the cluster shrinks. A leader never removes itself.
-    pub fn heir(&self) -> Option<u64> {
+    pub fn transferee(&self) -> Option<u64> {
         let is_due = self.voters().any(|found| found.member.id == self.leader_id && found.is_stopping)
             && self.staying_sizes().max()? < self.voters().count();
         if !is_due {

@@ -39,7 +39,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
         is_current: kind.is_uppercase(),
         is_starting: kind == 'l',
         is_stopping: false,
-        is_foreign: kind == 'G',
+        is_legacy: kind == 'G',
         size: match kind {
             'B' => Some(5),
             'G' => None,

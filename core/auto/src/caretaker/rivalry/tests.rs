@@ -6,7 +6,7 @@ use call::peer;
 const OLD: u64 = 0xa;
 const NEW: u64 = 0xb;
 const ELECTION_MS: u64 = 1000;
-const LATER_MS: u64 = DOUBT_TIMEOUTS * ELECTION_MS;
+const LATER_MS: u64 = DISPUTE_TIMEOUTS * ELECTION_MS;
 
 fn urls(host: u64) -> Urls {
     vec![format!("http://h{host}:1")]
@@ -135,11 +135,11 @@ fn if_both_sides_were_kept_a_third_command_decides() {
 }
 
 #[test]
-fn two_recoveries_of_one_cluster_are_rivals_and_a_stranger_is_none() {
+fn two_recoveries_of_one_cluster_are_rivals_and_an_unrelated_cluster_is_none() {
     let mut rivalry = Rivalry::new(recovered().lineage);
     let sibling = MemberReport { cluster_id: 0xc, member_id: 2, ..recovered() };
-    let stranger = MemberReport { cluster_id: 0xd, leader: 3, ..old(3, 99, 99) };
-    assert_eq!(meet(&mut rivalry, &recovered(), &[&sibling, &stranger], 0), None);
+    let unrelated = MemberReport { cluster_id: 0xd, leader: 3, ..old(3, 99, 99) };
+    assert_eq!(meet(&mut rivalry, &recovered(), &[&sibling, &unrelated], 0), None);
     assert_eq!(rivalry.keep(&recovered()), Ok(vec![OLD, 0xc]));
 }
 
@@ -165,24 +165,24 @@ fn a_doubt_that_both_sides_report_ends_when_the_silent_voter_answers() {
     assert_eq!(new.disputes(), [OLD]);
     let others = [&with_record(&recovered(), &new), &old(3, 10, 10)];
     assert_eq!(meet(&mut doubting, &own, &others, LATER_MS), Some(Rejoin::Recovered));
-    meet(&mut new, &recovered(), &[], LATER_MS + SIGHT_TIMEOUTS * ELECTION_MS);
+    meet(&mut new, &recovered(), &[], LATER_MS + FORGET_TIMEOUTS * ELECTION_MS);
     assert!(new.disputes().is_empty());
 }
 
 #[test]
-fn a_stranded_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
+fn an_isolated_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
     for (has_token, leader, size, disputes) in
         [(true, 0, 3, true), (false, 0, 3, false), (true, 3, 3, false), (true, 2, 1, true)]
     {
         let restored = MemberReport { lineage: Lineage::default(), has_token, ..recovered() };
         let mut own = MemberReport { leader, ..old(2, 8, 8) };
         own.members.truncate(size);
-        let [mut stranded, mut serving] = [(); 2].map(|()| Rivalry::default());
+        let [mut isolated, mut serving] = [(); 2].map(|()| Rivalry::default());
         for now_ms in [0, LATER_MS, 2 * LATER_MS] {
-            assert_eq!(meet(&mut stranded, &own, &[&restored], now_ms), None);
-            assert_eq!(meet(&mut serving, &restored, &[&with_record(&own, &stranded)], now_ms), None);
+            assert_eq!(meet(&mut isolated, &own, &[&restored], now_ms), None);
+            assert_eq!(meet(&mut serving, &restored, &[&with_record(&own, &isolated)], now_ms), None);
         }
-        assert_eq!([stranded.disputes() == [NEW], serving.disputes() == [OLD]], [disputes; 2]);
+        assert_eq!([isolated.disputes() == [NEW], serving.disputes() == [OLD]], [disputes; 2]);
 
         assert_eq!(serving.sides(&restored).iter().any(|side| side.is_stranger), disputes);
         assert_eq!(serving.keep(&restored), Err(KeepRefusal::NoRival(NEW)));

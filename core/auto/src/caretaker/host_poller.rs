@@ -1,5 +1,6 @@
-//! Finds out why a member under `auto` has no leader. All the peers that it knows may be gone, so it also asks the hosts
-//! that the source lists now.
+//! Polls the other hosts, to find out whether a member under `auto` still belongs to the cluster that runs on them.
+//!
+//! A member without a leader asks its peers. They may all be gone, so it also asks the hosts that the source lists now.
 //!
 //! A member with a leader asks too while a voter is missing. An operator may have recovered the cluster from that voter.
 //! For the same reason, a member that starts asks before it takes part in an election. And a recovered cluster looks for
@@ -50,7 +51,7 @@ enum Search {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Lookout {
+pub(super) struct HostPoller {
     pub rivalry: Rivalry,
     search: Search,
     addresses: Vec<Urls>,
@@ -64,7 +65,7 @@ pub(super) struct Lookout {
     redirected: BTreeSet<u64>,
 }
 
-impl Lookout {
+impl HostPoller {
     /// Call this before the member's first tick.
     pub fn postpone_elections(member: &mut Member) {
         let node = member.consensus().node();
@@ -77,8 +78,8 @@ impl Lookout {
         }
     }
 
-    pub fn new(lineage: Lineage) -> Lookout {
-        Lookout { rivalry: Rivalry::new(lineage), ..Lookout::default() }
+    pub fn new(lineage: Lineage) -> HostPoller {
+        HostPoller { rivalry: Rivalry::new(lineage), ..HostPoller::default() }
     }
 
     /// Asks the listed hosts soon, unless a search is under way.
@@ -130,8 +131,8 @@ impl Lookout {
         }
 
         let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
-        let is_calm = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
-        if self.round.is_none() && (now_ms < self.next_round_ms || is_calm) {
+        let is_healthy = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
+        if self.round.is_none() && (now_ms < self.next_round_ms || is_healthy) {
             return None;
         }
 
@@ -205,7 +206,7 @@ impl Lookout {
     }
 
     /// Returns a reason to give up the data for a rival. Has the driver record what the member has learned.
-    fn face_rivals(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
+    fn check_rivals(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
         let before = self.rivalry.lineage().clone();
         let own = rivalry::report(&self.rivalry, cx.member, cx.seen);
         let reason = self.rivalry.evaluate(&own, round, cx.now_ms, cx.election_ms());
@@ -284,7 +285,7 @@ impl Lookout {
 
     /// Returns a reason to give up the data, if a complete round shows one.
     fn evaluate(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
-        if let Some(reason) = self.face_rivals(round, cx) {
+        if let Some(reason) = self.check_rivals(round, cx) {
             return Some(reason);
         }
 

@@ -19,12 +19,12 @@ pub(super) fn auto_members(members: &Membership) -> Vec<u64> {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Census {
+pub(super) struct AttributeSync {
     /// The members under `auto` according to the last inspection in which all members agreed.
     agreed: Option<Vec<u64>>,
 }
 
-impl Census {
+impl AttributeSync {
     /// Call this in every tick. An attribute may change and change back between two inspections.
     pub fn watch(&mut self, members: &Membership) {
         self.agreed.take_if(|agreed| *agreed != auto_members(members));
@@ -48,7 +48,7 @@ impl Census {
                     reports.push(report)
                 }
                 // A peer that cannot report, such as Go etcd, is not waited for.
-                _ => is_complete &= matches!(round.answers.get(&peer.peer_urls), Some(Answer::Foreign)),
+                _ => is_complete &= matches!(round.answers.get(&peer.peer_urls), Some(Answer::Legacy)),
             }
         }
 
