@@ -2,7 +2,7 @@
 // acknowledged write lost, and no majority that would confirm a read of a deposed leader.
 //
 // Stands for:
-//   core/upkeep/src/repair/admission.rs   pass_barrier note_answers survey_terms
+//   core/upkeep/src/repair/admission.rs   pass_barrier note_answers poll_terms
 //   core/upkeep/src/repair/support.rs     help
 //   core/upkeep/src/repair/start.rs       open_for_refill
 //   core/upkeep/src/repair/refill.rs      limit_votes tick
@@ -13,7 +13,7 @@
 // lose their data, never a majority at once. Each notices its loss. A candidate may also lose power before it has synced its term.
 // Votes, appends and the leader's answers are delayed without limit. With GO=1 the leaders append no barrier, and the member
 // asks every voter for its term; it starts again when it first finds that a voter has lost its data too. Each answer must be
-// younger than the start of its survey. The membership does not change.
+// younger than the start of its poll. The membership does not change.
 //
 // search VOTERS=3 TERMS=3 ENTRIES=3 CAMPAIGNS=2 LOSSES=2 GO=0 | reaches forgets_vote forgets_committed votes_while_refilling repaired
 // search VOTERS=3 TERMS=3 ENTRIES=3 CAMPAIGNS=2 LOSSES=1 GO=1 | reaches forgets_vote forgets_committed votes_while_refilling repaired
@@ -52,7 +52,7 @@ byte holders[ALL_ENTRIES];
 byte voted = EVERYONE, waiting, refilling;
 // For a damaged member: the entries that were appended since its process began, and the least log for which it votes.
 short fresh[VOTERS], least[VOTERS];
-// For a survey: the voters that have answered, their highest term, and those that have ever answered with term 0.
+// For a poll: the voters that have answered, their highest term, and those that have ever answered with term 0.
 byte asked[VOTERS], highest[VOTERS], emptied[VOTERS];
 
 byte entries, campaigns, losses;

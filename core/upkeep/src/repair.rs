@@ -5,8 +5,8 @@
 //!
 //! | task | the member runs on | raft | ends when |
 //! |---|---|---|---|
-//! | database | its log, and a stand-in for the state | as usual | another member's database is installed |
-//! | admission | stand-ins; its files are untouched | gets no input | the others have shown that they work without it |
+//! | database | its log, and an empty scratch database | as usual | another member's database is installed |
+//! | admission | an empty scratch log and database; its own files are untouched | gets no input | the others have shown that they work without it |
 //! | refill | a new log and a new database | votes only for a log that has what it forgot | it has applied an entry that this process proposed |
 //!
 //! An admission leads to another start, which moves the damaged files aside and begins the refill. The member accepts no
@@ -44,7 +44,7 @@ use sources::Sources;
 /// An unchanged reason for waiting is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
 /// Election timeouts after which a member first logs what it waits for. An ordinary repair gets further meanwhile.
-const PATIENT_TIMEOUTS: u64 = 5;
+const REPORT_DELAY_TIMEOUTS: u64 = 5;
 /// Election timeouts from the first start that fails a read to the next, which may begin a repair.
 const FIRST_READ_TIMEOUTS: u64 = 2;
 /// Election timeouts for which a repair after a failed read is held up, before the member reads its files again.
@@ -227,7 +227,7 @@ impl Repair {
                 }
 
                 // The wait for a new term needs an operator, so it is logged at once.
-                let is_due = took_ms >= PATIENT_TIMEOUTS * election_ms || step == Step::AwaitsNewTerm;
+                let is_due = took_ms >= REPORT_DELAY_TIMEOUTS * election_ms || step == Step::AwaitsNewTerm;
                 if is_due && let Some(reason) = reason {
                     self.report(reason, cx);
                 }
@@ -255,7 +255,10 @@ impl Repair {
                 Ok(Some(Progress::Admitted(self.damage.clone(), admission)))
             }
             Outcome::Repaired => {
-                assert!(!cx.member.lacks_database(), "the mark and the stand-in stay while they are needed");
+                assert!(
+                    !cx.member.lacks_database(),
+                    "the marker and the scratch database stay while they are needed"
+                );
                 log::warn!(part:% = self.damage.part, evidence = self.damage.evidence; "repaired this member");
                 Ok(Some(Progress::Repaired(self.damage.part)))
             }
@@ -266,17 +269,17 @@ impl Repair {
         let due_ms = match &self.reported {
             None => 0,
             Some(last) if last.text == reason => last.at_ms + REMINDER_MS,
-            Some(last) => last.at_ms + PATIENT_TIMEOUTS * cx.member.settings().election_ms,
+            Some(last) => last.at_ms + REPORT_DELAY_TIMEOUTS * cx.member.settings().election_ms,
         };
 
         if cx.now_ms >= due_ms {
-            let hope = match self.damage.is_failed_read {
+            let hint = match self.damage.is_failed_read {
                 true => {
                     "its files may be intact, and it reads them again by itself, so mend its storage first. Otherwise: "
                 }
                 false => "",
             };
-            log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {hope}{reason}");
+            log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {hint}{reason}");
             self.reported = Some(LoggedReason { text: reason, at_ms: cx.now_ms });
         }
     }

@@ -145,7 +145,7 @@ impl Survey {
             };
             let difference = digest(peer) ^ digest(reference);
 
-            // An earlier build does not say whether it runs on a stand-in.
+            // An earlier build does not say whether it is under repair, with an empty scratch database.
             if difference != 0 && (peer.compact_revision.is_some() || self.hashes.contains_key(id)) {
                 *self.hashes.entry(*id).or_insert(hash) ^= difference;
             }

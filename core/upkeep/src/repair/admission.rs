@@ -9,7 +9,7 @@
 //!   miss that candidate. The leader of the highest term must also outlast its own check of the quorum.
 //!
 //! A voter that has lost its log too reports term 0. It may have been that candidate, and have won with the vote of a member
-//! that had already reported. It can win no more, so the survey starts again, and then finds its voters. Waiting for its
+//! that had already reported. It can win no more, so the poll starts again, and then finds its voters. Waiting for its
 //! term instead would make two such members wait for each other.
 //!
 //! With five voters, the terms of a mere majority prove nothing. A barrier spares the wait for every voter, and after it
@@ -61,12 +61,12 @@ struct Proof {
 pub(super) struct Wait {
     barrier: Option<EntryId>,
     heartbeats: Heartbeats,
-    /// The term that each member has reported since `survey_from_ms`.
+    /// The term that each member has reported since `poll_from_ms`.
     terms: BTreeMap<u64, u64>,
-    survey_from_ms: u64,
+    poll_from_ms: u64,
     /// The members that have reported term 0.
     emptied: BTreeSet<u64>,
-    /// 0 until the survey has sent a probe.
+    /// 0 until the poll has sent a probe.
     next_probe_ms: u64,
 }
 
@@ -89,21 +89,21 @@ impl Wait {
         *known = term.max(*known);
     }
 
-    /// Takes the terms from the contacts' answers, and starts the survey again for each member that has forgotten its own.
+    /// Takes the terms from the contacts' answers, and starts the poll again for each member that has forgotten its own.
     fn note_answers(&mut self, contacts: &Contacts, cx: &Context<'_>) {
         for answer in contacts.answers() {
             if answer.term == 0 && self.emptied.insert(answer.member_id) {
                 self.terms.clear();
                 self.next_probe_ms = 0;
                 // A response does not name its probe, so those in flight get time to arrive and be ignored.
-                self.survey_from_ms = cx.now_ms + cx.member.settings().election_ms;
+                self.poll_from_ms = cx.now_ms + cx.member.settings().election_ms;
                 self.heartbeats = Heartbeats { first_ms: cx.now_ms, last_ms: cx.now_ms, ..self.heartbeats };
             }
         }
 
         for contact in &contacts.0 {
             if let Some(answer) = contact.answer()
-                && contact.reply_asked_ms >= self.survey_from_ms
+                && contact.reply_asked_ms >= self.poll_from_ms
             {
                 self.note_term(answer.member_id, answer.term);
             }
@@ -124,7 +124,7 @@ impl Wait {
         }
 
         let proof = match contacts.get(self.heartbeats.leader).map(|leader| &leader.reply) {
-            Some(Reply::Unaware(members)) => self.survey_terms(members, cx),
+            Some(Reply::Legacy(members)) => self.poll_terms(members, cx),
             _ => Err(None),
         };
 
@@ -166,7 +166,7 @@ impl Wait {
     }
 
     /// Asks the voters for their terms. Returns the proof once all have answered, and none is ahead of the leader.
-    fn survey_terms(
+    fn poll_terms(
         &mut self,
         members: &[peer::Member],
         cx: &mut Context<'_>,
@@ -175,7 +175,7 @@ impl Wait {
         let voters = members.iter().filter(|member| !member.is_learner && member.id != member_id);
         let silent: Vec<_> = voters.filter(|voter| !self.terms.contains_key(&voter.id)).collect();
 
-        if cx.now_ms >= self.next_probe_ms.max(self.survey_from_ms) && !silent.is_empty() {
+        if cx.now_ms >= self.next_probe_ms.max(self.poll_from_ms) && !silent.is_empty() {
             self.next_probe_ms = cx.now_ms + election_ms;
             cx.jobs.messages.extend(silent.iter().map(|voter| term_probe(member_id, voter.id)));
         }

@@ -16,14 +16,14 @@ pub(super) enum Reply {
     Answer(Box<Answer>),
     /// The contact is Go etcd or an earlier build, which know nothing of repairs. This is its member list, which is
     /// empty until it has been asked.
-    Unaware(Vec<peer::Member>),
+    Legacy(Vec<peer::Member>),
 }
 
 impl Reply {
     fn members(&self) -> &[peer::Member] {
         match self {
             Reply::Answer(answer) => &answer.members,
-            Reply::Unaware(members) => members,
+            Reply::Legacy(members) => members,
             Reply::None => &[],
         }
     }
@@ -49,13 +49,13 @@ impl Contact {
         if let Reply::Answer(answer) = &self.reply { Some(answer) } else { None }
     }
 
-    pub fn is_unaware(&self) -> bool {
-        matches!(self.reply, Reply::Unaware(_))
+    pub fn is_legacy(&self) -> bool {
+        matches!(self.reply, Reply::Legacy(_))
     }
 
     /// True if the contact has a database that it serves.
     pub fn is_intact(&self) -> bool {
-        self.is_unaware() || self.answer().is_some_and(|answer| answer.can_offer)
+        self.is_legacy() || self.answer().is_some_and(|answer| answer.can_offer)
     }
 
     /// True if `reply` already shows the effect of every wish.
@@ -161,7 +161,7 @@ impl Contacts {
             };
             let urls = &contact.member.peer_urls;
             let timeout_ms = request_timeout_ms / 2;
-            let token = match contact.is_unaware() {
+            let token = match contact.is_legacy() {
                 true => out.request(urls, "GET", "/members", String::new(), timeout_ms),
                 false => out.request(urls, "POST", PATH, call::http::json_text(&query), timeout_ms),
             };
@@ -181,11 +181,11 @@ impl Contacts {
         let settings = cx.member.settings();
         let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
         let reply = match response {
-            Ok(_) if contact.is_unaware() => {
+            Ok(_) if contact.is_legacy() => {
                 let is_own_cluster = cluster == Some(&notation::hex(settings.cluster_id));
-                if is_own_cluster { status::parse(response).map(Reply::Unaware) } else { None }
+                if is_own_cluster { status::parse(response).map(Reply::Legacy) } else { None }
             }
-            Ok(received) if received.status == 404 => Some(Reply::Unaware(Vec::new())),
+            Ok(received) if received.status == 404 => Some(Reply::Legacy(Vec::new())),
             // A successor may have taken over the address of a removed member.
             _ => status::parse(response)
                 .filter(|answer: &Answer| [0, answer.member_id].contains(&contact.member.id))
@@ -209,7 +209,7 @@ impl Contacts {
                     "has a damaged database"
                 }
                 Reply::Answer(answer) if answer.step.is_some() => "has a damaged log",
-                Reply::Answer(_) | Reply::Unaware(_) => "answers",
+                Reply::Answer(_) | Reply::Legacy(_) => "answers",
             };
             format!("{} {condition}", contact.name())
         };

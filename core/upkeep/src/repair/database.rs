@@ -14,7 +14,7 @@ use call::peer;
 /// The pause before the next request doubles with each one that brings no database, up to this many election timeouts.
 const PAUSE_TIMEOUTS_MAX: u64 = 16;
 /// Election timeouts for which only members that cannot offer a database must answer, before the log is given up too.
-const UNAWARE_TIMEOUTS: u64 = 3;
+const LEGACY_TIMEOUTS: u64 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fetch {
@@ -24,7 +24,7 @@ pub(super) struct Fetch {
     next_request_ms: u64,
     transfers: usize,
     /// Since when a majority without this member answers, and none of it can offer a database.
-    only_unaware_since_ms: Option<u64>,
+    only_legacy_since_ms: Option<u64>,
 }
 
 impl Fetch {
@@ -43,8 +43,8 @@ impl Fetch {
         let applied = cx.member.applied_index();
         let offering = contacts.answers().filter(|answer| answer.can_offer && answer.applied >= applied);
         let mut sources: Vec<_> = offering.filter(|answer| compared.allows(answer.member_id)).collect();
-        if sources.iter().any(|answer| compared.is_backed(answer.member_id)) {
-            sources.retain(|answer| compared.is_backed(answer.member_id));
+        if sources.iter().any(|answer| compared.is_confirmed(answer.member_id)) {
+            sources.retain(|answer| compared.is_confirmed(answer.member_id));
         }
 
         // The leader is asked first, and each further request goes to the next source.
@@ -54,13 +54,13 @@ impl Fetch {
             if compared.is_comparing() {
                 return Outcome::Pending(None);
             }
-            if self.has_only_unaware(contacts, cx) {
+            if self.has_only_legacy(contacts, cx) {
                 return Outcome::NeedsRefill;
             }
             return Outcome::Pending(Some(contacts.describe_lack_of_majority()));
         };
 
-        self.only_unaware_since_ms = None;
+        self.only_legacy_since_ms = None;
         if cx.now_ms >= self.next_request_ms
             && contacts.get(self.source).is_none_or(Contact::is_settled)
             && let Some(contact) = contacts.get_mut(source)
@@ -84,7 +84,7 @@ impl Fetch {
         }
 
         let is_intact =
-            |contact: &Contact| contact.is_unaware() || contact.answer().is_some_and(|a| a.step.is_none());
+            |contact: &Contact| contact.is_legacy() || contact.answer().is_some_and(|a| a.step.is_none());
         let voters = cx.member.state().members().voters().map(|voter| voter.id);
         let intact: Vec<u64> = voters.filter(|id| contacts.get(*id).is_some_and(is_intact)).collect();
         if let Some(successor) = intact.get(self.transfers % intact.len().max(1)) {
@@ -95,19 +95,19 @@ impl Fetch {
 
     /// Go etcd and earlier builds send a database only to a member whose log is behind. Returns true if
     /// they are all that is left to ask, and can do without this member.
-    fn has_only_unaware(&mut self, contacts: &Contacts, cx: &Context<'_>) -> bool {
-        let has_unaware_majority = |members: &[peer::Member]| {
+    fn has_only_legacy(&mut self, contacts: &Contacts, cx: &Context<'_>) -> bool {
+        let has_legacy_majority = |members: &[peer::Member]| {
             let voters = || members.iter().filter(|member| !member.is_learner);
-            let unaware = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_unaware));
-            unaware.count() > voters().count() / 2
+            let legacy = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_legacy));
+            legacy.count() > voters().count() / 2
         };
 
-        // The stand-in's own list may be old or empty, because it applies nothing while it hears a leader.
+        // The list in the scratch database may be old or empty, because the member applies nothing while it hears a leader.
         let is_majority =
-            contacts.member_lists().next().is_some() && contacts.member_lists().all(has_unaware_majority);
+            contacts.member_lists().next().is_some() && contacts.member_lists().all(has_legacy_majority);
 
-        self.only_unaware_since_ms = is_majority.then(|| self.only_unaware_since_ms.unwrap_or(cx.now_ms));
-        let wait_ms = UNAWARE_TIMEOUTS * cx.member.settings().election_ms;
-        self.only_unaware_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= wait_ms)
+        self.only_legacy_since_ms = is_majority.then(|| self.only_legacy_since_ms.unwrap_or(cx.now_ms));
+        let wait_ms = LEGACY_TIMEOUTS * cx.member.settings().election_ms;
+        self.only_legacy_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= wait_ms)
     }
 }

@@ -1,9 +1,9 @@
-//! The durable side of a repair: the *mark*, the note of a failed read, and the times of earlier repairs.
+//! The durable side of a repair: the [`DamageMarker`], the note of a failed read, and the times of earlier repairs.
 //!
-//! A member with a damaged log is marked before it does anything else, and until it may vote again. The files may stop
-//! showing the damage, for example when the database that was ahead of the log is damaged too.
+//! A member with a damaged log writes the marker before it does anything else, and keeps it until it may vote again.
+//! The files may stop showing the damage, for example when the database that was ahead of the log is damaged too.
 //!
-//! A failed read gets no mark, because files that can be read again have lost nothing. Every start reads them anew.
+//! A failed read gets no marker, because files that can be read again have lost nothing. Every start reads them anew.
 
 use call::peer;
 use disk::{Disk, small_file};
@@ -80,7 +80,7 @@ pub enum Progress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stage {
-    /// There is no log at all. The mark is void if one appears, because its volume may just have been unmounted.
+    /// There is no log at all. The marker is void if one appears, because its volume may just have been unmounted.
     NoLog,
     Found,
     RemoveOldCopies,
@@ -91,7 +91,7 @@ pub(super) enum Stage {
 
 /// The content of the file that says that a repair is unfinished.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct DamageMarker {
     pub damage: Damage,
     pub stage: Stage,
     /// The latest admission. Before [`Stage::RemoveOldCopies`] it is out of date, and only tells whom to ask.
@@ -129,7 +129,7 @@ impl Files {
         if part == Part::Log { self.layout.wal_dir.clone() } else { self.layout.backend() }
     }
 
-    /// Marks damage that was found while the member ran. Returns false if it was marked already. Another start would
+    /// Records damage that was found while the member ran. Returns false if it was recorded already. Another start would
     /// then only meet it again.
     pub fn record(&self, mut damage: Damage) -> io::Result<bool> {
         if damage.is_failed_read {
@@ -137,7 +137,7 @@ impl Files {
             return Ok(true);
         }
 
-        let before = self.read_mark()?;
+        let before = self.read_marker()?;
         if let Some(before) = &before {
             // A member that has not finished a refill is still short of its log, whatever else is damaged.
             if before.damage.part == Part::Log {
@@ -148,10 +148,10 @@ impl Files {
             }
         }
 
-        self.write_mark(&Mark {
+        self.write_marker(&DamageMarker {
             damage,
             stage: Stage::Found,
-            admission: before.and_then(|mark| mark.admission),
+            admission: before.and_then(|marker| marker.admission),
         })?;
         Ok(true)
     }
@@ -166,14 +166,19 @@ impl Files {
             Progress::Admitted(..) if self.is_log_back()? => Ok(()),
             Progress::Admitted(damage, admission) => {
                 self.count_repair(unix_ms)?;
-                self.write_mark(&Mark { damage, stage: Stage::RemoveOldCopies, admission: Some(admission) })
+                self.write_marker(&DamageMarker {
+                    damage,
+                    stage: Stage::RemoveOldCopies,
+                    admission: Some(admission),
+                })
             }
             Progress::Repaired(Part::Log) => self.end_repair(),
             Progress::Repaired(Part::Database) => {
                 self.count_repair(unix_ms)?;
-                // Damage to the log may have been marked since the database arrived.
-                let is_marked = |mark: Mark| mark.stage == Stage::Found && mark.damage.part == Part::Log;
-                if self.read_mark()?.is_some_and(is_marked) { Ok(()) } else { self.end_repair() }
+                // Damage to the log may have been recorded since the database arrived.
+                let is_log_damaged =
+                    |marker: DamageMarker| marker.stage == Stage::Found && marker.damage.part == Part::Log;
+                if self.read_marker()?.is_some_and(is_log_damaged) { Ok(()) } else { self.end_repair() }
             }
         }
     }
@@ -187,20 +192,20 @@ impl Files {
     }
 
     fn end_repair(&self) -> io::Result<()> {
-        self.remove_mark()?;
+        self.remove_marker()?;
         damaged::remove_stand_in(&*self.disk, &self.layout)
     }
 
     /// See [`Stage::NoLog`].
     pub(super) fn is_log_back(&self) -> io::Result<bool> {
-        let was_missing = self.read_mark()?.is_some_and(|mark| mark.stage == Stage::NoLog);
+        let was_missing = self.read_marker()?.is_some_and(|marker| marker.stage == Stage::NoLog);
         Ok(was_missing && wal::Wal::exists(&*self.disk, &self.layout.wal_dir).map_err(io::Error::other)?)
     }
 
-    /// A mark that cannot be parsed counts as damage to the log, which is the worst that it could have said.
-    pub(super) fn read_mark(&self) -> io::Result<Option<Mark>> {
+    /// A marker that cannot be parsed counts as damage to the log, which is the worst that it could have said.
+    pub(super) fn read_marker(&self) -> io::Result<Option<DamageMarker>> {
         let path = self.layout.damage_mark();
-        let unreadable = |error| Mark {
+        let unreadable = |error| DamageMarker {
             damage: Damage {
                 part: Part::Log,
                 evidence: format!("{}: {error}", path.display()),
@@ -214,11 +219,11 @@ impl Files {
         Ok(bytes.map(|bytes| serde_json::from_slice(&bytes).unwrap_or_else(unreadable)))
     }
 
-    pub(super) fn write_mark(&self, mark: &Mark) -> io::Result<()> {
-        small_file::replace(&*self.disk, &self.layout.damage_mark(), &serde_json::to_vec(mark)?)
+    pub(super) fn write_marker(&self, marker: &DamageMarker) -> io::Result<()> {
+        small_file::replace(&*self.disk, &self.layout.damage_mark(), &serde_json::to_vec(marker)?)
     }
 
-    pub(super) fn remove_mark(&self) -> io::Result<()> {
+    pub(super) fn remove_marker(&self) -> io::Result<()> {
         small_file::remove(&*self.disk, &self.layout.damage_mark())
     }
 

@@ -46,7 +46,7 @@ impl Refill {
 
     /// True if the leader cannot be asked to forget. Go etcd and earlier builds forget only in a new term.
     pub fn needs_new_term(&self, contacts: &Contacts) -> bool {
-        self.lost.and_then(|lost| contacts.get(lost.leader)).is_some_and(|leader| leader.is_unaware())
+        self.lost.and_then(|lost| contacts.get(lost.leader)).is_some_and(|leader| leader.is_legacy())
     }
 
     /// Returns false if raft must not get this message.
@@ -74,10 +74,10 @@ impl Refill {
 
         let Some(leader) = self.lost.and_then(|lost| contacts.get_mut(lost.leader)) else {
             let has_leader =
-                contacts.answers().any(|answer| answer.leads()) || contacts.0.iter().any(|c| c.is_unaware());
+                contacts.answers().any(|answer| answer.leads()) || contacts.0.iter().any(|c| c.is_legacy());
             return Outcome::Pending((!has_leader).then(|| contacts.describe_lack_of_majority()));
         };
-        if !leader.is_unaware() {
+        if !leader.is_legacy() {
             leader.wish = Some(Wish::Forget);
             return Outcome::Pending(None);
         }
@@ -87,7 +87,7 @@ impl Refill {
         let is_voter = |contact: &&super::contacts::Contact| {
             contact.member.id != id && !contact.member.is_learner && contact.is_intact()
         };
-        let successor = contacts.0.iter().filter(is_voter).min_by_key(|contact| contact.is_unaware());
+        let successor = contacts.0.iter().filter(is_voter).min_by_key(|contact| contact.is_legacy());
         Outcome::Pending(successor.map(|successor| {
             format!(
                 "the leader is Go etcd or an earlier build, and sends the lost entries only in a new term; run \

@@ -1,7 +1,7 @@
 //! Compares the hashes of the members that a damaged member could copy, before it takes anything from one.
 //!
-//! The sources with the most common hash, if they are at least two, are *backed*. One with a rarer hash is
-//! *contradicted*, and stays so until a later comparison backs it. Two sources cannot outvote each other, so they
+//! The sources with the most common hash, if they are at least two, are *confirmed*. One with a rarer hash is
+//! *contradicted*, and stays so until a later comparison confirms it. Two sources cannot outvote each other, so they
 //! are compared only after the repair.
 
 use super::contacts::{Contact, Contacts};
@@ -38,7 +38,7 @@ pub(super) struct Sources {
     attempts: usize,
     next_ms: u64,
     is_decided: bool,
-    backed: BTreeSet<u64>,
+    confirmed: BTreeSet<u64>,
     contradicted: BTreeSet<u64>,
 }
 
@@ -52,8 +52,8 @@ impl Sources {
         self.comparison.is_some() && !self.is_decided
     }
 
-    pub fn is_backed(&self, id: u64) -> bool {
-        self.backed.contains(&id)
+    pub fn is_confirmed(&self, id: u64) -> bool {
+        self.confirmed.contains(&id)
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
@@ -141,9 +141,9 @@ impl Sources {
         for (id, hash) in &survey.hashes {
             if count(hash) == most {
                 self.contradicted.remove(id);
-                self.backed.insert(*id);
+                self.confirmed.insert(*id);
             } else if self.contradicted.insert(*id) {
-                self.backed.remove(id);
+                self.confirmed.remove(id);
                 log::error!(
                     peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = survey.revision, see = "docs/recovery.md";
                     "the other members contradict the data of this peer; not copying it"
@@ -162,7 +162,7 @@ impl Sources {
         }
 
         let may_lead = |contact: &&Contact| {
-            self.is_backed(contact.member.id) && !contact.member.is_learner && contact.is_intact()
+            self.is_confirmed(contact.member.id) && !contact.member.is_learner && contact.is_intact()
         };
         let successor = contacts.0.iter().find(may_lead)?.member.id;
         let leader = contacts.get_mut(leader)?;

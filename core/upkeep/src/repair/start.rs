@@ -5,7 +5,7 @@
 use super::{
     Plan, Task,
     contacts::of_member,
-    files::{Admission, Damage, FailedRead, Files, Mark, Stage},
+    files::{Admission, Damage, DamageMarker, FailedRead, Files, Stage},
     refill::Refill,
 };
 use call::peer;
@@ -86,7 +86,7 @@ impl From<std::io::Error> for StartError {
     }
 }
 
-/// Like [`restart::open`], but damage gives a plan for the repair, and the stand-ins to run on.
+/// Like [`restart::open`], but damage gives a plan for the repair, and empty scratch files to run on.
 ///
 /// `identify` asks the members at these URLs for the IDs of this member and of its cluster. It is called only if the
 /// log has lost them.
@@ -130,15 +130,16 @@ fn open_or_plan(
     let layout = &files.layout;
     restart::recover::finish(&**disk, layout)?;
     if files.is_log_back()? {
-        files.remove_mark()?;
+        files.remove_marker()?;
     }
 
-    let mark = files.read_mark()?;
-    let admission = mark.as_ref().and_then(|mark| mark.admission.clone());
-    let is_refilling = mark.as_ref().is_some_and(|mark| mark.stage > Stage::Found && admission.is_some());
+    let marker = files.read_marker()?;
+    let admission = marker.as_ref().and_then(|marker| marker.admission.clone());
+    let is_refilling =
+        marker.as_ref().is_some_and(|marker| marker.stage > Stage::Found && admission.is_some());
     if !is_refilling
         && !options.forces_new_cluster
-        && let Some(Mark { damage, .. }) = mark.clone()
+        && let Some(DamageMarker { damage, .. }) = marker.clone()
     {
         // An earlier build may have taken newer data for damage.
         if let Err(newer @ restart::Error::NewerData(_)) = restart::check_release(&**disk, layout) {
@@ -150,13 +151,13 @@ fn open_or_plan(
     let mut attempt = || {
         let bolt = options.bolt.clone();
         let state = options.state.clone();
-        let opened = match files.read_mark()? {
+        let opened = match files.read_marker()? {
             _ if options.forces_new_cluster => {
                 restart::open_as_new_cluster(disk, layout, bolt, state, &mut beginning)
                     .inspect_err(log_not_forced)
-                    .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?))
+                    .and_then(|opened| Ok(files.remove_marker().map(|()| (opened, None))?))
             }
-            Some(Mark { damage, stage, admission: Some(admission) }) => {
+            Some(DamageMarker { damage, stage, admission: Some(admission) }) => {
                 open_for_refill(files, options, damage, stage, admission)
                     .map(|(opened, plan)| (opened, Some(plan)))
             }
@@ -178,7 +179,8 @@ fn open_or_plan(
     outcome.or_else(|fault| {
         let damage = files.damage(&fault).ok_or(fault)?;
         // A member that has not finished a refill is still short of its log, whatever else is damaged.
-        let part = mark.map(|mark| mark.damage.part).filter(|part| *part == Part::Log).unwrap_or(damage.part);
+        let part =
+            marker.map(|marker| marker.damage.part).filter(|part| *part == Part::Log).unwrap_or(damage.part);
         begin(files, options, Damage { part, ..damage }, admission, identify)
     })
 }
@@ -254,7 +256,7 @@ fn begin(
     };
     match ids {
         Ok(ids) => {
-            mark_log(files, &damage)?;
+            record_log_damage(files, &damage)?;
             let opened =
                 damaged::open_without_data(disk, layout, options.state.clone(), ids).map_err(Fault::from)?;
             Ok((opened, Some(plan(files, damage, Task::Admission(Default::default()), contacts)?)))
@@ -275,16 +277,16 @@ fn plan(files: &Files, damage: Damage, task: Task, contacts: Vec<peer::Member>) 
     Ok(Plan { damage, task, contacts, waits })
 }
 
-/// Marks a member whose log is damaged. One without any data needs no mark: its next start asks the cluster again.
-fn mark_log(files: &Files, damage: &Damage) -> Result<(), Fault> {
+/// Writes the marker for a damaged log. A member without any data needs no marker: its next start asks the cluster again.
+fn record_log_damage(files: &Files, damage: &Damage) -> Result<(), Fault> {
     if damage.is_failed_read {
         return Ok(());
     }
 
-    if has_log(files)? || files.read_mark()?.is_some_and(|mark| mark.stage != Stage::NoLog) {
+    if has_log(files)? || files.read_marker()?.is_some_and(|marker| marker.stage != Stage::NoLog) {
         files.record(damage.clone())?;
     } else if !files.disk.list(&files.layout.snap_dir)?.is_empty() {
-        files.write_mark(&Mark { damage: damage.clone(), stage: Stage::NoLog, admission: None })?;
+        files.write_marker(&DamageMarker { damage: damage.clone(), stage: Stage::NoLog, admission: None })?;
     }
     Ok(())
 }
@@ -319,11 +321,11 @@ fn known_members(files: &Files, options: &StartOptions, admission: Option<Admiss
 
 fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, StartError> {
     damaged::remove_stand_in(&*files.disk, &files.layout)?;
-    // Nothing would ever remove a sole member's mark. Its next start examines the files anew.
+    // Nothing would ever remove a sole member's marker. Its next start examines the files anew.
     if matches!(obstacle, Obstacle::Alone)
-        && files.read_mark()?.is_some_and(|mark| mark.damage.part == Part::Database)
+        && files.read_marker()?.is_some_and(|marker| marker.damage.part == Part::Database)
     {
-        files.remove_mark()?;
+        files.remove_marker()?;
     }
     Err(StartError::Unrepaired { damage, obstacle })
 }
@@ -340,7 +342,7 @@ fn open_for_refill(
     let layout = &files.layout;
     let reach = |stage| {
         files
-            .write_mark(&Mark { damage: damage.clone(), stage, admission: Some(admission.clone()) })
+            .write_marker(&DamageMarker { damage: damage.clone(), stage, admission: Some(admission.clone()) })
             .map(|()| stage)
     };
 

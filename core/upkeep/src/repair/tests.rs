@@ -1,7 +1,7 @@
 //! Pins the JSON that a repair stores and sends, which other builds read.
 
 use super::{
-    files::{FailedRead, Mark, Stage},
+    files::{DamageMarker, FailedRead, Stage},
     protocol::{Answer, Query, Step, Wish},
 };
 
@@ -15,12 +15,14 @@ fn pin<T: serde::Serialize + serde::de::DeserializeOwned>(json: &str) {
 
 #[test]
 fn files() {
-    pin::<Mark>(
+    pin::<DamageMarker>(
         r#"{"damage":{"part":"log", "evidence":"e"}, "stage":"refill",
             "admission":{"member_id":1, "cluster_id":2, "term":3, "barrier":4,
             "members":[{"id":1, "peerURLs":["u"]}]}}"#,
     );
-    pin::<Mark>(r#"{"damage":{"part":"database", "evidence":"e"}, "stage":"found", "admission":null}"#);
+    pin::<DamageMarker>(
+        r#"{"damage":{"part":"database", "evidence":"e"}, "stage":"found", "admission":null}"#,
+    );
     pin::<Vec<Stage>>(r#"["no_log", "found", "remove_old_copies", "move_aside", "create_log", "refill"]"#);
     pin::<FailedRead>(r#"{"evidence":"e", "has_failed_start":true, "needs_refill":true}"#);
 }
