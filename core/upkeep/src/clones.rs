@@ -16,9 +16,10 @@ pub use sightings::Relay;
 
 use crate::{
     Context, Outputs, Response,
+    members::{MEMBERS_PATH, listed},
     status::{self, Process},
 };
-use call::{HttpRequest, peer};
+use call::HttpRequest;
 use member::Member;
 use messages::process::Status;
 use notation::hex;
@@ -34,8 +35,6 @@ const PAUSE_TIMEOUTS: u64 = 10;
 const STALE_WARNING_CHECKS: u32 = 3;
 /// Unanswered checks between two such warnings.
 const STALE_REMINDER_CHECKS: u32 = 600;
-
-pub const MEMBERS_PATH: &str = "/members";
 
 /// The request of a check that is in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -266,14 +265,4 @@ fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: u64) 
 
 pub fn has_moved(process: &Process, registered: &[String]) -> bool {
     !process.peer_urls.is_empty() && process.peer_urls != registered
-}
-
-/// Returns the member's entry, if the response is a member list of this cluster.
-pub fn listed(response: &Response, cluster_id: u64, member_id: u64) -> Option<peer::Member> {
-    if response.as_ref().ok()?.header("X-Etcd-Cluster-ID")? != hex(cluster_id) {
-        return None;
-    }
-
-    let members: Vec<peer::Member> = status::parse(response)?;
-    members.into_iter().find(|member| member.id == member_id)
 }

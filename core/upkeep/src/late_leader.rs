@@ -79,7 +79,7 @@ impl LateLeader {
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         if self.in_flight.remove(&token) {
             self.answered += usize::from(response.as_ref().is_ok_and(|response| response.status == 200));
-            let has_majority = self.answered + 1 >= crate::survey::quorum(cx.member);
+            let has_majority = self.answered + 1 >= crate::members::quorum(cx.member);
             if has_majority || self.in_flight.is_empty() {
                 cx.member.node_mut().set_well_connected(has_majority);
             }

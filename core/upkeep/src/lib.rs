@@ -6,22 +6,21 @@
 mod clones;
 mod context;
 mod copies;
-mod corruption;
 mod go_checks;
 mod handover;
-mod hashes;
+mod hash_checks;
 mod late_leader;
+mod members;
 pub mod repair;
 mod restored;
 mod scrub;
 mod space;
 mod status;
 mod strangers;
-mod survey;
 
 pub use context::{Context, Outputs, Response};
-pub use corruption::Intervals;
 pub use handover::{Handover, Reason};
+pub use hash_checks::corruption::Intervals;
 pub use scrub::ScrubConfig;
 pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usage, Volume};
 pub use status::Process;
@@ -29,9 +28,11 @@ pub use status::Process;
 use call::{HttpRequest, HttpResponse, http, peer};
 use clones::{CloneCheck, Relay};
 use copies::CopyCheck;
-use corruption::CorruptionCheck;
 use go_checks::GoChecks;
-use hashes::HashCheck;
+use hash_checks::{
+    corruption::{self, CorruptionCheck},
+    self_check::{self, SelfCheck},
+};
 use late_leader::LateLeader;
 use member::{Fault, Member};
 use messages::{apply_checks::Choice, process::Status};
@@ -94,7 +95,7 @@ pub struct Upkeep {
     strangers: Strangers,
     go_checks: GoChecks,
     corruption: CorruptionCheck,
-    hashes: Option<HashCheck>,
+    hashes: Option<SelfCheck>,
     /// The index of the last snapshot that the member has refused because it was outvoted.
     refused_snapshot: u64,
     /// Set until restored data is known to be the cluster's.
@@ -127,7 +128,7 @@ impl Upkeep {
             copies: CopyCheck::default(),
             go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
-            hashes: config.hash_check_ms.map(|interval_ms| HashCheck::new(interval_ms, is_outvoted)),
+            hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, is_outvoted)),
             refused_snapshot: 0,
             restored: if repair.is_none() { RestoreCheck::start(member, now_ms) } else { None },
             repair,
@@ -281,7 +282,7 @@ impl Upkeep {
 
     /// True while a majority is known to have other data than this member.
     pub fn is_outvoted(&self) -> bool {
-        self.hashes.as_ref().is_some_and(HashCheck::is_outvoted)
+        self.hashes.as_ref().is_some_and(SelfCheck::is_outvoted)
     }
 
     pub fn on_snapshot_refused(&mut self, index: u64) {
@@ -353,7 +354,7 @@ impl Upkeep {
         if tag == corruption::TOKEN {
             self.corruption.on_own_hash(hash, cx, &mut self.out);
         }
-        if let (hashes::TAG, Some(hashes)) = (tag, &mut self.hashes) {
+        if let (self_check::TAG, Some(hashes)) = (tag, &mut self.hashes) {
             hashes.on_own_hash(hash, cx);
         }
         if let (restored::TOKEN, Some(restored)) = (tag, &mut self.restored) {

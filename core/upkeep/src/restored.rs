@@ -13,7 +13,11 @@
 
 mod seat;
 
-use crate::{Context, Outputs, Response, status, survey};
+use crate::{
+    Context, Outputs, Response,
+    hash_checks::peer_hashes::{self, RequestOptions},
+    members, status,
+};
 use call::peer::RequestError;
 use member::{
     Fault, Member,
@@ -257,13 +261,13 @@ impl RestoreCheck {
         let own = cx.member.settings().member_id;
         let agrees = |id| id == own || self.peers.get(&id).is_some_and(|peer| peer.agrees);
         let agreeing = cx.member.state().members().voters().filter(|voter| agrees(voter.id)).count();
-        if agreeing >= survey::quorum(cx.member) {
+        if agreeing >= members::quorum(cx.member) {
             cx.member.release_disk_snapshots();
             return Ok(true);
         }
 
-        if self.differing().len() >= survey::quorum(cx.member) {
-            return Err(Fault::RestoredBesideOthers { peers: survey::names(self.differing(), cx.member) });
+        if self.differing().len() >= members::quorum(cx.member) {
+            return Err(Fault::RestoredBesideOthers { peers: members::names(self.differing(), cx.member) });
         }
         Ok(false)
     }
@@ -281,7 +285,7 @@ impl RestoreCheck {
         peer.token = None;
         peer.next_ask_ms = next_ask_ms;
         peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
-        peer.unjudged = survey::parse(response, 0).map(|hash| Answer { hash, reads_before });
+        peer.unjudged = peer_hashes::parse(response, 0).map(|hash| Answer { hash, reads_before });
     }
 
     pub fn on_own_hash(&mut self, hash: HashKv) {
@@ -305,9 +309,9 @@ impl RestoreCheck {
             let peer = self.peers.entry(voter.id).or_default();
             let is_idle = peer.token.is_none() && peer.unjudged.is_none();
             if !peer.agrees && is_idle && cx.now_ms >= peer.next_ask_ms {
-                let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
+                let timeout_ms = peer_hashes::timeout_ms(cx.member) * (1 + peer.timeouts);
                 peer.token =
-                    Some(survey::ask(&voter.peer_urls, 0, survey::Patience::prompt(timeout_ms), cx, out));
+                    Some(peer_hashes::ask(&voter.peer_urls, 0, RequestOptions::prompt(timeout_ms), cx, out));
                 peer.asked_ms = cx.now_ms;
                 peer.status_token =
                     Some(status::get(&voter.peer_urls, messages::process::PATH, timeout_ms, cx, out));
@@ -361,7 +365,7 @@ impl RestoreCheck {
     fn report(&self, member: &Member) {
         let differing = self.differing();
         let is_unknown = |id: &u64| !differing.contains(id) && !self.peers[id].agrees;
-        let unknown = survey::names(self.peers.keys().copied().filter(is_unknown), member);
+        let unknown = members::names(self.peers.keys().copied().filter(is_unknown), member);
         let action = match differing.is_empty() {
             true => "start the other members, and check that this member reaches their peer URLs",
             false => {
@@ -371,7 +375,7 @@ impl RestoreCheck {
         };
 
         log::error!(
-            revision = member.state().revision(), "differing-peers" = survey::names(differing, member),
+            revision = member.state().revision(), "differing-peers" = members::names(differing, member),
             "peers-without-answer" = unknown, action, see = "docs/errors.md";
             "not serving: this member was restored from a backup, and no majority of the voters has the same data"
         );

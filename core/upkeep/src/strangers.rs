@@ -9,7 +9,7 @@
 
 use crate::{
     Context, Outputs, Response,
-    clones::{MEMBERS_PATH, listed},
+    members::{MEMBERS_PATH, listed},
     status::{self, Process},
 };
 use member::Member;

@@ -7,7 +7,7 @@
 use super::contacts::{Contact, Contacts};
 use crate::{
     Context, Outputs, Response,
-    survey::{self, Survey},
+    hash_checks::peer_hashes::{self, HashPoll, RequestOptions},
 };
 use messages::process::Status;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ const PAUSE_TIMEOUTS: u64 = 30;
 
 #[derive(Debug)]
 struct Comparison {
-    survey: Survey,
+    poll: HashPoll,
     statuses: BTreeMap<u64, Status>,
     /// The source whose revisions were asked for.
     reference: Status,
@@ -58,13 +58,13 @@ impl Sources {
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
         if let Some(comparison) = &mut self.comparison {
-            comparison.survey.on_response(token, response);
+            comparison.poll.on_response(token, response);
         }
     }
 
     pub fn tick(&mut self, contacts: &Contacts, cx: &Context<'_>, out: &mut Outputs) {
         let election_ms = cx.member.settings().election_ms;
-        if let Some(comparison) = self.comparison.take_if(|comparison| comparison.survey.is_complete()) {
+        if let Some(comparison) = self.comparison.take_if(|comparison| comparison.poll.is_complete()) {
             let is_conclusive = self.conclude(comparison, contacts);
             self.attempts += 1;
             self.is_decided |= is_conclusive || self.attempts >= ATTEMPTS_MAX;
@@ -112,40 +112,40 @@ impl Sources {
         let reference = by_revision[(by_revision.len() / 2 + self.attempts) % by_revision.len()].clone();
 
         let peers = up.iter().map(|source| (source.member.id, &source.member.peer_urls[..]));
-        let timeout_ms = survey::timeout_for_ms(reference.database_bytes, cx.member);
-        let survey = Survey::start(
+        let timeout_ms = peer_hashes::timeout_for_ms(reference.database_bytes, cx.member);
+        let poll = HashPoll::start(
             peers,
             reference.revision,
             reference.compact_revision?,
-            survey::Patience::prompt(timeout_ms),
+            RequestOptions::prompt(timeout_ms),
             cx,
             out,
         );
-        Some(Comparison { survey, statuses, reference, asked: up.len() })
+        Some(Comparison { poll, statuses, reference, asked: up.len() })
     }
 
     /// Returns true if every source has reported a comparable hash.
     fn conclude(&mut self, comparison: Comparison, contacts: &Contacts) -> bool {
-        let Comparison { mut survey, statuses, reference, asked } = comparison;
-        if let Some(hash) = survey.hashes.get(&reference.member_id).copied() {
-            survey.mix_in(&statuses, &reference, hash);
+        let Comparison { mut poll, statuses, reference, asked } = comparison;
+        if let Some(hash) = poll.hashes.get(&reference.member_id).copied() {
+            poll.mix_in(&statuses, &reference, hash);
         }
 
-        let count = |hash: &u32| survey.hashes.values().filter(|other| *other == hash).count();
-        let most = survey.hashes.values().map(count).max().unwrap_or(0);
-        let is_conclusive = survey.hashes.len() == asked;
+        let count = |hash: &u32| poll.hashes.values().filter(|other| *other == hash).count();
+        let most = poll.hashes.values().map(count).max().unwrap_or(0);
+        let is_conclusive = poll.hashes.len() == asked;
         if most < 2 {
             return is_conclusive;
         }
 
-        for (id, hash) in &survey.hashes {
+        for (id, hash) in &poll.hashes {
             if count(hash) == most {
                 self.contradicted.remove(id);
                 self.confirmed.insert(*id);
             } else if self.contradicted.insert(*id) {
                 self.confirmed.remove(id);
                 log::error!(
-                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = survey.revision, see = "docs/recovery.md";
+                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = poll.revision, see = "docs/recovery.md";
                     "the other members contradict the data of this peer; not copying it"
                 );
             }

@@ -5,7 +5,7 @@
 //!
 //! The operator has chosen the restored data, so no such cluster may overwrite it. Each start checks the peers again.
 
-use crate::{Context, Outputs, Response, clones, status, survey};
+use crate::{Context, Outputs, Response, members, status};
 use member::{Fault, Member};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ impl Seat {
     pub fn advance(&mut self, cx: &Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
         if !self.used_at.is_empty() {
             return Err(Fault::RestoredBesideOthers {
-                peers: survey::names(self.used_at.clone(), cx.member),
+                peers: members::names(self.used_at.clone(), cx.member),
             });
         }
 
@@ -41,7 +41,7 @@ impl Seat {
 
         for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
             if !self.unused_at.contains(&peer.id) && self.pending.values().all(|id| *id != peer.id) {
-                let token = status::get(&peer.peer_urls, clones::MEMBERS_PATH, request_timeout_ms, cx, out);
+                let token = status::get(&peer.peer_urls, members::MEMBERS_PATH, request_timeout_ms, cx, out);
                 self.pending.insert(token, peer.id);
             }
         }
@@ -51,7 +51,7 @@ impl Seat {
     pub fn on_response(&mut self, token: u64, response: &Response, member: &Member) {
         let Some(peer) = self.pending.remove(&token) else { return };
         let member::Settings { cluster_id, member_id, .. } = *member.settings();
-        if let Some(own) = clones::listed(response, cluster_id, member_id) {
+        if let Some(own) = members::listed(response, cluster_id, member_id) {
             let peers = if own.client_urls.is_empty() { &mut self.unused_at } else { &mut self.used_at };
             peers.insert(peer);
         }

@@ -7,10 +7,10 @@
 //! agrees on another hash, and until a majority has its own. That repairs nothing, because the majority can share one mistake.
 //! No alarm is raised, so writes go on.
 
+use super::peer_hashes::{self, HashPoll, RequestOptions};
 use crate::{
-    Context, Event, Outputs, Response,
+    Context, Event, Outputs, Response, members,
     status::{self, Process},
-    survey::{self, Patience, Survey},
 };
 use member::{
     Member,
@@ -44,7 +44,7 @@ struct Round {
     statuses: BTreeMap<u64, Status>,
     /// The round says nothing about a database that has arrived since.
     snapshots_installed: u64,
-    survey: Option<Survey>,
+    poll: Option<HashPoll>,
     hashing_since_ms: u64,
     own_hash: Option<u32>,
 }
@@ -60,15 +60,7 @@ impl Round {
 
         let statuses = [(own.member_id, own.clone())].into();
         let snapshots_installed = cx.member.snapshots_installed();
-        Round {
-            own,
-            pending,
-            statuses,
-            snapshots_installed,
-            survey: None,
-            hashing_since_ms: 0,
-            own_hash: None,
-        }
+        Round { own, pending, statuses, snapshots_installed, poll: None, hashing_since_ms: 0, own_hash: None }
     }
 
     fn on_status(&mut self, peer: u64, response: &Response) {
@@ -84,7 +76,7 @@ impl Round {
         let mut revisions: Vec<i64> = state.members().voters().map(|voter| reached(voter.id)).collect();
         revisions.sort_unstable_by(|a, b| b.cmp(a));
         let common =
-            revisions.get(survey::quorum(member) - 1).map(|revision| self.own.revision.min(*revision));
+            revisions.get(members::quorum(member) - 1).map(|revision| self.own.revision.min(*revision));
 
         let can_hash =
             |revision: &i64| *revision > state.mvcc().compact_revision() && *revision <= state.revision();
@@ -98,30 +90,31 @@ impl Round {
         let compact_revision = cx.member.state().mvcc().compact_revision();
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != self.own.member_id);
         let peers = peers.map(|peer| (peer.id, &peer.peer_urls[..]));
-        let survey = Survey::start(peers, revision, compact_revision, Patience::resting(cx.member), cx, out);
+        let poll =
+            HashPoll::start(peers, revision, compact_revision, RequestOptions::resting(cx.member), cx, out);
 
-        let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(survey.asked_revision()) else {
+        let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(poll.asked_revision()) else {
             return false;
         };
         cx.jobs.reads.push(ReadJob::HashKv { tag: TAG, work, pace: Pace::Resting });
         self.hashing_since_ms = cx.now_ms;
-        self.survey = Some(survey);
+        self.poll = Some(poll);
         true
     }
 
     /// Drops the differing hashes that a running compaction can explain. If no key is left, a hash includes the rows
     /// that the compaction has yet to delete.
-    fn drop_unsettled(&self, survey: &mut Survey, own_hash: u32) {
+    fn drop_unsettled(&self, poll: &mut HashPoll, own_hash: u32) {
         let is_compacting =
             |id| self.own.is_compacting || self.statuses.get(&id).is_some_and(|peer| peer.is_compacting);
-        let count = survey.hashes.len();
-        survey.hashes.retain(|id, hash| *hash == own_hash || !is_compacting(*id));
-        survey.has_gaps |= survey.hashes.len() < count;
+        let count = poll.hashes.len();
+        poll.hashes.retain(|id, hash| *hash == own_hash || !is_compacting(*id));
+        poll.has_gaps |= poll.hashes.len() < count;
     }
 }
 
 #[derive(Debug)]
-pub struct HashCheck {
+pub struct SelfCheck {
     interval_ms: u64,
     /// `None` until the first tick.
     next_round_ms: Option<u64>,
@@ -134,16 +127,16 @@ pub struct HashCheck {
     /// The suspects whose hash before that differed too.
     differing: BTreeSet<u64>,
     /// True if a majority agreed on another hash than this member's in the last round.
-    was_outvoted: bool,
+    was_minority: bool,
     is_outvoted: bool,
     /// The snapshots that the member had installed at the last tick.
     snapshots_installed: u64,
 }
 
-impl HashCheck {
+impl SelfCheck {
     /// A member that was outvoted in its last run still is, and compares at once.
-    pub fn new(interval_ms: u64, is_outvoted: bool) -> HashCheck {
-        HashCheck {
+    pub fn new(interval_ms: u64, is_outvoted: bool) -> SelfCheck {
+        SelfCheck {
             interval_ms,
             next_round_ms: is_outvoted.then_some(0),
             round: None,
@@ -151,7 +144,7 @@ impl HashCheck {
             busy_ms: 0,
             suspects: BTreeSet::new(),
             differing: BTreeSet::new(),
-            was_outvoted: false,
+            was_minority: false,
             is_outvoted,
             snapshots_installed: 0,
         }
@@ -183,7 +176,7 @@ impl HashCheck {
         let installed = cx.member.snapshots_installed();
         if self.snapshots_installed != installed {
             self.snapshots_installed = installed;
-            self.was_outvoted = false;
+            self.was_minority = false;
             self.set_outvoted(false, out);
             self.compare_by(cx.now_ms + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
         }
@@ -194,18 +187,18 @@ impl HashCheck {
             None if is_due && has_work && cx.member.is_published() => {
                 self.round = Some(Round::start(process, cx, out));
             }
-            Some(round @ Round { survey: None, .. }) if round.pending.is_empty() => {
+            Some(round @ Round { poll: None, .. }) if round.pending.is_empty() => {
                 let has_started = round.start_hashing(cx, out);
                 if !has_started {
                     self.round = None;
                     self.plan_next_round(true, cx);
                 }
             }
-            Some(Round { own_hash: Some(own_hash), survey, .. }) => {
-                if let Some(survey) = survey.take_if(|survey| survey.is_complete()) {
+            Some(Round { own_hash: Some(own_hash), poll, .. }) => {
+                if let Some(poll) = poll.take_if(|poll| poll.is_complete()) {
                     let own_hash = *own_hash;
                     let round = self.round.take().expect("matched above");
-                    self.conclude(&round, survey, own_hash, cx, out);
+                    self.conclude(&round, poll, own_hash, cx, out);
                 }
             }
             _ => {}
@@ -220,8 +213,8 @@ impl HashCheck {
         let Some(round) = &mut self.round else { return };
         if let Some(peer) = round.pending.remove(&token) {
             round.on_status(peer, response);
-        } else if let Some(survey) = &mut round.survey {
-            survey.on_response(token, response);
+        } else if let Some(poll) = &mut round.poll {
+            poll.on_response(token, response);
         }
     }
 
@@ -230,14 +223,14 @@ impl HashCheck {
             round.own_hash = Some(hash.hash);
             // Half of the time was rest. The limit keeps a stall of the process from postponing the next round for long.
             self.busy_ms +=
-                ((cx.now_ms - round.hashing_since_ms) / 2).min(survey::slowest_hash_ms(cx.member));
+                ((cx.now_ms - round.hashing_since_ms) / 2).min(peer_hashes::slowest_hash_ms(cx.member));
         }
     }
 
     fn conclude(
         &mut self,
         round: &Round,
-        mut survey: Survey,
+        mut poll: HashPoll,
         own_hash: u32,
         cx: &Context<'_>,
         out: &mut Outputs,
@@ -249,37 +242,37 @@ impl HashCheck {
             return;
         }
 
-        round.drop_unsettled(&mut survey, own_hash);
-        survey.mix_in(&round.statuses, &round.own, own_hash);
-        self.record(&survey, own_hash, cx.member);
+        round.drop_unsettled(&mut poll, own_hash);
+        poll.mix_in(&round.statuses, &round.own, own_hash);
+        self.record(&poll, own_hash, cx.member);
 
-        let compared = survey.hashes.len();
-        survey.hashes.insert(round.own.member_id, own_hash);
-        let majority = survey.majority_hash(cx.member);
+        let compared = poll.hashes.len();
+        poll.hashes.insert(round.own.member_id, own_hash);
+        let majority = poll.majority_hash(cx.member);
         let is_undecided = majority.is_none() && !self.differing.is_empty();
         out.events.push(Event::HashesCompared { compared, differing: self.differing.len(), is_undecided });
 
         let is_minority = majority.is_some_and(|hash| hash != own_hash);
-        let is_confirmed = is_minority && self.was_outvoted;
-        let needs_confirmation = is_minority && !self.was_outvoted;
+        let is_confirmed = is_minority && self.was_minority;
+        let needs_confirmation = is_minority && !self.was_minority;
         let stays_outvoted = self.is_outvoted && majority != Some(own_hash);
-        self.was_outvoted = is_minority;
+        self.was_minority = is_minority;
         self.set_outvoted(is_confirmed || stays_outvoted, out);
-        self.plan_next_round(survey.has_gaps || needs_confirmation, cx);
+        self.plan_next_round(poll.has_gaps || needs_confirmation, cx);
 
-        let differing = survey.hashes.keys().copied().filter(|id| self.differing.contains(id));
-        let peers = survey::names(differing, cx.member);
+        let differing = poll.hashes.keys().copied().filter(|id| self.differing.contains(id));
+        let peers = members::names(differing, cx.member);
         if !peers.is_empty() {
             log::error!(
-                peers, revision = survey.revision, "compact-revision" = survey.compact_revision, hash = own_hash,
+                peers, revision = poll.revision, "compact-revision" = poll.compact_revision, hash = own_hash,
                 action = "every member keeps its data; `quorate doctor --compare` shows which keys differ, and how to keep either side",
                 see = "docs/recovery.md"; "this member's keys differ from a peer's"
             );
         }
     }
 
-    fn record(&mut self, survey: &Survey, own_hash: u32, member: &Member) {
-        for (&peer, &hash) in &survey.hashes {
+    fn record(&mut self, poll: &HashPoll, own_hash: u32, member: &Member) {
+        for (&peer, &hash) in &poll.hashes {
             if hash == own_hash {
                 self.suspects.remove(&peer);
             } else if !self.suspects.insert(peer) {

@@ -6,10 +6,8 @@ mod rounds;
 
 pub use rounds::Intervals;
 
-use crate::{
-    Context, Outputs, Response, TOKENS,
-    survey::{self, Patience},
-};
+use super::peer_hashes::{HashRequests, RequestOptions};
+use crate::{Context, Outputs, Response, TOKENS};
 use member::{
     Member,
     reader::{Pace, ReadJob},
@@ -17,7 +15,7 @@ use member::{
 use mvcc::{HashJob, HashKv};
 use notation::hex;
 use rounds::{Kind, NOBODY, PeerHashes, Query, Rounds, Step};
-use std::{collections::BTreeMap, mem};
+use std::mem;
 
 /// Identifies a check's linearizable read and its hash job.
 pub const TOKEN: u64 = TOKENS[2];
@@ -27,17 +25,14 @@ const HASH_TIMEOUT_MS: u64 = 30_000;
 #[derive(Debug)]
 pub struct CorruptionCheck {
     rounds: Rounds,
-    /// The revision at which the peers were last asked for their hashes.
-    revision: i64,
-    /// The peers that have not responded, by the token of their request.
-    pending: BTreeMap<u64, u64>,
+    requests: HashRequests,
     hashes: PeerHashes,
 }
 
 impl CorruptionCheck {
     pub fn new(intervals: Intervals, member: &Member, now_ms: u64) -> CorruptionCheck {
         let rounds = Rounds::new(member.settings().member_id, intervals, now_ms);
-        CorruptionCheck { rounds, revision: 0, pending: BTreeMap::new(), hashes: PeerHashes::new() }
+        CorruptionCheck { rounds, requests: HashRequests::default(), hashes: PeerHashes::new() }
     }
 
     /// Starts a check if one is due.
@@ -55,9 +50,9 @@ impl CorruptionCheck {
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>, out: &mut Outputs) {
-        let Some(peer) = self.pending.remove(&token) else { return };
-        self.hashes.insert(peer, survey::parse(response, self.revision));
-        if self.pending.is_empty() {
+        let Some((peer, hash)) = self.requests.on_response(token, response) else { return };
+        self.hashes.insert(peer, hash);
+        if self.requests.is_complete() {
             let step = self.rounds.peer_hashes(mem::take(&mut self.hashes));
             self.advance(step, cx, out);
         }
@@ -102,15 +97,12 @@ impl CorruptionCheck {
     fn ask_peers(&mut self, revision: i64, cx: &Context<'_>, out: &mut Outputs) {
         let own = cx.member.settings().member_id;
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != own);
-        self.pending = peers
-            .map(|peer| {
-                (survey::ask(&peer.peer_urls, revision, Patience::prompt(HASH_TIMEOUT_MS), cx, out), peer.id)
-            })
-            .collect();
-        self.revision = revision;
+        let peers = peers.map(|peer| (peer.id, &peer.peer_urls[..]));
+        self.requests = HashRequests::send(peers, revision, RequestOptions::prompt(HASH_TIMEOUT_MS), cx, out);
         self.hashes.clear();
+
         // The last peer may have been removed since the check started.
-        if self.pending.is_empty() {
+        if self.requests.is_complete() {
             self.rounds.give_up();
         }
     }

@@ -4,6 +4,7 @@
 //! input to fetch next, or ends the round and lists the members that need a CORRUPT alarm. The rules and their order
 //! follow etcd's corruption monitor.
 
+use crate::hash_checks::peer_hashes::majority;
 use mvcc::{CompactionHash, HashKv};
 use std::collections::BTreeMap;
 
@@ -190,11 +191,8 @@ impl Rounds {
             .collect();
 
         if comparable.iter().any(|(_, hash)| *hash != own.hash) {
-            let mut holders: BTreeMap<u32, Vec<u64>> = BTreeMap::from([(own.hash, vec![self.own])]);
-            for (id, hash) in comparable {
-                holders.entry(hash).or_default().push(id);
-            }
-            return over(minority(&holders, peers.len() + 1));
+            let all = [(self.own, own.hash)].into_iter().chain(comparable).collect();
+            return over(minority(all, peers.len() + 1));
         }
 
         if comparable.len() == peers.len() {
@@ -233,11 +231,13 @@ fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) 
 }
 
 /// Returns the members whose hash differs from the majority's, or [`NOBODY`] if there is no majority.
-fn minority(holders: &BTreeMap<u32, Vec<u64>>, members: usize) -> Vec<u64> {
-    let Some((right, _)) = holders.iter().find(|(_, ids)| ids.len() > members / 2) else {
-        return vec![NOBODY];
-    };
-    holders.iter().filter(|(hash, _)| *hash != right).flat_map(|(_, ids)| ids.clone()).collect()
+/// `reported` has member IDs, each with its hash. The result is grouped by hash.
+fn minority(mut reported: Vec<(u64, u32)>, members: usize) -> Vec<u64> {
+    let hashes: Vec<u32> = reported.iter().map(|(_, hash)| *hash).collect();
+    let Some(right) = majority(&hashes, members / 2 + 1) else { return vec![NOBODY] };
+
+    reported.sort_by_key(|(_, hash)| *hash);
+    reported.into_iter().filter(|(_, hash)| *hash != right).map(|(id, _)| id).collect()
 }
 
 #[cfg(test)]

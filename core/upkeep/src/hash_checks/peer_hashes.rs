@@ -2,7 +2,7 @@
 //!
 //! Two hashes are comparable only at equal revision and compact revision.
 
-use crate::{Context, Outputs, Response, status};
+use crate::{Context, Outputs, Response, members::quorum, status};
 use call::peer::HashKvResponse;
 use member::Member;
 use messages::process::Status;
@@ -25,20 +25,20 @@ pub fn timeout_for_ms(database_bytes: u64, member: &Member) -> u64 {
     member.settings().request_timeout_ms + database_bytes / HASHED_BYTES_PER_MS_MIN
 }
 
-/// How long a request for a hash waits, and whether the peer may rest meanwhile.
+/// How long a request for a hash waits, and whether the peer may pause between the slices of its work.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct RequestOptions {
     timeout_ms: u64,
     rests: bool,
 }
 
-impl Patience {
-    pub fn prompt(timeout_ms: u64) -> Patience {
-        Patience { timeout_ms, rests: false }
+impl RequestOptions {
+    pub fn prompt(timeout_ms: u64) -> RequestOptions {
+        RequestOptions { timeout_ms, rests: false }
     }
 
-    pub fn resting(member: &Member) -> Patience {
-        Patience { timeout_ms: timeout_ms(member) + slowest_hash_ms(member), rests: true }
+    pub fn resting(member: &Member) -> RequestOptions {
+        RequestOptions { timeout_ms: timeout_ms(member) + slowest_hash_ms(member), rests: true }
     }
 }
 
@@ -48,8 +48,14 @@ pub fn slowest_hash_ms(member: &Member) -> u64 {
 }
 
 /// Asks for the hash at `revision`, or at the peer's current revision if that is 0. Returns the request's token.
-pub fn ask(urls: &[String], revision: i64, patience: Patience, cx: &Context<'_>, out: &mut Outputs) -> u64 {
-    let Patience { timeout_ms, rests } = patience;
+pub fn ask(
+    urls: &[String],
+    revision: i64,
+    options: RequestOptions,
+    cx: &Context<'_>,
+    out: &mut Outputs,
+) -> u64 {
+    let RequestOptions { timeout_ms, rests } = options;
     let body = format!(r#"{{"revision":{revision},"rests":{rests}}}"#);
     status::get_with_body(urls, "/members/hashkv", body, timeout_ms, cx, out)
 }
@@ -62,62 +68,80 @@ pub fn parse(response: &Response, revision: i64) -> Option<HashKv> {
     Some(HashKv { hash, hash_revision, compact_revision, current_revision: header.revision })
 }
 
-/// The number of voters that form a majority.
-pub fn quorum(member: &Member) -> usize {
-    member.state().members().voters().count() / 2 + 1
+/// Returns the hash that occurs at least `quorum` times.
+pub fn majority(hashes: &[u32], quorum: usize) -> Option<u32> {
+    hashes.iter().copied().find(|hash| hashes.iter().filter(|other| *other == hash).count() >= quorum)
 }
 
-/// Names members for a log line.
-pub fn names(ids: impl IntoIterator<Item = u64>, member: &Member) -> String {
-    let name = |id| member.state().members().get(id).map_or(notation::hex(id), |peer| peer.name_or_id());
-    ids.into_iter().map(name).collect::<Vec<_>>().join(", ")
-}
-
-/// The hashes of several peers at one revision.
-#[derive(Debug)]
-pub struct Survey {
-    pub revision: i64,
-    pub compact_revision: i64,
+/// The requests to several peers for their hashes at one revision.
+#[derive(Debug, Default)]
+pub struct HashRequests {
+    revision: i64,
     /// The peers that have not responded, by the token of their request.
     pending: BTreeMap<u64, u64>,
+}
+
+impl HashRequests {
+    /// Asks the members with these IDs and peer URLs.
+    pub fn send<'a>(
+        peers: impl Iterator<Item = (u64, &'a [String])>,
+        revision: i64,
+        options: RequestOptions,
+        cx: &Context<'_>,
+        out: &mut Outputs,
+    ) -> HashRequests {
+        let pending = peers.map(|(id, urls)| (ask(urls, revision, options, cx, out), id)).collect();
+        HashRequests { revision, pending }
+    }
+
+    /// If the response belongs to one of these requests, returns the peer's ID and the hash, if it has sent one.
+    pub fn on_response(&mut self, token: u64, response: &Response) -> Option<(u64, Option<HashKv>)> {
+        let peer = self.pending.remove(&token)?;
+        Some((peer, parse(response, self.revision)))
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.pending.is_empty()
+    }
+}
+
+/// The comparable hashes of several peers at one revision.
+#[derive(Debug)]
+pub struct HashPoll {
+    pub revision: i64,
+    pub compact_revision: i64,
+    requests: HashRequests,
     /// The comparable hashes, by member ID.
     pub hashes: BTreeMap<u64, u32>,
     /// True if a peer has responded without a comparable hash.
     pub has_gaps: bool,
 }
 
-impl Survey {
+impl HashPoll {
     /// Asks the members with these IDs and peer URLs.
     pub fn start<'a>(
         peers: impl Iterator<Item = (u64, &'a [String])>,
         revision: i64,
         compact_revision: i64,
-        patience: Patience,
+        options: RequestOptions,
         cx: &Context<'_>,
         out: &mut Outputs,
-    ) -> Survey {
-        let mut survey = Survey {
-            revision,
-            compact_revision,
-            pending: BTreeMap::new(),
-            hashes: BTreeMap::new(),
-            has_gaps: false,
-        };
-        for (id, urls) in peers {
-            survey.pending.insert(ask(urls, survey.asked_revision(), patience, cx, out), id);
-        }
-        survey
+    ) -> HashPoll {
+        // For the revision of a compaction, a member would return that compaction's own hash, which has the previous
+        // compact revision.
+        let asked_revision = if revision == compact_revision { 0 } else { revision };
+        let requests = HashRequests::send(peers, asked_revision, options, cx, out);
+        HashPoll { revision, compact_revision, requests, hashes: BTreeMap::new(), has_gaps: false }
     }
 
-    /// The revision to name in a request. For the revision of a compaction, a member would return that compaction's own
-    /// hash, which has the previous compact revision.
+    /// The revision that the requests name; 0 stands for the current one.
     pub fn asked_revision(&self) -> i64 {
-        if self.revision == self.compact_revision { 0 } else { self.revision }
+        self.requests.revision
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
-        let Some(peer) = self.pending.remove(&token) else { return };
-        match parse(response, self.asked_revision()) {
+        let Some((peer, hash)) = self.requests.on_response(token, response) else { return };
+        match hash {
             Some(hash)
                 if (hash.hash_revision, hash.compact_revision) == (self.revision, self.compact_revision) =>
             {
@@ -128,7 +152,7 @@ impl Survey {
     }
 
     pub fn is_complete(&self) -> bool {
-        self.pending.is_empty()
+        self.requests.is_complete()
     }
 
     /// Changes the hash of a peer that had applied the same entries as `reference`, but with another result. The hashes
@@ -156,9 +180,6 @@ impl Survey {
     pub fn majority_hash(&self, member: &Member) -> Option<u32> {
         let voters = member.state().members().voters();
         let hashes: Vec<u32> = voters.filter_map(|voter| self.hashes.get(&voter.id).copied()).collect();
-        hashes
-            .iter()
-            .copied()
-            .find(|hash| hashes.iter().filter(|other| *other == hash).count() >= quorum(member))
+        majority(&hashes, quorum(member))
     }
 }
