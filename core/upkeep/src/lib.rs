@@ -2,13 +2,13 @@
 //! [`Upkeep`] passes the server's inputs to them.
 //!
 //! A policy that finds damage returns a [`Fault`] whose cause says so. The driver then starts the repair.
+//! The module `identity` lists all other cases in which a member stops or gives up its data because of who it is.
 
-mod clones;
 mod context;
-mod copies;
 mod go_checks;
 mod handover;
 mod hash_checks;
+mod identity;
 mod late_leader;
 mod members;
 pub mod repair;
@@ -16,7 +16,6 @@ mod restored;
 mod scrub;
 mod space;
 mod status;
-mod strangers;
 
 pub use context::{Context, Outputs, Response};
 pub use handover::{Handover, Reason};
@@ -26,13 +25,12 @@ pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usa
 pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
-use clones::{CloneCheck, Relay};
-use copies::CopyCheck;
 use go_checks::GoChecks;
 use hash_checks::{
     corruption::{self, CorruptionCheck},
     self_check::{self, SelfCheck},
 };
+use identity::{Identity, Verdict};
 use late_leader::LateLeader;
 use member::{Fault, Member};
 use messages::{apply_checks::Choice, process::Status};
@@ -41,7 +39,6 @@ use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
-use strangers::Strangers;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
 pub const TOKENS: [u64; 3] = [(1 << 63) + 1, (1 << 63) + 2, (1 << 63) + 3];
@@ -89,10 +86,7 @@ pub enum Event {
 #[derive(Debug)]
 pub struct Upkeep {
     process: Process,
-    clones: CloneCheck,
-    copies: CopyCheck,
-    relay: Relay,
-    strangers: Strangers,
+    identity: Identity,
     go_checks: GoChecks,
     corruption: CorruptionCheck,
     hashes: Option<SelfCheck>,
@@ -121,11 +115,8 @@ impl Upkeep {
         let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
 
         Upkeep {
-            strangers: Strangers::new(&config.process, member, now_ms),
+            identity: Identity::new(&config.process, member, now_ms),
             process: config.process,
-            clones: CloneCheck::new(member),
-            relay: Relay::default(),
-            copies: CopyCheck::default(),
             go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, is_outvoted)),
@@ -162,10 +153,9 @@ impl Upkeep {
         }
 
         if let Some(urls) = self.repair.as_ref().and_then(|repair| repair.registered_urls(cx.member)) {
-            self.clones.set_reported_urls(urls);
+            self.identity.clones.set_reported_urls(urls);
         }
-        self.copies.tick(&self.process, cx, &mut self.out)?;
-        self.clones.tick(&self.process, cx, &mut self.out);
+        self.identity.check_member(&self.process, cx, &mut self.out)?;
 
         self.support.tick(cx);
         self.go_checks.tick(&self.process, cx, &mut self.out);
@@ -173,7 +163,8 @@ impl Upkeep {
 
         if let Some(repair) = &mut self.repair {
             // A clone is always behind its original, and must not take that for damage.
-            let is_paused = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
+            let is_paused =
+                self.needs_restart || self.identity.verdict(&self.process, cx.member) != Verdict::Genuine;
             let progress = if is_paused { None } else { repair.tick(cx, &mut self.out)? };
             self.needs_restart |=
                 matches!(progress, Some(Progress::Admitted(..) | Progress::ReadAgain { .. }));
@@ -193,7 +184,7 @@ impl Upkeep {
         {
             hashes.tick(&self.process, cx, &mut self.out);
         }
-        self.strangers.tick(&self.process, cx, &mut self.out);
+        self.identity.unknown_callers.tick(&self.process, cx, &mut self.out);
         self.late_leader.tick(cx, &mut self.out);
         self.scrub.tick(cx);
         self.handover.tick(cx.member, self.space.disks().is_about_to_fill(), self.is_outvoted());
@@ -202,7 +193,7 @@ impl Upkeep {
 
     /// False while the member's data may be wrong. The member then accepts no clients.
     pub fn may_serve(&self) -> bool {
-        self.restored.is_none() && self.repair.is_none() && self.strangers.may_serve()
+        self.restored.is_none() && self.repair.is_none() && self.identity.unknown_callers.may_serve()
     }
 
     /// The repair of this member, while it lasts.
@@ -227,7 +218,7 @@ impl Upkeep {
     #[inline]
     pub fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
         self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now_ms))
-            && self.restored.as_ref().is_none_or(|restored| restored.hears(message.from(), member))
+            && self.restored.as_ref().is_none_or(|restored| restored.accepts_from(message.from(), member))
     }
 
     /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries, or
@@ -238,7 +229,9 @@ impl Upkeep {
             return Err(Fault::OtherHistory(conflict));
         }
 
-        if !member.consensus().node().has_lost_entries() || self.clones.is_undecided(&self.process, member) {
+        if !member.consensus().node().has_lost_entries()
+            || self.identity.verdict(&self.process, member) != Verdict::Genuine
+        {
             return Ok(());
         }
         // The entries that list this member's URLs for the clone check may be unapplied yet.
@@ -256,28 +249,28 @@ impl Upkeep {
     /// True while another process may be this member. Raft and the caretaker must stand still then.
     #[inline]
     pub fn is_suspended(&self, member: &Member) -> bool {
-        self.clones.is_suspect(&self.process, member)
+        self.identity.verdict(&self.process, member).suspends_raft()
     }
 
     /// True once another process is known to be this member.
     pub fn is_clone(&self) -> bool {
-        self.clones.is_clone()
+        self.identity.clones.is_clone()
     }
 
     /// True once this member is known to have founded a cluster beside the one that counts on it.
     #[inline]
     pub fn is_stray(&self) -> bool {
-        self.strangers.is_stray()
+        self.identity.unknown_callers.is_stray()
     }
 
     /// Takes note of a caller that has this cluster's ID, and is no member.
     pub fn on_stranger(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
-        self.strangers.on_call(id, urls, now_ms);
+        self.identity.unknown_callers.on_call(id, urls, now_ms);
     }
 
     /// The number of such callers that keep calling.
     pub fn strangers(&self) -> usize {
-        self.strangers.reported()
+        self.identity.unknown_callers.reported()
     }
 
     /// True while a majority is known to have other data than this member.
@@ -305,7 +298,7 @@ impl Upkeep {
 
     /// Takes note of any request on the peer port.
     pub fn observe_request(&mut self, request: &HttpRequest) {
-        self.clones.observe(request);
+        self.identity.clones.observe(request);
     }
 
     /// Answers a request for [`messages::process::PATH`].
@@ -317,7 +310,7 @@ impl Upkeep {
 
     /// Takes a request for [`messages::process::SIGHTING_PATH`]. Its response appears in [`Upkeep::outputs`].
     pub fn on_sighting_request(&mut self, id: peer::RequestId, request: &HttpRequest, cx: &Context<'_>) {
-        self.relay.on_request(id, request, cx, &mut self.out);
+        self.identity.relay.on_request(id, request, cx, &mut self.out);
     }
 
     /// Answers a request for [`repair::PATH`].
@@ -329,10 +322,7 @@ impl Upkeep {
 
     /// Passes a peer's response to all policies. Each ignores the responses to the requests of the others.
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
-        self.clones.on_response(token, response, &self.process, cx, &mut self.out);
-        self.copies.on_response(token, response, &self.process, cx);
-        self.relay.on_response(token, response, &mut self.out);
-        self.strangers.on_response(token, response, &self.process, cx, &mut self.out);
+        self.identity.on_response(token, response, &self.process, cx, &mut self.out);
         self.late_leader.on_response(token, response, cx);
         self.go_checks.on_response(token, response, cx, &mut self.out);
         self.corruption.on_response(token, response, cx, &mut self.out);

@@ -2,7 +2,7 @@
 //!
 //! A restore gives a member the IDs of its flags and a log that ends in a snapshot of term 1. Raft therefore cannot tell
 //! members that were restored from different backups apart. Nor does it notice a cluster with those IDs that was not restored;
-//! [`seat`] does, before the member takes anything from it.
+//! [`PriorRunCheck`] does, before the member takes anything from it.
 //!
 //! After that the member takes part in raft, because only applying the log shows a difference. It logs no snapshot of its
 //! own, so a restart repeats the check. If a majority differs, it exits, and keeps its data.
@@ -11,11 +11,10 @@
 //! *current* hash is also this member's at that revision, and the revision is at least this member's after catching up.
 //! Two backups can also differ only in leases or users, so a peer that reports its [`Counts`] must agree on those too.
 
-mod seat;
-
 use crate::{
     Context, Outputs, Response,
     hash_checks::peer_hashes::{self, RequestOptions},
+    identity::PriorRunCheck,
     members, status,
 };
 use call::peer::RequestError;
@@ -25,7 +24,6 @@ use member::{
 };
 use messages::process::{Counts, Status};
 use mvcc::{HashJob, HashKv};
-use seat::Seat;
 use std::collections::BTreeMap;
 
 /// Identifies the reader job that computes this member's hash, and its linearizable read.
@@ -196,7 +194,7 @@ pub struct RestoreCheck {
     peers: BTreeMap<u64, Peer>,
     local: Local,
     caught_up: Option<CaughtUp>,
-    seat: Seat,
+    prior_run: PriorRunCheck,
     next_report_ms: u64,
 }
 
@@ -215,14 +213,14 @@ impl RestoreCheck {
     }
 
     /// Returns false if raft must get no message from this peer.
-    pub fn hears(&self, id: u64, member: &Member) -> bool {
-        !member.is_as_restored() || self.seat.hears(id, member)
+    pub fn accepts_from(&self, id: u64, member: &Member) -> bool {
+        !member.is_as_restored() || self.prior_run.accepts_from(id, member)
     }
 
     /// Call this in every turn, after entries were applied. Returns true once the member may serve.
     pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
         if cx.member.is_as_restored() {
-            self.seat.advance(cx, out)?;
+            self.prior_run.advance(cx, out)?;
         }
         if cx.now_ms >= self.next_report_ms {
             self.next_report_ms = cx.now_ms + REPORT_TIMEOUTS * cx.member.settings().election_ms;
@@ -273,7 +271,7 @@ impl RestoreCheck {
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
-        self.seat.on_response(token, response, cx.member);
+        self.prior_run.on_response(token, response, cx.member);
         if let Some(peer) = self.peers.values_mut().find(|peer| peer.status_token == Some(token)) {
             peer.status_token = None;
             peer.status = status::parse(response);

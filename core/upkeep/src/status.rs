@@ -31,8 +31,13 @@ pub struct Process {
 }
 
 impl Process {
-    /// True if both processes run under `auto`, with different tokens.
-    pub(crate) fn has_other_token(&self, other: &Status) -> bool {
+    /// True if this process advertises other peer URLs than those that the cluster has registered for it.
+    pub(crate) fn has_moved(&self, registered: &[String]) -> bool {
+        !self.peer_urls.is_empty() && self.peer_urls != registered
+    }
+
+    /// True if both processes run under `auto`, with different cluster tokens.
+    pub(crate) fn has_other_cluster_token(&self, other: &Status) -> bool {
         self.token_digest.zip(other.token_digest).is_some_and(|(own, other)| own != other)
     }
 }

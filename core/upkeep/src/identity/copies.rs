@@ -1,10 +1,10 @@
-//! Stops a member under `auto` that has both a new address and another token than its cluster, as after volumes were
+//! Stops a member under `auto` that has both a new address and another cluster token than its cluster, as after volumes were
 //! restored into another namespace. It is no clone, which would give up its data, and it has not merely moved.
 //!
 //! The original's transport refuses such a caller, so the answer need not come before raft's first message.
 
 use crate::{
-    Context, Outputs, Response, clones,
+    Context, Outputs, Response,
     status::{self, Process},
 };
 use member::Fault;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct CopyCheck {
     /// The registered peer URLs by the token of their request.
     pending: BTreeMap<u64, Vec<String>>,
-    /// The URLs at which the cluster runs with another token.
+    /// The URLs at which the cluster runs with another cluster token.
     original: Option<Vec<String>>,
 }
 
@@ -27,8 +27,7 @@ impl CopyCheck {
 
         let members = cx.member.state().members();
         let settings = cx.member.settings();
-        let has_moved =
-            members.get(settings.member_id).is_some_and(|own| clones::has_moved(process, &own.peer_urls));
+        let has_moved = members.get(settings.member_id).is_some_and(|own| process.has_moved(&own.peer_urls));
         if process.is_auto && has_moved && !cx.member.is_published() && self.pending.is_empty() {
             for urls in members.iter().map(|member| member.peer_urls.clone()) {
                 let token = status::get(&urls, PATH, settings.election_ms, cx, out);
@@ -42,7 +41,7 @@ impl CopyCheck {
         if let Some(urls) = self.pending.remove(&token)
             && let Some(status) = status::parse::<Status>(response)
             && status.cluster_id == cx.member.settings().cluster_id
-            && process.has_other_token(&status)
+            && process.has_other_cluster_token(&status)
         {
             self.original = Some(urls);
         }

@@ -21,7 +21,7 @@ const CALLERS_MAX: usize = 16;
 /// Election timeouts after which a silent caller is forgotten. A member calls several times in one.
 const MEMORY_TIMEOUTS: u64 = 3;
 /// Election timeouts after which a caller is reported. A new member may call before this one has heard of it.
-const PATIENT_TIMEOUTS: u64 = 5;
+const GRACE_TIMEOUTS: u64 = 5;
 const REPORT_INTERVAL_MS: u64 = 60_000;
 /// Both Quorate and Go etcd since 3.5 answer this only after a linearizable read.
 const LINEARIZABLE_PATH: &str = "/downgrade/enabled";
@@ -45,7 +45,7 @@ struct Probe {
 }
 
 #[derive(Debug, Default)]
-pub struct Strangers {
+pub struct UnknownCallers {
     callers: BTreeMap<u64, Caller>,
     probe: Option<Probe>,
     reported: usize,
@@ -66,10 +66,10 @@ fn may_be_stray(process: &Process, member: &Member) -> bool {
         && !process.is_auto
 }
 
-impl Strangers {
-    pub fn new(process: &Process, member: &Member, now_ms: u64) -> Strangers {
-        let until_ms = now_ms + PATIENT_TIMEOUTS * member.settings().election_ms;
-        Strangers { waits_until_ms: process.was_stray.then_some(until_ms), ..Strangers::default() }
+impl UnknownCallers {
+    pub fn new(process: &Process, member: &Member, now_ms: u64) -> UnknownCallers {
+        let until_ms = now_ms + GRACE_TIMEOUTS * member.settings().election_ms;
+        UnknownCallers { waits_until_ms: process.was_stray.then_some(until_ms), ..UnknownCallers::default() }
     }
 
     pub fn may_serve(&self) -> bool {
@@ -80,7 +80,7 @@ impl Strangers {
         self.is_stray
     }
 
-    /// The number of strangers that keep calling.
+    /// The number of unknown callers that keep calling.
     pub fn reported(&self) -> usize {
         self.reported
     }
@@ -123,7 +123,7 @@ impl Strangers {
             return;
         }
 
-        let grace_ms = PATIENT_TIMEOUTS * cx.member.settings().election_ms;
+        let grace_ms = GRACE_TIMEOUTS * cx.member.settings().election_ms;
         let lasting = self.callers.iter().filter(|(_, caller)| caller.last_ms - caller.first_ms >= grace_ms);
         let ids: Vec<String> = lasting.map(|(id, _)| hex(*id)).collect();
         self.reported = ids.len();

@@ -8,25 +8,23 @@
 //! process did not serve comes from another process. And among the members of that list, only the member itself does not
 //! know its own ID as a peer's.
 //!
-//! This module asks from the member's own host, and `sightings` from the hosts of its peers.
+//! This module asks from the member's own host, and [`indirect`] from the hosts of its peers.
 
-mod sightings;
+mod indirect;
 
-pub use sightings::Relay;
+pub use indirect::Relay;
 
+use super::verdict::{CheckState, Facts, Verdict, judge};
 use crate::{
     Context, Outputs, Response,
     members::{MEMBERS_PATH, listed},
     status::{self, Process},
 };
 use call::HttpRequest;
+use indirect::IndirectCheck;
 use member::Member;
 use messages::process::Status;
 use notation::hex;
-use sightings::Sightings;
-
-/// Checks in a row that must find another process. They are one heartbeat interval apart.
-const SIGHTINGS_MIN: u32 = 3;
 
 /// Election timeouts between two checks that raise no suspicion. Each check opens a connection.
 const PAUSE_TIMEOUTS: u64 = 10;
@@ -50,7 +48,7 @@ enum Question {
 enum Responder {
     ThisProcess,
     /// Another process with this member's ID and cluster ID.
-    Twin,
+    Duplicate,
     /// There was no response, or it came from another member or cluster.
     Unknown,
 }
@@ -62,7 +60,7 @@ impl Responder {
         match status::parse::<Status>(response) {
             Some(status) if (status.cluster_id, status.member_id) != own => Responder::Unknown,
             Some(status) if status.process == process.number => Responder::ThisProcess,
-            Some(_) => Responder::Twin,
+            Some(_) => Responder::Duplicate,
             None => Responder::Unknown,
         }
     }
@@ -70,45 +68,58 @@ impl Responder {
 
 #[derive(Debug, Default)]
 pub struct CloneCheck {
-    by_peers: Sightings,
+    direct: CheckState,
+    indirect: IndirectCheck,
     /// The registered URLs that the latest check asked.
     urls: Vec<String>,
     /// The registered URLs according to the peers, for a member under repair whose state does not list it.
     reported_urls: Option<Vec<String>>,
     in_flight: Option<(u64, Question)>,
     next_check_ms: u64,
-    has_checked: bool,
     /// True if this process has served a member list since the check asked for one.
     has_served_members: bool,
-    sightings: u32,
     /// Checks in a row that have not found this process, while it advertises other URLs.
     misses: u32,
-    /// True if the other process has another token. This one is then a copy, which keeps its data.
-    has_other_token: bool,
+    /// True if the other process has another cluster token. This one is then a copy, which keeps its data.
+    has_other_cluster_token: bool,
 }
 
 impl CloneCheck {
     pub fn new(member: &Member) -> CloneCheck {
-        CloneCheck { by_peers: Sightings::new(member), ..CloneCheck::default() }
+        CloneCheck { indirect: IndirectCheck::new(member), ..CloneCheck::default() }
     }
 
+    /// The results of the checks, whether or not the member needs those that are pending.
+    #[inline]
+    fn facts(&self) -> Facts {
+        Facts {
+            direct: self.direct,
+            indirect: self.indirect.state,
+            starts_elsewhere: false,
+            has_other_cluster_token: self.has_other_cluster_token,
+        }
+    }
+
+    /// This runs in every turn, so it looks at the membership only while a first check is pending.
+    #[inline]
+    pub fn verdict(&self, process: &Process, member: &Member) -> Verdict {
+        let mut facts = self.facts();
+        if facts.direct == CheckState::Pending {
+            match self.registered_urls(process, member) {
+                Some(urls) => facts.starts_elsewhere = process.has_moved(urls),
+                None => facts.direct = CheckState::Clear,
+            }
+        }
+        if facts.indirect == CheckState::Pending && indirect::is_needed(member) != Some(true) {
+            facts.indirect = CheckState::Clear;
+        }
+
+        judge(facts)
+    }
+
+    /// Only finished checks can prove a clone, so this needs no membership.
     pub fn is_clone(&self) -> bool {
-        self.sightings.max(self.by_peers.twins) >= SIGHTINGS_MIN && !self.has_other_token
-    }
-
-    /// True while another process may be the member. A restart at the registered address does not wait for the first check.
-    pub fn is_suspect(&self, process: &Process, member: &Member) -> bool {
-        self.sightings > 0
-            || self.by_peers.is_suspect(member)
-            || !self.has_checked
-                && self.registered_urls(process, member).is_some_and(|urls| has_moved(process, urls))
-    }
-
-    /// True until a check has found no other process. The member must not take itself for damaged, or begin a repair,
-    /// before that: a copy is always behind its original.
-    pub fn is_undecided(&self, process: &Process, member: &Member) -> bool {
-        self.is_suspect(process, member)
-            || !self.has_checked && self.registered_urls(process, member).is_some()
+        judge(self.facts()) == Verdict::Clone
     }
 
     pub fn set_reported_urls(&mut self, urls: &[String]) {
@@ -126,15 +137,15 @@ impl CloneCheck {
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
-        self.by_peers.tick(cx, out);
+        self.indirect.tick(cx, out);
 
         // A cluster's only member checks its URLs only to warn that they are stale.
         let own = cx.member.state().members().get(cx.member.settings().member_id);
-        let moved_from = own.map(|own| &own.peer_urls[..]).filter(|urls| has_moved(process, urls));
+        let moved_from = own.map(|own| &own.peer_urls[..]).filter(|urls| process.has_moved(urls));
         let Some(urls) = self.registered_urls(process, cx.member).or(moved_from) else {
             // `--force-new-cluster` may have removed the other members since the check began.
             self.in_flight = None;
-            self.sightings = 0;
+            self.direct.forget_duplicates();
             return;
         };
 
@@ -157,13 +168,13 @@ impl CloneCheck {
         cx: &mut Context<'_>,
         out: &mut Outputs,
     ) {
-        let was_suspect = self.is_suspect(process, cx.member);
-        let was_clone = self.is_clone();
-        self.by_peers.on_response(token, response, process, cx);
+        let before = self.verdict(process, cx.member);
+        self.indirect.on_response(token, response, process, cx);
         self.on_own_response(token, response, process, cx, out);
+        let after = self.verdict(process, cx.member);
 
         let member_id = cx.member.settings().member_id;
-        if self.is_clone() && !was_clone {
+        if after == Verdict::Clone && before != Verdict::Clone {
             log::error!(
                 "local-member-id":% = hex(member_id), "registered-peer-urls":serde = self.urls,
                 "advertise-peer-urls":serde = process.peer_urls, see = "docs/errors.md";
@@ -173,7 +184,7 @@ impl CloneCheck {
 
         // A sole voter has skipped the campaign at its start.
         let is_only_voter = || cx.member.state().members().voters().map(|voter| voter.id).eq([member_id]);
-        if was_suspect && !self.is_suspect(process, cx.member) && is_only_voter() {
+        if before.suspends_raft() && !after.suspends_raft() && is_only_voter() {
             cx.member.campaign_once_applied();
         }
     }
@@ -188,7 +199,8 @@ impl CloneCheck {
     ) {
         let Some((_, question)) = self.in_flight.take_if(|(awaited, _)| *awaited == token) else { return };
         let member::Settings { cluster_id, member_id, .. } = *cx.member.settings();
-        self.has_other_token = status::parse(response).is_some_and(|status| process.has_other_token(&status));
+        self.has_other_cluster_token =
+            status::parse(response).is_some_and(|status| process.has_other_cluster_token(&status));
 
         let not_found = response.as_ref().ok().filter(|response| response.status == 404);
         let responder = match question {
@@ -206,7 +218,7 @@ impl CloneCheck {
             Question::Stream
                 if not_found.is_some_and(|refusal| refusal.body.starts_with(b"error sender not found")) =>
             {
-                Responder::Twin
+                Responder::Duplicate
             }
             Question::Members | Question::Stream => Responder::Unknown,
         };
@@ -227,22 +239,22 @@ impl CloneCheck {
     }
 
     fn conclude(&mut self, responder: Responder, process: &Process, cx: &Context<'_>) {
-        let was_suspect = self.is_suspect(process, cx.member);
+        let was_suspect = self.verdict(process, cx.member).suspends_raft();
         let is_alone = self.registered_urls(process, cx.member).is_none();
-        let responder = if is_alone && responder == Responder::Twin { Responder::Unknown } else { responder };
+        let responder =
+            if is_alone && responder == Responder::Duplicate { Responder::Unknown } else { responder };
 
-        self.has_checked = true;
-        self.sightings = if responder == Responder::Twin { self.sightings + 1 } else { 0 };
+        self.direct = self.direct.after(responder == Responder::Duplicate);
 
         let timeouts = match responder {
-            Responder::Twin => 0,
-            Responder::Unknown if was_suspect || has_moved(process, &self.urls) => 1,
+            Responder::Duplicate => 0,
+            Responder::Unknown if was_suspect || process.has_moved(&self.urls) => 1,
             Responder::Unknown | Responder::ThisProcess => PAUSE_TIMEOUTS,
         };
         let settings = cx.member.settings();
         self.next_check_ms = cx.now_ms + timeouts * settings.election_ms;
 
-        let is_missed = responder == Responder::Unknown && has_moved(process, &self.urls);
+        let is_missed = responder == Responder::Unknown && process.has_moved(&self.urls);
         self.misses = if is_missed { self.misses % STALE_REMINDER_CHECKS + 1 } else { 0 };
         // Under `auto` the member registers its new address itself.
         if self.misses == STALE_WARNING_CHECKS && !process.is_auto {
@@ -261,8 +273,4 @@ fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: u64) 
         see = "docs/errors.md";
         "this member's registered peer URLs are stale: it does not answer there"
     );
-}
-
-pub fn has_moved(process: &Process, registered: &[String]) -> bool {
-    !process.peer_urls.is_empty() && process.peer_urls != registered
 }

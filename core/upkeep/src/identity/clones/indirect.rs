@@ -6,6 +6,7 @@
 use super::{PAUSE_TIMEOUTS, Responder};
 use crate::{
     Context, Outputs, Response,
+    identity::verdict::CheckState,
     status::{self, Process},
 };
 use call::{HttpRequest, HttpResponse, http, peer::RequestId};
@@ -20,14 +21,12 @@ use std::{
 /// Maximum number of questions that a member answers at once. Each peer asks one at a time.
 const QUESTIONS_MAX: usize = 32;
 
-/// This member's questions.
+/// Asks the peers to check this member's URLs.
 #[derive(Debug, Default)]
-pub struct Sightings {
+pub struct IndirectCheck {
     in_flight: BTreeSet<u64>,
     next_ms: u64,
-    has_checked: bool,
-    /// Checks in a row in which a peer has found another process.
-    pub twins: u32,
+    pub state: CheckState,
 }
 
 fn is_name(url: &str) -> bool {
@@ -35,23 +34,18 @@ fn is_name(url: &str) -> bool {
 }
 
 /// Whether the member has peers, and is registered under a name. `None` while its state does not list it.
-fn is_needed(member: &Member) -> Option<bool> {
+pub fn is_needed(member: &Member) -> Option<bool> {
     let members = member.state().members();
     let own = members.get(member.settings().member_id)?;
     Some(members.len() > 1 && own.peer_urls.iter().any(|url| is_name(url)))
 }
 
-impl Sightings {
+impl IndirectCheck {
     /// A member that has never taken part in an election does not wait for the first check.
-    pub fn new(member: &Member) -> Sightings {
-        Sightings { has_checked: member.consensus().status().term <= 1, ..Sightings::default() }
-    }
-
-    /// True while another process may be the member. A copy that acknowledged entries before the first check would make
-    /// the original look like a member that has lost them.
-    #[inline]
-    pub fn is_suspect(&self, member: &Member) -> bool {
-        self.twins > 0 || !self.has_checked && is_needed(member) == Some(true)
+    pub fn new(member: &Member) -> IndirectCheck {
+        let state =
+            if member.consensus().status().term <= 1 { CheckState::Clear } else { CheckState::Pending };
+        IndirectCheck { state, ..IndirectCheck::default() }
     }
 
     pub fn tick(&mut self, cx: &Context<'_>, out: &mut Outputs) {
@@ -61,7 +55,7 @@ impl Sightings {
 
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         match is_needed(cx.member) {
-            None => self.twins = 0,
+            None => self.state.forget_duplicates(),
             Some(false) => self.conclude(Responder::Unknown, cx),
             Some(true) => {
                 let body = http::json_text(&Sighting { member_id });
@@ -94,14 +88,15 @@ impl Sightings {
 
     fn conclude(&mut self, responder: Responder, cx: &Context<'_>) {
         self.in_flight.clear();
-        self.has_checked = true;
-        self.twins = if responder == Responder::Twin { self.twins + 1 } else { 0 };
-        self.next_ms =
-            cx.now_ms + if self.twins > 0 { 0 } else { PAUSE_TIMEOUTS * cx.member.settings().election_ms };
+        let is_duplicate = responder == Responder::Duplicate;
+        self.state = self.state.after(is_duplicate);
+
+        let timeouts = if is_duplicate { 0 } else { PAUSE_TIMEOUTS };
+        self.next_ms = cx.now_ms + timeouts * cx.member.settings().election_ms;
     }
 }
 
-/// The other members' questions.
+/// Checks the URLs of other members for them.
 #[derive(Debug, Default)]
 pub struct Relay {
     /// The questions that wait, by the token of this member's request.

@@ -1,0 +1,85 @@
+//! Answers whether this process is the real member, and whether its cluster is the real cluster.
+//!
+//! IDs alone prove neither: a copied disk has the same member ID, and the same flags give the same cluster ID. These are
+//! all the questions, including those that the crate `auto` asks for a member under `--initial-cluster-state=auto`:
+//!
+//! | question | asked in | if so, the member | its data |
+//! |---|---|---|---|
+//! | Does another process answer at this member's URLs? | [`clones`], [`verdict`] | exits; under `auto`, joins again | stays; under `auto`, is set aside |
+//! | Has it moved, while its cluster runs with another cluster token? | [`copies`] | exits | stays |
+//! | Has it bootstrapped alone, while a cluster with its IDs still runs? | [`unknown_callers`] | exits | stays |
+//! | Was it restored, while its cluster went on? | [`prior_run`] | exits | stays |
+//! | Was it restored with other keys than a majority? | [`crate::restored`] | exits | stays |
+//! | Has the cluster removed it? | `auto`: `host_poller` | joins again | is set aside |
+//! | Has it founded a cluster that can never elect a leader? | `auto`: `host_poller` | starts over | is set aside |
+//! | Was its cluster recovered elsewhere, with all acknowledged writes? | `auto`: `rivalry` | joins again | is set aside, and never deleted |
+//! | Was its cluster recovered elsewhere, perhaps without some? | `auto`: `rivalry` | reports a dispute | stays |
+//! | Has an operator kept a rival cluster? | `auto`: `rivalry`, `lineage` | joins again | is set aside, and never deleted |
+//!
+//! Apart from these, a member gives up data only in a [`crate::repair`] of damaged files. Silence is never evidence.
+
+mod clones;
+mod copies;
+mod prior_run;
+mod unknown_callers;
+mod verdict;
+
+pub use prior_run::PriorRunCheck;
+pub use verdict::Verdict;
+
+use crate::{Context, Outputs, Response, status::Process};
+use clones::{CloneCheck, Relay};
+use copies::CopyCheck;
+use member::{Fault, Member};
+use unknown_callers::UnknownCallers;
+
+/// The checks that last as long as the process. A [`PriorRunCheck`] ends with the check of restored data, which owns it.
+#[derive(Debug)]
+pub struct Identity {
+    pub clones: CloneCheck,
+    copies: CopyCheck,
+    pub relay: Relay,
+    pub unknown_callers: UnknownCallers,
+}
+
+impl Identity {
+    pub fn new(process: &Process, member: &Member, now_ms: u64) -> Identity {
+        Identity {
+            clones: CloneCheck::new(member),
+            copies: CopyCheck::default(),
+            relay: Relay::default(),
+            unknown_callers: UnknownCallers::new(process, member, now_ms),
+        }
+    }
+
+    /// Advances the checks of whether this process is the member, which also run during a repair. Fails for a copy.
+    pub fn check_member(
+        &mut self,
+        process: &Process,
+        cx: &mut Context<'_>,
+        out: &mut Outputs,
+    ) -> Result<(), Fault> {
+        self.copies.tick(process, cx, out)?;
+        self.clones.tick(process, cx, out);
+        Ok(())
+    }
+
+    pub fn on_response(
+        &mut self,
+        token: u64,
+        response: &Response,
+        process: &Process,
+        cx: &mut Context<'_>,
+        out: &mut Outputs,
+    ) {
+        self.clones.on_response(token, response, process, cx, out);
+        self.copies.on_response(token, response, process, cx);
+        self.relay.on_response(token, response, out);
+        self.unknown_callers.on_response(token, response, process, cx, out);
+    }
+
+    #[inline]
+    pub fn verdict(&self, process: &Process, member: &Member) -> Verdict {
+        self.clones.verdict(process, member)
+    }
+}
