@@ -37,6 +37,17 @@ impl Lineage {
         self.defeated.get(&cluster_id).copied().unwrap_or(0)
     }
 
+    /// True if the lineage of either cluster names the other, or both have a common ancestor.
+    pub(crate) fn is_related(&self, own_id: u64, other_id: u64, other: &Lineage) -> bool {
+        other.names(own_id)
+            || self.names(other_id)
+            || other.ancestors.keys().any(|id| self.ancestors.contains_key(id))
+    }
+
+    fn names(&self, id: u64) -> bool {
+        self.ancestors.contains_key(&id) || self.rivals.contains(&id) || self.defeated.contains_key(&id)
+    }
+
     /// Adds the record of another member of the same cluster.
     pub(crate) fn merge(&mut self, other: &Lineage) {
         for (id, point) in &other.ancestors {

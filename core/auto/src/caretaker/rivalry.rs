@@ -58,6 +58,34 @@ enum LossRisk {
     Certain,
 }
 
+/// The local member's conclusion about one other cluster, from one round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Judgement {
+    /// The other cluster has nothing to do with the local one.
+    Irrelevant,
+    /// An operator has kept the other cluster, so the local member must give up its data.
+    Defeated,
+    Rival(RivalFinding),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct RivalFinding {
+    relation: Relation,
+    risk: LossRisk,
+    /// True if the rival reports a dispute with the local cluster.
+    reports_dispute: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Relation {
+    /// The rival was recovered from the local cluster. Only to such a rival does a member yield by itself.
+    Successor,
+    /// The lineages link the two clusters in another way.
+    Related,
+    /// The two clusters only compete for the same hosts.
+    Unrelated,
+}
+
 /// A rival that has answered lately.
 #[derive(Debug, Default)]
 struct Rival {
@@ -133,25 +161,12 @@ impl Rivalry {
     /// True if the sender of a query claims to be a rival, or a peer whose record has more than the local one.
     pub fn is_news(&self, query: &Query, cluster_id: u64) -> bool {
         if query.cluster_id != cluster_id {
-            return self.is_related(cluster_id, query.cluster_id, &query.lineage);
+            return self.lineage.is_related(cluster_id, query.cluster_id, &query.lineage);
         }
 
         let mut merged = self.lineage.clone();
         merged.merge(&query.lineage);
         merged != self.lineage
-    }
-
-    /// True if the lineage of either cluster names the other, or both have a common ancestor.
-    fn is_related(&self, own_id: u64, other_id: u64, other: &Lineage) -> bool {
-        let names = |lineage: &Lineage, id| {
-            lineage.ancestors.contains_key(&id)
-                || lineage.rivals.contains(&id)
-                || lineage.defeated.contains_key(&id)
-        };
-
-        names(other, own_id)
-            || names(&self.lineage, other_id)
-            || other.ancestors.keys().any(|id| self.lineage.ancestors.contains_key(id))
     }
 
     /// Adopts the records of the peers, and returns the other reports by their cluster.
@@ -185,58 +200,47 @@ impl Rivalry {
     ) -> Option<Rejoin> {
         let others = self.sort_reports(own, round);
         self.reachable.retain(|_, rival| now_ms < rival.last_ms + FORGET_TIMEOUTS * election_ms);
+
         let mut may_yield = false;
         for (id, reports) in others {
-            let theirs = lineage_of(reports.values());
-            let is_related = self.is_related(own.cluster_id, id, &theirs);
-            let is_superseded = is_superseded(own, round, id);
-            let is_disputed = reports.values().any(|report| report.disputes.contains(&own.cluster_id));
-            let supersedes =
-                is_disputed && own.leader != 0 && reports.values().any(|it| is_isolated(it, round));
-            if !(is_related || is_superseded || supersedes) {
-                continue;
-            }
-
-            let won = self.lineage.decision_against(id);
-            let lost = theirs.decision_against(own.cluster_id);
-            // A winner without a leader may be long dead, and `etcdutl` may have given its rival's ID to a new cluster.
-            // No report tells that cluster from a loser that returns: it can repeat the members, the log's end and the revision.
-            if lost > won && reports.values().any(|report| report.leader != 0) {
-                return Some(Rejoin::Defeated);
-            }
-            let risk = match theirs.ancestors.get(&own.cluster_id) {
-                _ if won > 0
-                    || self.lineage.rivals.contains(&id)
-                    || theirs.rivals.contains(&own.cluster_id) =>
-                {
-                    LossRisk::Certain
-                }
-                Some(point) => loss_risk(own, round, point.as_ref()),
-                // The members of an ancestor judge for themselves, and report a dispute.
-                None if self.lineage.ancestors.contains_key(&id) => LossRisk::None,
-                // Both clusters were recovered from the same one.
-                None if is_related => LossRisk::Certain,
-                None if is_superseded => LossRisk::Possible,
-                None => LossRisk::None,
+            let finding = match judge(&self.lineage, own, round, id) {
+                Judgement::Irrelevant => continue,
+                Judgement::Defeated => return Some(Rejoin::Defeated),
+                Judgement::Rival(finding) => finding,
             };
-            let is_ancestor = theirs.ancestors.contains_key(&own.cluster_id);
-            may_yield |= is_ancestor && risk == LossRisk::None;
-            // Only the recovered side repeats the other's report. Otherwise a dispute could never end.
-            let is_reported = is_disputed && !is_ancestor;
-            let rival =
-                self.reachable.entry(id).or_insert_with(|| Rival { first_ms: now_ms, ..Rival::default() });
-            rival.last_ms = now_ms;
-            rival.reports = reports;
-            rival.is_unrelated = !is_related;
-            rival.led_since_ms = (risk == LossRisk::HasLeader).then(|| rival.led_since_ms.unwrap_or(now_ms));
-            let has_lasted = |since_ms: u64| now_ms >= since_ms + DISPUTE_TIMEOUTS * election_ms;
-            if risk == LossRisk::Certain || rival.led_since_ms.is_some_and(has_lasted) {
-                self.lineage.rivals.insert(id);
-            }
-            rival.is_dispute = has_lasted(rival.first_ms) && (risk > LossRisk::None || is_reported);
+            may_yield |= finding.relation == Relation::Successor && finding.risk == LossRisk::None;
+            self.record(id, reports, finding, now_ms, election_ms);
         }
+
         // If two recovered clusters answer, one may lack writes that the other has.
         (may_yield && self.disputes().is_empty()).then_some(Rejoin::Recovered)
+    }
+
+    /// Notes that a rival has answered. A certain loss, or a leader that lasts, goes into the lineage, which is durable.
+    fn record(
+        &mut self,
+        id: u64,
+        reports: BTreeMap<Urls, MemberReport>,
+        finding: RivalFinding,
+        now_ms: u64,
+        election_ms: u64,
+    ) {
+        let RivalFinding { relation, risk, reports_dispute } = finding;
+        let rival =
+            self.reachable.entry(id).or_insert_with(|| Rival { first_ms: now_ms, ..Rival::default() });
+        rival.last_ms = now_ms;
+        rival.reports = reports;
+        rival.is_unrelated = relation == Relation::Unrelated;
+        rival.led_since_ms = (risk == LossRisk::HasLeader).then(|| rival.led_since_ms.unwrap_or(now_ms));
+
+        let has_lasted = |since_ms: u64| now_ms >= since_ms + DISPUTE_TIMEOUTS * election_ms;
+        if risk == LossRisk::Certain || rival.led_since_ms.is_some_and(has_lasted) {
+            self.lineage.rivals.insert(id);
+        }
+
+        // Only the recovered side repeats the other's report. Otherwise a dispute could never end.
+        let is_reported = reports_dispute && relation != Relation::Successor;
+        rival.is_dispute = has_lasted(rival.first_ms) && (risk > LossRisk::None || is_reported);
     }
 
     /// Logs the disputes when they change, and once a minute.
@@ -317,6 +321,49 @@ impl Rivalry {
         }
         Ok(losers.into_iter().collect())
     }
+}
+
+/// Judges the cluster `other_id` by the reports in `round`. `ours` and `own` are the local lineage and report.
+fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Judgement {
+    let own_id = own.cluster_id;
+    let reports = || round.members().filter(|report| report.cluster_id == other_id);
+    let theirs = lineage_of(reports());
+
+    let is_related = ours.is_related(own_id, other_id, &theirs);
+    let is_superseded = is_superseded(own, round, other_id);
+    let reports_dispute = reports().any(|report| report.disputes.contains(&own_id));
+    let supersedes = reports_dispute && own.leader != 0 && reports().any(|it| is_isolated(it, round));
+    if !(is_related || is_superseded || supersedes) {
+        return Judgement::Irrelevant;
+    }
+
+    // A winner without a leader may be long dead, and `etcdutl` may have given its rival's ID to a new cluster.
+    // No report tells that cluster from a loser that returns: it can repeat the members, the log's end and the revision.
+    let won = ours.decision_against(other_id);
+    let lost = theirs.decision_against(own_id);
+    if lost > won && reports().any(|report| report.leader != 0) {
+        return Judgement::Defeated;
+    }
+
+    let recovery = theirs.ancestors.get(&own_id);
+    let relation = match recovery {
+        Some(_) => Relation::Successor,
+        None if is_related => Relation::Related,
+        None => Relation::Unrelated,
+    };
+
+    let is_on_record = won > 0 || ours.rivals.contains(&other_id) || theirs.rivals.contains(&own_id);
+    let risk = match recovery {
+        _ if is_on_record => LossRisk::Certain,
+        Some(point) => loss_risk(own, round, point.as_ref()),
+        // The members of an ancestor judge for themselves, and report a dispute.
+        None if ours.ancestors.contains_key(&other_id) => LossRisk::None,
+        // Both clusters were recovered from the same one.
+        None if is_related => LossRisk::Certain,
+        None if is_superseded => LossRisk::Possible,
+        None => LossRisk::None,
+    };
+    Judgement::Rival(RivalFinding { relation, risk, reports_dispute })
 }
 
 /// Merges the records of some members of one cluster.

@@ -52,6 +52,42 @@ fn with_record(report: &MemberReport, rivalry: &Rivalry) -> MemberReport {
 }
 
 #[test]
+fn judgements() {
+    use Relation::*;
+    let rival = |relation, risk| Judgement::Rival(RivalFinding { relation, risk, reports_dispute: false });
+    let idle = || old(2, 10, 10);
+    let leading = || MemberReport { leader: 2, ..idle() };
+    let unrelated = |has_token| MemberReport { lineage: Lineage::default(), has_token, ..recovered() };
+    let sibling = MemberReport { cluster_id: 0xc, ..recovered() };
+    let kept = |mut report: MemberReport, loser| {
+        report.lineage.defeated.insert(loser, 1);
+        report
+    };
+    let winner = || kept(recovered(), OLD);
+    let dead_winner = MemberReport { leader: 0, ..winner() };
+
+    for (case, own, other, expected) in [
+        ("nothing new", idle(), recovered(), rival(Successor, LossRisk::None)),
+        ("a later entry", old(2, 11, 10), recovered(), rival(Successor, LossRisk::Possible)),
+        ("a leader", leading(), recovered(), rival(Successor, LossRisk::HasLeader)),
+        ("a later commit", old(2, 11, 11), recovered(), rival(Successor, LossRisk::Certain)),
+        ("an ancestor", recovered(), old(2, 11, 11), rival(Related, LossRisk::None)),
+        ("a second recovery", recovered(), sibling, rival(Related, LossRisk::Certain)),
+        ("the other was kept", leading(), winner(), Judgement::Defeated),
+        ("a winner without a leader", leading(), dead_winner, rival(Successor, LossRisk::HasLeader)),
+        ("both were kept", kept(leading(), NEW), winner(), rival(Successor, LossRisk::Certain)),
+        ("the same cluster token", idle(), unrelated(true), rival(Unrelated, LossRisk::Possible)),
+        ("another cluster token", idle(), unrelated(false), Judgement::Irrelevant),
+        ("both work", leading(), unrelated(true), Judgement::Irrelevant),
+    ] {
+        let other_id = other.cluster_id;
+        let mut round = Round::default();
+        round.answers.insert(urls(other.member_id), Answer::Member(other));
+        assert_eq!(judge(&own.lineage, &own, &round, other_id), expected, "{case}");
+    }
+}
+
+#[test]
 fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
     let successor = MemberReport { member_id: 3, ..recovered() };
     let mut regrown = old(2, 8, 8);
