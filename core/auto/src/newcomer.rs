@@ -262,6 +262,8 @@ impl Newcomer {
 
     /// Evaluates a complete round. Returns how to start, or the reason for waiting.
     fn decide(&mut self, round: &Round, addresses: Addresses) -> Result<Beginning, Wait> {
+        assert!(round.is_complete(), "an answer that is still to come may show a running cluster");
+
         let host = self.host().clone();
         self.listed = Vec::new();
         self.target = 0;
@@ -343,6 +345,8 @@ impl Newcomer {
 
 /// Returns how `host` starts as a founder of the plan's cluster.
 fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
+    assert!(plan.founders().contains(host), "a spare does not found the cluster");
+
     let founders: Vec<&str> = plan.founders().iter().map(|founder| founder.name.as_str()).collect();
     log::warn!(
         "cluster-id":% = notation::hex(plan.cluster_id()), founders:serde,

@@ -109,6 +109,9 @@ impl Leader {
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
+        assert!(cx.member.consensus().is_leader(), "only a leader changes the membership");
+        assert_eq!(cx.member.consensus().status().term, self.term, "an inspection ends with its term");
+
         let now_ms = cx.now_ms;
         self.stop_requests.refuse_late(cx);
         self.attribute_sync.watch(cx.member.state().members());
@@ -222,6 +225,8 @@ impl Leader {
 
     /// Returns the next step. A repair goes before a reservation. Refuses the stop requests that are not safe.
     fn decide(&mut self, inspection: &Inspection, cx: &mut Context<'_>) -> Option<Step> {
+        assert!(self.pending.is_none(), "the leader takes one step at a time");
+
         // After an outage of the whole network, the members that reconnect last must not count as dead.
         let is_settled = cx.now_ms >= self.elected_ms + UNREACHABLE_TIMEOUTS * cx.election_ms();
         self.next_routine_ms = cx.now_ms + ROUTINE_TIMEOUTS * cx.election_ms();
@@ -237,6 +242,10 @@ impl Leader {
             let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
             // This runs even if a repair goes first, because it measures how long a surplus has lasted.
             let reduction = self.surplus.next_step(&findings, auto, cx.now_ms);
+            if repair.is_ok() || reduction.is_some() {
+                assert!(findings.has_quorum(), "a change of membership needs a quorum that is up to date");
+            }
+
             self.obstacle = repair.as_ref().err().cloned();
             if let Ok(step) = repair {
                 if matches!(step.kind, StepKind::Remove | StepKind::Clear) {

@@ -80,7 +80,7 @@ impl Findings<'_> {
         self.voters().filter(|found| found.is_dependable()).count()
     }
 
-    fn has_quorum(&self) -> bool {
+    pub fn has_quorum(&self) -> bool {
         self.dependable() >= quorum(self.voters().count())
     }
 

@@ -198,6 +198,7 @@ impl Rivalry {
         now_ms: u64,
         election_ms: u64,
     ) -> Option<Rejoin> {
+        assert!(round.is_complete(), "an answer that is still to come may forbid giving up the data");
         let others = self.sort_reports(own, round);
         self.reachable.retain(|_, rival| now_ms < rival.last_ms + FORGET_TIMEOUTS * election_ms);
 
@@ -212,6 +213,7 @@ impl Rivalry {
             self.record(id, reports, finding, now_ms, election_ms);
         }
 
+        assert!(!may_yield || own.leader == 0, "a member with a leader never yields by itself");
         // If two recovered clusters answer, one may lack writes that the other has.
         (may_yield && self.disputes().is_empty()).then_some(Rejoin::Recovered)
     }

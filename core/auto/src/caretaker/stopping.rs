@@ -66,6 +66,8 @@ impl StopRequests {
         findings: &Findings<'_>,
         inspected_ms: u64,
     ) -> (Option<Step>, Vec<(Requester, Verdict)>) {
+        assert!(!self.0.iter().any(|request| request.is_pending), "a step answers only its own request");
+
         let mut step = None;
         let mut answers = Vec::new();
         self.0.retain_mut(|request| {
