@@ -1,12 +1,12 @@
 // Founding under `auto`: no second cluster commits an entry while a disk has an entry of the first, and no ID is used twice.
 //
 // Stands for:
-//   core/auto/src/newcomer.rs            turn decide renew_identity
-//   core/auto/src/newcomer/founding.rs   started_plan listed_reports advance check_accounted
-//   core/auto/src/protocol.rs            founders member_id
-//   core/auto/src/data_dir.rs            write_ticket has_data finish_start set_aside
-//   core/auto/src/caretaker/host_poller.rs   evaluate may_elect
-//   core/auto/src/caretaker.rs           is_unused
+//   core/auto/src/newcomer.rs                turn decide renew_identity
+//   core/auto/src/newcomer/founding.rs       started_plan listed_reports advance check_accounted
+//   core/auto/src/protocol.rs                founders member_id
+//   core/auto/src/data_dir.rs                write_ticket has_data finish_start set_aside
+//   core/auto/src/autopilot/host_poller.rs   evaluate may_elect
+//   core/auto/src/autopilot.rs               is_unused
 //
 // Hosts at ADDRESSES addresses make PLANS plans for SIZE voters, and lose LOSSES disks or logs. Each address gets a new host,
 // with a new nonce, at most once. The model allows more than the code: a host may choose any higher ballot, and act on an

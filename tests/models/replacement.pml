@@ -1,10 +1,10 @@
 // Admit, remove, promote: one more failure stops the cluster only in known windows, and at most one place is ever vacant.
 //
 // Stands for:
-//   core/auto/src/caretaker/policy.rs           next_repair has_quorum has_place may_grow advance_learner admit
-//   core/auto/src/caretaker/policy/surplus.rs   idle_learner
-//   core/auto/src/caretaker/leader.rs           tick decide is_current overdue_learner
-//   core/auto/src/caretaker/step.rs             conf_change append
+//   core/auto/src/autopilot/policy.rs           next_repair has_quorum has_place may_grow advance_learner admit
+//   core/auto/src/autopilot/policy/surplus.rs   idle_learner
+//   core/auto/src/autopilot/leader.rs           tick decide is_current overdue_learner
+//   core/auto/src/autopilot/step.rs             conf_change append
 //   core/member/src/raft/node/votes.rs          adopt_commit_of_candidate
 //
 // A cluster has SIZE voters and SPARES newcomers. Hosts crash or are cut off FAILURES times, and may return; one that has lost

@@ -1,7 +1,7 @@
 //! Founds and repairs a cluster under `--initial-cluster-state=auto`, and decides whether a member is safe to stop.
 //!
 //! A host without data is a [`Newcomer`]. It founds a cluster with the other listed hosts, or applies to a running one.
-//! A running member has a [`Caretaker`], which answers newcomers and, on the leader, changes the membership. Both are
+//! A running member has an [`Autopilot`], which answers newcomers and, on the leader, changes the membership. Both are
 //! deterministic, and talk through one JSON request on the peer port ([`protocol`]).
 //!
 //! Under `auto`, a driver must:
@@ -10,14 +10,14 @@
 //! 2. Open the data with [`member::restart`], and call [`finish_start`] before the server's first turn.
 //! 3. If the server exits with a [`Rejoin`], close its files, call [`set_aside`] and go back to step 1.
 
-mod caretaker;
+mod autopilot;
 mod data_dir;
 mod lineage;
 mod newcomer;
 pub mod protocol;
 mod round;
 
-pub use caretaker::{Caretaker, Event, KeepRefusal, Rejoin, Step, StepKind};
+pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, Step, StepKind};
 pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
@@ -35,7 +35,7 @@ pub type LookupError = std::sync::Arc<dyn std::error::Error + Send + Sync>;
 /// Election timeouts between two lookups in the source, which may be a cloud's API with a rate limit.
 const LOOKUP_TIMEOUTS: u64 = 3;
 
-/// The settings of a [`Caretaker`].
+/// The settings of an [`Autopilot`].
 #[derive(Clone, Debug)]
 pub struct Config {
     /// `None` unless the member was started with `auto`.
@@ -61,7 +61,7 @@ pub struct Auto {
     /// The advertised peer URLs, normalized and sorted.
     pub peer_urls: Urls,
     /// `--initial-cluster-token`. Hosts with different tokens never form a cluster.
-    pub token: String,
+    pub cluster_token: String,
     /// The number of voters that the cluster should have.
     pub size: usize,
     /// How long a voter must be unreachable before it is replaced. `None` means never.

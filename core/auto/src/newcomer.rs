@@ -161,7 +161,7 @@ impl Newcomer {
 
         let report = Report::Empty(EmptyReport {
             host: self.host().clone(),
-            token: self.auto.token.clone(),
+            token: self.auto.cluster_token.clone(),
             size: self.auto.size,
             listed: self.listed.clone(),
             plan: self.ticket.plans.last().cloned(),
@@ -249,7 +249,7 @@ impl Newcomer {
             peer_urls: None,
             applicant: Some(self.host().clone()),
             quota_bytes: self.auto.quota_bytes,
-            token: self.auto.token.clone(),
+            token: self.auto.cluster_token.clone(),
             ..Query::default()
         };
 

@@ -8,7 +8,7 @@ use member::{Settings, auto_compaction::Policy, raft::NodeConfig};
 pub struct Config {
     pub member: Settings,
     pub api: api::Config,
-    pub caretaker: auto::Config,
+    pub autopilot: auto::Config,
     pub upkeep: upkeep::Config,
     pub raft: NodeConfig,
     pub auto_compaction: Option<Policy>,
@@ -80,7 +80,7 @@ impl Config {
         Config {
             member,
             api,
-            caretaker: auto::Config::default(),
+            autopilot: auto::Config::default(),
             upkeep: upkeep::Config::default(),
             raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id },
             auto_compaction: None,

@@ -19,7 +19,7 @@ const RESPONSE_BYTES_MAX: usize = 4096;
 enum Purpose {
     Survey { peer: u64 },
     Api { token: u64 },
-    Caretaker { token: u64 },
+    Autopilot { token: u64 },
     Upkeep { token: u64 },
 }
 
@@ -29,7 +29,7 @@ enum Purpose {
 pub enum Completed {
     Versions(BTreeMap<u64, Option<Version>>),
     Api { token: u64, result: Result<ReceivedResponse, RequestError> },
-    Caretaker { token: u64, result: Result<ReceivedResponse, RequestError> },
+    Autopilot { token: u64, result: Result<ReceivedResponse, RequestError> },
     Upkeep { token: u64, result: Result<ReceivedResponse, RequestError> },
 }
 
@@ -71,8 +71,8 @@ impl PeerRequests {
         self.queue(Purpose::Api { token: request.token }, request);
     }
 
-    pub fn queue_for_caretaker(&mut self, request: Request) {
-        self.queue(Purpose::Caretaker { token: request.token }, request);
+    pub fn queue_for_autopilot(&mut self, request: Request) {
+        self.queue(Purpose::Autopilot { token: request.token }, request);
     }
 
     pub fn queue_for_upkeep(&mut self, request: Request) {
@@ -102,7 +102,7 @@ impl PeerRequests {
     ) -> Option<Completed> {
         let peer = match self.pending.remove(&token)? {
             Purpose::Api { token } => return Some(Completed::Api { token, result }),
-            Purpose::Caretaker { token } => return Some(Completed::Caretaker { token, result }),
+            Purpose::Autopilot { token } => return Some(Completed::Autopilot { token, result }),
             Purpose::Upkeep { token } => return Some(Completed::Upkeep { token, result }),
             Purpose::Survey { peer } => peer,
         };

@@ -21,7 +21,7 @@ use crate::{
     timers::Timers,
 };
 use api::{Api, Context};
-use auto::{Caretaker, KeepRefusal, Rejoin};
+use auto::{Autopilot, KeepRefusal, Rejoin};
 use call::Outbox;
 use member::{
     Fault, Member, Outputs,
@@ -48,7 +48,7 @@ pub struct Server {
     timers: Timers,
     leader_monitor: LeaderMonitor,
     requests: PeerRequests,
-    caretaker: Caretaker,
+    autopilot: Autopilot,
     upkeep: Upkeep,
     /// Set while clients must wait for authentication to be enabled.
     root_setup: Option<Box<RootSetup>>,
@@ -88,10 +88,10 @@ impl Server {
         if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
         }
-        if config.caretaker.auto.is_some() {
+        if config.autopilot.auto.is_some() {
             member.publish_as_auto();
         }
-        let caretaker = Caretaker::new(config.caretaker, &mut member, now_ms);
+        let autopilot = Autopilot::new(config.autopilot, &mut member, now_ms);
 
         Ok(Server {
             member,
@@ -103,7 +103,7 @@ impl Server {
             requests: PeerRequests::default(),
             now_ms,
             has_more_results: false,
-            caretaker,
+            autopilot,
             upkeep,
             root_setup: config.root_password.map(|password| Box::new(RootSetup::new(password))),
             is_serving: false,
@@ -173,7 +173,7 @@ impl Server {
     pub fn request_stop(&mut self) -> bool {
         self.upkeep.is_suspended(&self.member)
             || self.upkeep.repair().is_some()
-            || self.caretaker.request_stop(self.now_ms)
+            || self.autopilot.request_stop(self.now_ms)
     }
 
     /// Starts a graceful shutdown. A later turn returns [`Exit::ShutDown`].
@@ -188,14 +188,14 @@ impl Server {
     /// Asks whether a member is safe to stop. `name` is a name or an ID in hex; `None` means this member. Exactly one
     /// [`auto::Event::Verdict`] with this token follows.
     pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, action: StopAction) {
-        self.caretaker.ask_stoppable(token, name, action, &self.member, self.now_ms);
+        self.autopilot.ask_stoppable(token, name, action, &self.member, self.now_ms);
     }
 
     /// Describes the members and newcomers that are being repaired, replaced, admitted or stopped.
     fn member_notes(&self) -> Vec<MemberNote> {
-        let mut notes = self.caretaker.member_notes(&self.member, self.now_ms);
+        let mut notes = self.autopilot.member_notes(&self.member, self.now_ms);
         for (id, step) in self.upkeep.repair_steps(&self.member) {
-            // A repair's step replaces the caretaker's note on the same member.
+            // A repair's step replaces the autopilot's note on the same member.
             let Some(member) = self.member.state().members().get(id) else { continue };
             notes.retain(|note| note.id != Some(id));
             notes.push(MemberNote {
@@ -209,9 +209,9 @@ impl Server {
         notes
     }
 
-    /// See [`Caretaker::keep_cluster`]. The decision is durable before this turn's responses are delivered.
+    /// See [`Autopilot::keep_cluster`]. The decision is durable before this turn's responses are delivered.
     pub fn keep_cluster(&mut self) -> Result<Vec<u64>, KeepRefusal> {
-        self.caretaker.keep_cluster(&self.member)
+        self.autopilot.keep_cluster(&self.member)
     }
 
     /// True while the member serves no client, because its root password is not in force yet.
@@ -224,8 +224,8 @@ impl Server {
         self.member.is_published() && self.upkeep.may_serve() && !self.upkeep.is_suspended(&self.member)
     }
 
-    pub fn caretaker(&self) -> &Caretaker {
-        &self.caretaker
+    pub fn autopilot(&self) -> &Autopilot {
+        &self.autopilot
     }
 
     pub fn upkeep(&self) -> &Upkeep {
@@ -289,7 +289,7 @@ impl Server {
         }
         self.read_wall_clock(driver);
 
-        // Another process may be this member, so raft and the caretaker stand still.
+        // Another process may be this member, so raft and the autopilot stand still.
         if self.upkeep.is_suspended(&self.member) {
             if self.upkeep.is_clone() {
                 self.departure.get_or_insert(Departure { at_ms: now_ms, reason: Rejoin::Cloned });
@@ -302,7 +302,7 @@ impl Server {
         }
         self.with_api(Api::tick);
 
-        // A member under repair runs on an empty log or database, on which the caretaker must not act.
+        // A member under repair runs on an empty log or database, on which the autopilot must not act.
         if let Some(repair) = self.upkeep.repair() {
             if repair.is_removed() {
                 self.departure.get_or_insert(Departure { at_ms: now_ms, reason: Rejoin::Removed });
@@ -322,7 +322,7 @@ impl Server {
             driver.notify_leader(notice);
         }
 
-        if let Some(reason) = self.caretaker.tick(&mut self.member, connected, now_ms) {
+        if let Some(reason) = self.autopilot.tick(&mut self.member, connected, now_ms) {
             self.departure.get_or_insert(Departure { at_ms: now_ms, reason });
         }
         self.with_upkeep(Upkeep::tick)?;
@@ -425,7 +425,7 @@ impl Server {
         Some(match reason {
             // Rejoining would set the restored data aside. That is left to the operator, even under `auto`.
             Rejoin::Removed if self.member.is_as_restored() => Exit::Removed,
-            _ if self.caretaker.is_auto() => Exit::Rejoin(reason),
+            _ if self.autopilot.is_auto() => Exit::Rejoin(reason),
             Rejoin::Cloned => Exit::Cloned,
             _ => Exit::Removed,
         })

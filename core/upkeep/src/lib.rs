@@ -246,7 +246,7 @@ impl Upkeep {
         }
     }
 
-    /// True while another process may be this member. Raft and the caretaker must stand still then.
+    /// True while another process may be this member. Raft and the autopilot must stand still then.
     #[inline]
     pub fn is_suspended(&self, member: &Member) -> bool {
         self.identity.verdict(&self.process, member).suspends_raft()
@@ -264,12 +264,12 @@ impl Upkeep {
     }
 
     /// Takes note of a caller that has this cluster's ID, and is no member.
-    pub fn on_stranger(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
+    pub fn on_unknown_caller(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
         self.identity.unknown_callers.on_call(id, urls, now_ms);
     }
 
     /// The number of such callers that keep calling.
-    pub fn strangers(&self) -> usize {
+    pub fn unknown_callers(&self) -> usize {
         self.identity.unknown_callers.reported()
     }
 
@@ -309,7 +309,7 @@ impl Upkeep {
     }
 
     /// Takes a request for [`messages::process::SIGHTING_PATH`]. Its response appears in [`Upkeep::outputs`].
-    pub fn on_sighting_request(&mut self, id: peer::RequestId, request: &HttpRequest, cx: &Context<'_>) {
+    pub fn on_indirect_check(&mut self, id: peer::RequestId, request: &HttpRequest, cx: &Context<'_>) {
         self.identity.relay.on_request(id, request, cx, &mut self.out);
     }
 

@@ -4,7 +4,7 @@ pub mod newcomer;
 pub mod rejoin;
 mod waiting_pages;
 
-use auto::{Caretaker, DataDir, Lineage, Step, StepKind, WaitKind};
+use auto::{Autopilot, DataDir, Lineage, Step, StepKind, WaitKind};
 use config::{Auto, Config};
 use disk::RealDisk;
 use logging::fault;
@@ -27,7 +27,7 @@ fn host_settings(config: &Config, auto: &Auto) -> auto::Auto {
     auto::Auto {
         name: config.member.name.clone(),
         peer_urls,
-        token: config.cluster.token.clone(),
+        cluster_token: config.cluster.token.clone(),
         size: auto.size,
         replace_after_ms: auto.replace_after.map(|after| after.as_millis() as u64),
         election_ms: config.timing.election_timeout().as_millis() as u64,
@@ -36,8 +36,8 @@ fn host_settings(config: &Config, auto: &Auto) -> auto::Auto {
     }
 }
 
-/// Builds the caretaker's settings, also for a member without `auto`. Call this after the data directory is opened.
-pub fn caretaker_settings(config: &Config, cluster_id: u64) -> auto::Config {
+/// Builds the autopilot's settings, also for a member without `auto`. Call this after the data directory is opened.
+pub fn autopilot_settings(config: &Config, cluster_id: u64) -> auto::Config {
     auto::Config {
         auto: config.cluster.auto().map(|auto| host_settings(config, auto)),
         stop_reservation_ms: config.cluster.stop_reservation.as_millis() as u64,
@@ -75,10 +75,10 @@ pub fn record_step(step: &Step, metrics: &Metrics) {
 }
 
 /// Updates the gauge before a scrape, and creates the counters, so that a rate includes their first increment.
-pub fn observe(caretaker: &Caretaker, metrics: &Metrics) {
-    metrics.rival_clusters.with([]).set(caretaker.dispute_count() as i64);
-    if caretaker.is_auto() {
-        metrics.auto_newcomers.with([]).set(caretaker.applicant_count() as i64);
+pub fn observe(autopilot: &Autopilot, metrics: &Metrics) {
+    metrics.rival_clusters.with([]).set(autopilot.dispute_count() as i64);
+    if autopilot.is_auto() {
+        metrics.auto_newcomers.with([]).set(autopilot.applicant_count() as i64);
         observe_waiting(None, metrics);
         for kind in StepKind::ALL {
             let (label, _) = kind.texts();

@@ -88,7 +88,7 @@ pub fn observe(server: &Server, metrics: &Metrics) {
     metrics.hash_comparisons.with([]);
     metrics.hash_mismatches.with([]);
     metrics.hash_undecided.with([]);
-    metrics.strangers.with([]).set(server.upkeep().strangers() as i64);
+    metrics.strangers.with([]).set(server.upkeep().unknown_callers() as i64);
     metrics
         .last_failed_read
         .with([])

@@ -131,13 +131,13 @@ pub fn server_config(
     config: &Config,
     (member_id, cluster_id): (u64, u64),
     api: api::Config,
-    caretaker: auto::Config,
+    autopilot: auto::Config,
     budget: Budget,
     outbox_batches: usize,
 ) -> Result<server::Config, Error> {
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(server::Config {
-        caretaker,
+        autopilot,
         upkeep: upkeep::Config {
             process: process(config)?,
             hash_check_ms: positive_ms(config.corruption.hash_check),

@@ -47,7 +47,7 @@ pub struct Boot {
     /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
     pub ids: (u64, u64),
     pub seeds: Vec<Vec<String>>,
-    pub caretaker: auto::Config,
+    pub autopilot: auto::Config,
     pub limits: Limits,
     pub corruption_checks: Intervals,
     pub features: Features,
@@ -55,7 +55,7 @@ pub struct Boot {
 
 impl Boot {
     pub fn new(name: String, beginning: Bootstrap, limits: Limits) -> Boot {
-        let (ids, seeds, caretaker, corruption_checks, features) = Default::default();
+        let (ids, seeds, autopilot, corruption_checks, features) = Default::default();
         let (has_lost_data, peer_urls) = Default::default();
         Boot {
             name,
@@ -64,7 +64,7 @@ impl Boot {
             peer_urls,
             ids,
             seeds,
-            caretaker,
+            autopilot,
             limits,
             corruption_checks,
             features,
@@ -113,12 +113,12 @@ impl Boot {
                 process: upkeep::Process {
                     number: seed,
                     peer_urls: self
-                        .caretaker
+                        .autopilot
                         .auto
                         .as_ref()
                         .map_or(&self.peer_urls, |auto| &auto.peer_urls)
                         .clone(),
-                    is_auto: self.caretaker.auto.is_some(),
+                    is_auto: self.autopilot.auto.is_some(),
                     has_corruption_checks: self
                         .corruption_checks
                         .periodic_ms
@@ -131,7 +131,7 @@ impl Boot {
                 avoids_leading: self.features.some_avoid_leading && (member_id >> 8).is_multiple_of(2),
                 space: self.features.space,
             },
-            caretaker: self.caretaker.clone(),
+            autopilot: self.autopilot.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },
             auto_compaction: self.features.auto_compaction,
             purge_interval_ms: 4000,

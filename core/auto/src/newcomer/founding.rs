@@ -85,7 +85,7 @@ pub(super) fn listed_reports<'a>(
 
 fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a EmptyReport, Absence> {
     match answer {
-        Some(Answer::Empty(report)) if report.token != auto.token => Err(Absence::OtherToken),
+        Some(Answer::Empty(report)) if report.token != auto.cluster_token => Err(Absence::OtherToken),
         Some(Answer::Empty(report)) if report.size != auto.size => {
             Err(Absence::OtherSize { theirs: report.size, own: auto.size })
         }

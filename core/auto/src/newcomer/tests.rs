@@ -21,7 +21,7 @@ impl Trial {
         let auto = Auto {
             name: "own".into(),
             peer_urls: vec![OWN.into()],
-            token: String::new(),
+            cluster_token: String::new(),
             size: 1,
             replace_after_ms: None,
             election_ms: 1000,

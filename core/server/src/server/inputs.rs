@@ -126,7 +126,7 @@ impl Server {
                 }
 
                 for message in &messages {
-                    self.caretaker.on_heard(message.from(), self.now_ms);
+                    self.autopilot.on_heard(message.from(), self.now_ms);
                 }
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
                     driver.execute(Output::MessageRefused(refused));
@@ -146,12 +146,12 @@ impl Server {
             PeerEvent::Refused(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
             PeerEvent::Connected(id) => {
-                self.caretaker.on_connection(id, true, self.now_ms);
+                self.autopilot.on_connection(id, true, self.now_ms);
                 self.api.connected_mut().active(id, self.now_ms)
             }
             PeerEvent::Disconnected(id) => {
                 self.member.resume_snapshots(id);
-                self.caretaker.on_connection(id, false, self.now_ms);
+                self.autopilot.on_connection(id, false, self.now_ms);
                 self.api.connected_mut().inactive(id)
             }
             PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
@@ -159,9 +159,9 @@ impl Server {
             PeerEvent::Removed => {
                 self.departure.get_or_insert(Departure { at_ms: self.now_ms, reason: Rejoin::Removed });
             }
-            PeerEvent::Stranger { id, urls } => self.upkeep.on_stranger(id, urls, self.now_ms),
-            PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
-            PeerEvent::ClusterSize(size) => self.caretaker.set_size(size),
+            PeerEvent::Stranger { id, urls } => self.upkeep.on_unknown_caller(id, urls, self.now_ms),
+            PeerEvent::Addresses(addresses) => self.autopilot.on_addresses(addresses),
+            PeerEvent::ClusterSize(size) => self.autopilot.set_size(size),
 
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {
@@ -169,7 +169,7 @@ impl Server {
                 Some(Completed::Api { token, result }) => {
                     self.with_api(|api, cx| api.peer_response(token, result, cx))
                 }
-                Some(Completed::Caretaker { token, result }) => self.caretaker.on_response(token, &result),
+                Some(Completed::Autopilot { token, result }) => self.autopilot.on_response(token, &result),
                 Some(Completed::Upkeep { token, result }) => {
                     self.with_upkeep(|upkeep, cx| upkeep.on_response(token, &result, cx))
                 }

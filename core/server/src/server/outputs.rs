@@ -71,9 +71,9 @@ impl Server {
             self.member.versions_known(BTreeMap::new());
         }
 
-        if let Some((requests, responses, events)) = self.caretaker.take_outputs() {
+        if let Some((requests, responses, events)) = self.autopilot.take_outputs() {
             for request in requests {
-                self.requests.queue_for_caretaker(request);
+                self.requests.queue_for_autopilot(request);
             }
             self.outbox.responses.extend(responses);
             for event in events {

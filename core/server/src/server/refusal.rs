@@ -26,8 +26,8 @@ impl Server {
 
         // The data stays stale even if the cluster that succeeds this one becomes unreachable.
         let has_successor =
-            self.api.refusal() == Some(ClientRefusal::Superseded) || self.caretaker.knows_successor();
-        let is_superseded = has_successor && !self.caretaker.has_live_leader(&self.member);
+            self.api.refusal() == Some(ClientRefusal::Superseded) || self.autopilot.knows_successor();
+        let is_superseded = has_successor && !self.autopilot.has_live_leader(&self.member);
         is_superseded.then_some(ClientRefusal::Superseded)
     }
 }

@@ -23,10 +23,10 @@ fn exit_of(host: &Host) -> Option<Exit> {
 
 fn with_auto(config: &mut Config) {
     config.upkeep.process.is_auto = true;
-    config.caretaker.auto = Some(auto::Auto {
+    config.autopilot.auto = Some(auto::Auto {
         name: "x".into(),
         peer_urls: config.upkeep.process.peer_urls.clone(),
-        token: "t".into(),
+        cluster_token: "t".into(),
         size: 3,
         replace_after_ms: None,
         election_ms: 1000,
@@ -61,7 +61,7 @@ fn under_auto_a_copy_becomes_a_newcomer() {
 fn with_token(config: &mut Config, token: u64) {
     with_auto(config);
     config.upkeep.process.token_digest = Some(token);
-    config.caretaker.auto.as_mut().unwrap().token = token.to_string();
+    config.autopilot.auto.as_mut().unwrap().cluster_token = token.to_string();
 }
 
 #[test]

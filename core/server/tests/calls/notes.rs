@@ -11,10 +11,10 @@ use server::{Config, Port, Route, RouteReply, RouteRequest, Server};
 fn under_auto(config: &mut Config, replace_after_ms: Option<u64>) {
     let peer_urls = config.upkeep.process.peer_urls.clone();
     config.member.name = ["a", "b", "c"][config.upkeep.process.number as usize].into();
-    config.caretaker.auto = Some(auto::Auto {
+    config.autopilot.auto = Some(auto::Auto {
         name: config.member.name.clone(),
         peer_urls,
-        token: String::new(),
+        cluster_token: String::new(),
         size: 3,
         replace_after_ms,
         election_ms: config.member.election_ms,

@@ -258,10 +258,10 @@ fn a_learner_over_its_quota_stops_no_write() {
 }
 
 fn with_auto(config: &mut Config) {
-    config.caretaker.auto = Some(auto::Auto {
+    config.autopilot.auto = Some(auto::Auto {
         name: "a".into(),
         peer_urls: vec![url("a")],
-        token: String::new(),
+        cluster_token: String::new(),
         size: 3,
         replace_after_ms: None,
         election_ms: 1000,
@@ -294,7 +294,7 @@ fn a_newcomer_whose_quota_is_too_small_is_told_why_it_is_not_admitted() {
         });
         let Some(Report::Member(report)) = report else { panic!("{report:?}") };
         assert_eq!(report.obstacle.is_some_and(|text| text.contains("quota of 100000 bytes")), is_refused);
-        assert_eq!(server.caretaker().applicant_count(), usize::from(!is_refused));
+        assert_eq!(server.autopilot().applicant_count(), usize::from(!is_refused));
     }
 }
 

@@ -38,10 +38,10 @@ fn start_empty(hosts: &mut Hosts, configure: impl Fn(&mut Config)) -> usize {
 
 fn expect_only_alert(hosts: &mut Hosts, empty: usize) {
     assert!(hosts.all[empty].end.is_none());
-    assert_eq!(hosts.all[empty].server.upkeep().strangers(), 1);
+    assert_eq!(hosts.all[empty].server.upkeep().unknown_callers(), 1);
     hosts.put(empty, "value");
     hosts.pass_seconds(5);
-    assert_eq!(hosts.all[empty].server.upkeep().strangers(), 0, "the caller has fallen silent");
+    assert_eq!(hosts.all[empty].server.upkeep().unknown_callers(), 0, "the caller has fallen silent");
 }
 
 #[test]

@@ -258,7 +258,7 @@ impl Driver for Shell {
         observe::gauges(metrics, server.member(), &clients.rpc, config);
         metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
         observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
-        auto::observe(server.caretaker(), metrics);
+        auto::observe(server.autopilot(), metrics);
         damage::observe(server, metrics);
         observe::returns(metrics, server.member());
         observe::memory(metrics, server.api(), &clients.rpc, config);

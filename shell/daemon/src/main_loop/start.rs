@@ -91,9 +91,9 @@ pub(super) fn start(
     let id = opened.member_id;
     let alone = opened.log.conf_state.voters == [opened.member_id];
     let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
-    let caretaker = auto::caretaker_settings(&config, opened.cluster_id);
+    let autopilot = auto::autopilot_settings(&config, opened.cluster_id);
     let mut settings =
-        settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
+        settings::server_config(&config, (id, opened.cluster_id), api, autopilot, budget, rpc.workers())?;
     settings.root_password = root_password;
     settings.upkeep.findings = findings;
     settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));

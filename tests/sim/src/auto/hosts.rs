@@ -98,7 +98,7 @@ impl AutoWorld {
         Auto {
             name: self.hosts[slot].name.clone(),
             peer_urls: vec![self.hosts[slot].url.clone()],
-            token: "sim".into(),
+            cluster_token: "sim".into(),
             size: self.hosts[slot].size,
             replace_after_ms: Some(self.plan.replace_after / MS),
             election_ms: ELECTION / MS,
@@ -142,7 +142,7 @@ impl AutoWorld {
     pub(super) fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), StartError> {
         let dir = self.data_dir(slot);
         let boot = Boot {
-            caretaker: auto::Config {
+            autopilot: auto::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
                 stop_wait_ms: STOP_WAIT / MS,

@@ -130,7 +130,7 @@ impl AutoWorld {
     }
 
     fn has_dispute(&self, slot: usize) -> bool {
-        self.env.process(slot).is_some_and(|process| process.server.caretaker().dispute_count() > 0)
+        self.env.process(slot).is_some_and(|process| process.server.autopilot().dispute_count() > 0)
     }
 
     /// True if the old cluster has acknowledged a write that the recovered one lacks.

@@ -46,7 +46,7 @@ pub(super) fn members(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
 }
 
 pub(super) fn rivals(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
-    RouteReply::Now(json(&server.caretaker.sides(&server.member)))
+    RouteReply::Now(json(&server.autopilot.sides(&server.member)))
 }
 
 /// Keeps the local cluster. The query must name it, because a load balancer may lead to either side.
@@ -80,7 +80,7 @@ pub(super) fn release(server: &mut Server, request: &RouteRequest<'_>) -> RouteR
     let name = server.member.settings().name.clone();
     RouteReply::Now(if !request.http.query.is_empty() {
         text_error(400, "this request has no parameters")
-    } else if server.caretaker.release_stop() {
+    } else if server.autopilot.release_stop() {
         json(&Released { name })
     } else {
         text_error(412, &format!("{name} has not been told to stop"))

@@ -9,7 +9,7 @@ pub(super) fn process(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
 }
 
 pub(super) fn sighting(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
-    server.with_upkeep(|upkeep, cx| upkeep.on_sighting_request(RequestId(request.token), request.http, cx));
+    server.with_upkeep(|upkeep, cx| upkeep.on_indirect_check(RequestId(request.token), request.http, cx));
     RouteReply::Later
 }
 
@@ -19,7 +19,7 @@ pub(super) fn repair(server: &mut Server, request: &RouteRequest<'_>) -> RouteRe
 
 pub(super) fn report(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(match protocol::parse(request.http) {
-        Ok(query) => json(&server.caretaker.report(query, &server.member, server.now_ms)),
+        Ok(query) => json(&server.autopilot.report(query, &server.member, server.now_ms)),
         Err(refusal) => refusal,
     })
 }
@@ -31,6 +31,6 @@ pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> Rout
     };
 
     let action = query.action;
-    server.caretaker.on_stop_query(RequestId(request.token), query, &server.member, server.now_ms);
+    server.autopilot.on_stop_query(RequestId(request.token), query, &server.member, server.now_ms);
     RouteReply::AfterVerdict(action)
 }

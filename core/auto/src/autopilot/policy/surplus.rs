@@ -10,7 +10,7 @@
 use super::{Finding, Findings};
 use crate::{
     Auto,
-    caretaker::step::{Step, StepKind},
+    autopilot::step::{Step, StepKind},
     quorum,
 };
 

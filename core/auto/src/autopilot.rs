@@ -49,7 +49,7 @@ const STOP_REQUESTS_MAX: usize = 64;
 /// Work and news for the driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Ask the source where the hosts are. Reported with [`Caretaker::on_addresses`].
+    /// Ask the source where the hosts are. Reported with [`Autopilot::on_addresses`].
     LookUp,
     /// These members belong to the cluster, although the local state does not list them yet. The transport must exchange
     /// messages with them.
@@ -60,7 +60,7 @@ pub enum Event {
     Record { cluster_id: u64, lineage: Lineage },
     /// A change that this member proposed has been applied.
     Step(Step),
-    /// The answer to [`Caretaker::ask_stoppable`].
+    /// The answer to [`Autopilot::ask_stoppable`].
     Verdict { token: u64, verdict: Verdict },
 }
 
@@ -90,7 +90,7 @@ impl Outputs {
     }
 }
 
-/// The state that all parts of the caretaker use during a tick.
+/// The state that all parts of the autopilot use during a tick.
 struct Context<'a> {
     config: &'a Config,
     member: &'a mut Member,
@@ -113,7 +113,7 @@ impl Context<'_> {
 }
 
 #[derive(Debug, Default)]
-pub struct Caretaker {
+pub struct Autopilot {
     config: Config,
     started_ms: u64,
     seen: Observations,
@@ -128,15 +128,15 @@ pub struct Caretaker {
     out: Outputs,
 }
 
-impl Caretaker {
+impl Autopilot {
     /// Call this before the member's first turn.
-    pub fn new(mut config: Config, member: &mut Member, now_ms: u64) -> Caretaker {
+    pub fn new(mut config: Config, member: &mut Member, now_ms: u64) -> Autopilot {
         if config.auto.is_some() {
             HostPoller::postpone_elections(member);
         }
 
         let host_poller = HostPoller::new(take(&mut config.lineage));
-        Caretaker { config, host_poller, started_ms: now_ms, ..Caretaker::default() }
+        Autopilot { config, host_poller, started_ms: now_ms, ..Autopilot::default() }
     }
 
     pub fn is_auto(&self) -> bool {
@@ -369,7 +369,7 @@ impl Caretaker {
         let members = member.state().members();
         let is_own_cluster = query.cluster_id == settings.cluster_id;
         let auto = self.config.auto.as_ref();
-        let has_token = auto.is_some_and(|auto| auto.token == query.token);
+        let has_token = auto.is_some_and(|auto| auto.cluster_token == query.token);
 
         // Any host can send a query, so its lineage is only a reason to ask the listed hosts.
         if has_token

@@ -1,4 +1,4 @@
-//! The changes that a caretaker makes. Go etcd can apply their log entries too.
+//! The changes that an autopilot makes. Go etcd can apply their log entries too.
 //! `tests/models/replacement.pml` checks these rules.
 
 use crate::Urls;

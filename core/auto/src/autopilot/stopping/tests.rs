@@ -1,5 +1,5 @@
 use super::*;
-use crate::caretaker::policy::tests::inspect;
+use crate::autopilot::policy::tests::inspect;
 
 #[test]
 fn the_first_member_may_stop_only_if_a_quorum_of_voters_stays() {

@@ -178,7 +178,7 @@ impl HostPoller {
     fn start_round(&mut self, auto: &Auto, cx: &mut Context<'_>) {
         let peer_urls = (!cx.member.is_published()).then(|| auto.peer_urls.clone());
         let lineage = self.rivalry.lineage().clone();
-        let query = Query { peer_urls, token: auto.token.clone(), lineage, ..cx.query() };
+        let query = Query { peer_urls, token: auto.cluster_token.clone(), lineage, ..cx.query() };
         let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
 
         let hosts = known.chain(&self.addresses).chain(self.rivalry.urls()).collect();

@@ -5,7 +5,7 @@ fn auto(size: usize) -> Auto {
     Auto {
         name: "m1".into(),
         peer_urls: urls(1),
-        token: String::new(),
+        cluster_token: String::new(),
         size,
         replace_after_ms: Some(300_000),
         election_ms: 1000,
