@@ -13,6 +13,7 @@ use disk::RealDisk;
 use notation::hex;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, HardState};
 use proto::{Message as _, etcdserverpb::InternalRaftRequest, etcdserverpb::Metadata};
+use units::Index;
 use wal::{Record, Wal, visit_records};
 
 use crate::files;
@@ -25,9 +26,9 @@ pub fn run(run: &Invocation) -> Outcome {
         "" => files::wal(&data_dir),
         given => given.into(),
     };
-    let first = run.flags.changed("start-index").then(|| run.flags.uint("start-index"));
+    let first = run.flags.changed("start-index").then(|| Index(run.flags.uint("start-index")));
     if run.flags.bool("raw") {
-        return raw(&wal_dir, first.unwrap_or(0));
+        return raw(&wal_dir, first.unwrap_or(Index::ZERO));
     }
 
     let after = match first {
@@ -45,21 +46,21 @@ pub fn run(run: &Invocation) -> Outcome {
     })
     .map_err(|error| Failure::new(exit::ERROR, format!("Failed reading WAL: {error}")))?;
 
-    let end = run.flags.uint("end-index");
-    log.entries.retain(|entry| entry.index() < end);
+    let end = Index(run.flags.uint("end-index"));
+    log.entries.retain(|entry| entry.raft_index() < end);
     log.show(run)
 }
 
 /// Prints the last snapshot recorded in the WAL, and returns its index.
-fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
+fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<Index, Failure> {
     let snapshots = Wal::valid_snapshots(&RealDisk, wal_dir).map_err(exit::with(exit::ERROR))?;
     let last = snapshots.last().cloned().unwrap_or_default();
-    let term = last.term();
-    let index = last.index();
+    let term = last.raft_term();
+    let index = last.raft_index();
 
     let voters: Vec<String> = last.conf_state.unwrap_or_default().voters.into_iter().map(hex).collect();
     let text = match index {
-        0 => "empty".to_owned(),
+        Index::ZERO => "empty".to_owned(),
         _ => format!("term={term} index={index} nodes=[{}]", voters.join(" ")),
     };
     write_line(&format!("Snapshot:\n{text}\nStart dumping log entries from snapshot."))?;
@@ -75,15 +76,15 @@ struct Log {
 }
 
 impl Log {
-    fn replay(&mut self, record: Record, after: u64) {
+    fn replay(&mut self, record: Record, after: Index) {
         match record {
             Record::Metadata(metadata) => self.metadata = metadata,
             Record::State(state) => self.state = state,
             Record::Entry(entry) => {
                 // An entry replaces all earlier entries with the same or a higher index.
-                let kept = self.entries.partition_point(|known| known.index() < entry.index());
+                let kept = self.entries.partition_point(|known| known.raft_index() < entry.raft_index());
                 self.entries.truncate(kept);
-                if entry.index() > after {
+                if entry.raft_index() > after {
                     self.entries.push(entry);
                 }
             }
@@ -92,17 +93,17 @@ impl Log {
     }
 
     fn show(&self, run: &Invocation) -> Outcome {
-        let id = hex(self.metadata.node_id());
+        let id = hex(self.metadata.member_id());
         let cluster = hex(self.metadata.cluster_id());
-        let term = self.state.term();
-        let commit = self.state.commit();
-        let vote = hex(self.state.vote());
+        let term = self.state.raft_term();
+        let commit = self.state.commit_index();
+        let vote = hex(self.state.voted_for());
         write_line(&format!(
             "WAL metadata:\nnodeID={id} clusterID={cluster} term={term} commitIndex={commit} vote={vote}\nWAL entries: {}",
             self.entries.len()
         ))?;
         if let Some(last) = self.entries.last() {
-            write_line(&format!("lastIndex={}", last.index()))?;
+            write_line(&format!("lastIndex={}", last.raft_index()))?;
         }
 
         let mut decoder = match run.flags.string("stream-decoder") {
@@ -123,7 +124,8 @@ impl Log {
             self.entries.iter().filter(|entry| types.split(',').any(|kind| matches_type(entry, kind)))
         {
             count += 1;
-            let mut line = format!("{:4}\t{:10}\t{}", entry.term(), entry.index(), data(entry, &schema));
+            let mut line =
+                format!("{:4}\t{:10}\t{}", entry.raft_term(), entry.raft_index(), data(entry, &schema));
             if let Some(decoder) = &mut decoder {
                 let columns = decoder
                     .annotate(entry)
@@ -177,7 +179,7 @@ fn data(entry: &Entry, schema: &Schema) -> String {
         };
         let kind = ConfChangeType::try_from(change.r#type.unwrap_or_default());
         let method = kind.map_or("???", |kind| kind.as_str_name());
-        return format!("conf\tmethod={method} id={}", hex(change.node_id()));
+        return format!("conf\tmethod={method} id={}", hex(change.member_id()));
     }
 
     let text = request(entry).and_then(|mut request| {
@@ -236,31 +238,31 @@ impl Decoder {
 }
 
 /// Prints the records from index `first` on in file order, including entries that were later replaced.
-fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
+fn raw(wal_dir: &std::path::Path, first: Index) -> Outcome {
     visit_records(&RealDisk, wal_dir, |record| match record {
         Record::Crc(crc) => line(format!("CRC: {crc}")),
         Record::Metadata(metadata) => {
-            let id = metadata.node_id();
+            let id = metadata.member_id();
             let cluster = metadata.cluster_id();
             line(format!("Metadata: NodeID:{id} ClusterID:{cluster}"))
         }
-        Record::Entry(entry) if entry.index() >= first => {
+        Record::Entry(entry) if entry.raft_index() >= first => {
             let kind = match entry.r#type() {
                 EntryType::EntryNormal => String::new(),
                 kind => format!(" Type:{}", kind.as_str_name()),
             };
             let data = entry.data.as_ref().map(|data| format!(" Data:\"{}\" ", escape(data)));
-            let term = entry.term();
-            let index = entry.index();
+            let term = entry.raft_term();
+            let index = entry.raft_index();
             line(format!("Entry: Term:{term} Index:{index}{kind}{}", data.unwrap_or_default()))
         }
-        Record::Snapshot(snapshot) if snapshot.index() >= first => {
-            line(format!("Snapshot: index:{} term:{}", snapshot.index(), snapshot.term()))
+        Record::Snapshot(snapshot) if snapshot.raft_index() >= first => {
+            line(format!("Snapshot: index:{} term:{}", snapshot.raft_index(), snapshot.raft_term()))
         }
-        Record::State(state) if state.commit() >= first => {
-            let term = state.term();
-            let vote = state.vote();
-            let commit = state.commit();
+        Record::State(state) if state.commit_index() >= first => {
+            let term = state.raft_term();
+            let vote = state.voted_for();
+            let commit = state.commit_index();
             line(format!("HardState: term:{term} vote:{vote} commit:{commit}"))
         }
         Record::Entry(_) | Record::Snapshot(_) | Record::State(_) => Ok(()),

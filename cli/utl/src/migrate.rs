@@ -13,6 +13,7 @@ use disk::RealDisk;
 use notation::{parse_int, quote};
 use state::Version;
 use state::version::{V3_5, detect_storage, entry_version, migration, storage_row};
+use units::Term;
 use wal::Wal;
 
 use crate::files;
@@ -97,7 +98,7 @@ fn current(read_tx: &ReadTx) -> Result<Option<Version>, String> {
         .map(|row| Version::parse(&String::from_utf8_lossy(&row)))
         .transpose()
         .map_err(|error| error.to_string())?;
-    let term = meta::number(read_tx, meta::TERM).map_err(|error| error.to_string())?;
+    let term = meta::number(read_tx, meta::TERM).map(Term).map_err(|error| error.to_string())?;
     Ok(detect_storage(row, term))
 }
 

@@ -2,11 +2,12 @@
 //!
 //! `snapshot restore` runs the same check if `ETCD_VERIFY` enables it.
 
-use std::path::Path;
+use std::{fmt::Display, path::Path};
 
 use backend::meta;
 use cobra::exit::{self, Outcome};
 use disk::RealDisk;
+use units::{Index, Term};
 use wal::Wal;
 
 use crate::files;
@@ -53,33 +54,41 @@ fn check(read_tx: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> 
     let snapshot = snapshots.last().cloned().unwrap_or_default();
     let wal::Replay { hard_state: state, entries, .. } =
         Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?;
-    let index = meta::number(read_tx, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
-    let term = meta::number(read_tx, meta::TERM).map_err(|error| text(&error))?;
+    let index = meta::number(read_tx, meta::CONSISTENT_INDEX).map(Index).map_err(|error| text(&error))?;
+    let term = meta::number(read_tx, meta::TERM).map(Term).map_err(|error| text(&error))?;
 
     // Quorate may log a new commit index only with the next entries. An entry that it has applied was committed.
-    let is_logged = entries.iter().any(|entry| (entry.index(), entry.term()) == (index, term));
-    let commit = if is_logged && !exact { state.commit().max(index) } else { state.commit() };
+    let is_logged = entries.iter().any(|entry| (entry.raft_index(), entry.raft_term()) == (index, term));
+    let commit = if is_logged && !exact { state.commit_index().max(index) } else { state.commit_index() };
 
-    for (name, stored, logged, log_name) in [
-        ("backend.ConsistentIndex", index, commit, "WAL.HardState.commit"),
-        ("backend.Term", term, state.term(), "WAL.HardState.term"),
-    ] {
-        if exact && stored != logged {
-            return Err(format!("{name} ({stored}) expected == {log_name} ({logged})"));
-        }
-        if stored > logged {
-            return Err(format!("{name} ({stored}) must be <= {log_name} ({logged})"));
-        }
-    }
+    check_stored("backend.ConsistentIndex", index, "WAL.HardState.commit", commit, exact)?;
+    check_stored("backend.Term", term, "WAL.HardState.term", state.raft_term(), exact)?;
 
-    if index < snapshot.index() {
-        let last = snapshot.index();
+    if index < snapshot.raft_index() {
+        let last = snapshot.raft_index();
         return Err(format!("backend.ConsistentIndex ({index}) must be >= last snapshot index ({last})"));
     }
 
     log::info!(
-        "backend-consistent-index" = index, "hardstate-commit" = state.commit();
+        "backend-consistent-index" = index, "hardstate-commit" = state.commit_index();
         "verification: consistentIndex OK"
     );
+    Ok(())
+}
+
+/// Checks a number in the database against its counterpart in the WAL.
+fn check_stored<T: Ord + Display>(
+    name: &str,
+    stored: T,
+    log_name: &str,
+    logged: T,
+    exact: bool,
+) -> Result<(), String> {
+    if exact && stored != logged {
+        return Err(format!("{name} ({stored}) expected == {log_name} ({logged})"));
+    }
+    if stored > logged {
+        return Err(format!("{name} ({stored}) must be <= {log_name} ({logged})"));
+    }
     Ok(())
 }

@@ -18,6 +18,7 @@ use notation::quote;
 use proto::method::{Kind, Rpc};
 use std::{cmp::Reverse, mem, net::IpAddr, sync::Arc};
 use table::Table;
+use units::Time;
 
 /// A report covers the running window and the one before it.
 const WINDOW_MS: u64 = 5000;
@@ -53,7 +54,7 @@ struct Tracked {
     identity: Identity,
     address: Option<IpAddr>,
     key: Box<[u8]>,
-    since_ms: u64,
+    since_ms: Time,
     /// The number of calls for which it counts.
     weight: u64,
     /// Not yet in the tables, and without the weight.
@@ -62,7 +63,7 @@ struct Tracked {
 
 #[derive(Debug, Default)]
 struct Window {
-    since_ms: u64,
+    since_ms: Time,
     clients: Table<Client>,
     prefixes: Table<Box<[u8]>>,
     /// By the index in [`Rpc::ALL`].
@@ -78,9 +79,9 @@ pub struct Activity {
     window: Window,
     previous_window: Window,
     /// The slowest calls of the current window, slowest first, each with the time at which it has ended.
-    slowest: Vec<(u64, SlowEntry)>,
-    previous_slowest: Vec<(u64, SlowEntry)>,
-    slow_since_ms: u64,
+    slowest: Vec<(Time, SlowEntry)>,
+    previous_slowest: Vec<(Time, SlowEntry)>,
+    slow_since_ms: Time,
 }
 
 impl Activity {
@@ -93,12 +94,12 @@ impl Activity {
             previous_window: Window::default(),
             slowest: Vec::new(),
             previous_slowest: Vec::new(),
-            slow_since_ms: 0,
+            slow_since_ms: Time::ZERO,
         }
     }
 
     #[inline]
-    pub fn on_event(&mut self, event: &Event, tokens: &Tokens, now_ms: u64) {
+    pub fn on_event(&mut self, event: &Event, tokens: &Tokens, now_ms: Time) {
         match event {
             Event::Call { id, method, metadata, body } => {
                 let rpc = Rpc::ALL[*method];
@@ -120,7 +121,7 @@ impl Activity {
     }
 
     /// Counts the responses of a turn, just before they are delivered.
-    pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now_ms: u64) {
+    pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now_ms: Time) {
         for batch in outbox.batches_mut().iter().filter(|batch| !batch.is_empty()) {
             batch.each(|id, part, message| match part {
                 ResponsePart::Chunk { remaining: 1.., len } | ResponsePart::Message { len } => {
@@ -144,7 +145,7 @@ impl Activity {
         self.sampler.seen = 0;
     }
 
-    pub fn tick(&mut self, now_ms: u64) {
+    pub fn tick(&mut self, now_ms: Time) {
         self.charge.set(self.calls.len() * (size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX));
 
         if now_ms >= self.window.since_ms + WINDOW_MS {
@@ -179,13 +180,13 @@ impl Activity {
     }
 
     #[inline]
-    fn end(&mut self, id: CallId, bytes: usize, tokens: &Tokens, now_ms: u64) {
+    fn end(&mut self, id: CallId, bytes: usize, tokens: &Tokens, now_ms: Time) {
         if let Some(call) = self.calls.remove(&id) {
             self.count_ended(call, bytes, tokens, now_ms);
         }
     }
 
-    fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: u64) {
+    fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: Time) {
         call.pending.bytes_out += bytes as u64;
         self.window.add(&mut call, None, tokens);
 
@@ -206,10 +207,10 @@ impl Activity {
         }
     }
 
-    pub fn report(&self, member: &Member, now_ms: u64) -> Report {
+    pub fn report(&self, member: &Member, now_ms: Time) -> Report {
         let Activity { previous_window: before, window: now, .. } = self;
         let aged =
-            |(ended_ms, entry): &(u64, SlowEntry)| SlowEntry { age_ms: now_ms - ended_ms, ..entry.clone() };
+            |(ended_ms, entry): &(Time, SlowEntry)| SlowEntry { age_ms: now_ms - *ended_ms, ..entry.clone() };
         let mut slowest: Vec<_> = self.previous_slowest.iter().chain(&self.slowest).map(aged).collect();
         slowest.sort_by_key(|entry| Reverse(entry.took_ms));
         slowest.truncate(SLOW_CALLS_MAX);
@@ -229,7 +230,14 @@ impl Activity {
 }
 
 impl Tracked {
-    fn new(rpc: Rpc, metadata: &Metadata, body: &[u8], weight: u64, tokens: &Tokens, now_ms: u64) -> Tracked {
+    fn new(
+        rpc: Rpc,
+        metadata: &Metadata,
+        body: &[u8],
+        weight: u64,
+        tokens: &Tokens,
+        now_ms: Time,
+    ) -> Tracked {
         let key = subject::key(rpc, body);
         Tracked {
             rpc,

@@ -26,6 +26,7 @@ use member::{Member, reader::ReadDone};
 use messages::{refusal::ClientRefusal, top::Report};
 use proto::method::Role;
 use std::sync::Arc;
+use units::Time;
 
 /// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses these
 /// values for a waiting call.
@@ -148,7 +149,7 @@ impl Api {
     }
 
     /// Reports the recent calls.
-    pub fn activity(&self, member: &Member, now_ms: u64) -> Report {
+    pub fn activity(&self, member: &Member, now_ms: Time) -> Report {
         self.activity.report(member, now_ms)
     }
 

@@ -31,6 +31,7 @@ use state::{
     version::{V3_4, V3_5},
 };
 use std::mem;
+use units::Index;
 
 /// Maximum number of password and token jobs in flight. Calls beyond that are refused, because each job can take a
 /// tenth of a second of CPU time.
@@ -95,7 +96,7 @@ impl Auth {
 
         let Some(signed) = &mut env.tokens.signed else {
             let index = env.tokens.required_index(token, env.member.state().members().version());
-            let awaits_login = |index: &u64| {
+            let awaits_login = |index: &Index| {
                 *index > env.member.applied_index() && env.tokens.session(token).is_none() && may_wait()
             };
             return Ok(index.filter(awaits_login).map(Awaited::Login));

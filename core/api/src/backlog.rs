@@ -9,6 +9,7 @@
 use crate::call_map::{CallMap, KeyedHash};
 use call::{CallId, SENT_REPORT_BYTES};
 use std::collections::BTreeSet;
+use units::Time;
 
 /// A stream's pace counts the current period of this many milliseconds, and the one before. That spans a round trip.
 const PERIOD_MS: u64 = 100;
@@ -58,8 +59,8 @@ impl Backlogs {
         self.is_memory_short = is_short;
     }
 
-    pub fn tick(&mut self, now_ms: u64) {
-        self.period = 1 + now_ms / PERIOD_MS;
+    pub fn tick(&mut self, now_ms: Time) {
+        self.period = 1 + now_ms.0 / PERIOD_MS;
     }
 
     pub fn open(&mut self, id: CallId) {
@@ -162,11 +163,11 @@ mod tests {
         assert!(backlogs.has_waiting());
 
         backlogs.subtract(id, 100_000);
-        backlogs.tick(PERIOD_MS);
+        backlogs.tick(Time(PERIOD_MS));
         backlogs.subtract(id, 90_000);
         assert_eq!(backlogs.limit(id), 190_000);
 
-        backlogs.tick(3 * PERIOD_MS);
+        backlogs.tick(Time(3 * PERIOD_MS));
         assert_eq!(backlogs.limit(id), 2 * SENT_REPORT_BYTES);
         assert!(backlogs.has_room(id), "no report would come for the rest");
     }

@@ -24,6 +24,7 @@ use proto::{
 };
 use state::member as membership;
 use std::collections::BTreeMap;
+use units::MemberId;
 
 /// The promotions that this member has decided as the leader.
 #[derive(Debug, Default)]
@@ -45,7 +46,7 @@ impl Cluster {
 
     pub fn promote(&mut self, mut call: Call, metadata: &Metadata, env: &mut Env<'_>) -> Result<(), Status> {
         let request: pb::MemberPromoteRequest = call.decode()?;
-        self.promote_when_applied(call.id.into(), request.id, Forwarded::of(metadata), env);
+        self.promote_when_applied(call.id.into(), MemberId(request.id), Forwarded::of(metadata), env);
         Ok(())
     }
 
@@ -53,7 +54,7 @@ impl Cluster {
     pub fn promote_when_applied(
         &mut self,
         requester: Requester,
-        id: u64,
+        id: MemberId,
         caller: Forwarded,
         env: &mut Env<'_>,
     ) {
@@ -87,7 +88,7 @@ impl Cluster {
         let header = headers::at(env.member, 0);
         match step {
             ClusterStep::Add { id } => {
-                let member = members.iter().find(|member| member.id == *id).cloned();
+                let member = members.iter().find(|member| MemberId(member.id) == *id).cloned();
                 env.reply(requester.client(), &pb::MemberAddResponse { header, member, members });
             }
             ClusterStep::Remove => {
@@ -163,7 +164,7 @@ pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     access::check_role(Role::Root, &call.credentials, env)?;
     checks::peer_tls(&peer_urls, env)?;
 
-    let unix_s = (env.config.unix_origin_ms + env.now_ms) / 1000;
+    let unix_s = (env.config.unix_origin_ms + env.now_ms.0) / 1000;
     let id = membership::member_id(&peer_urls, "", Some(unix_s as i64));
     let added = membership::Member { id, peer_urls, is_learner: request.is_learner, ..Default::default() };
     checks::add(&added, env)?;
@@ -178,16 +179,18 @@ pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 
 pub fn remove(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberRemoveRequest = call.decode()?;
-    checks::remove(request.id, env)?;
-    let change = conf_change(ConfChangeType::ConfChangeRemoveNode, request.id, None);
+    let id = MemberId(request.id);
+    checks::remove(id, env)?;
+    let change = conf_change(ConfChangeType::ConfChangeRemoveNode, id, None);
     propose(call.id.into(), change, ClusterStep::Remove, call.deadline.client_only(), env)
 }
 
 /// Proposes new peer URLs for a member.
 pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberUpdateRequest = call.decode()?;
+    let id = MemberId(request.id);
     let Ok(peer_urls) = membership::peer_urls(&request.peer_ur_ls) else {
-        let is_member = env.member.state().members().get(request.id).is_some();
+        let is_member = env.member.state().members().get(id).is_some();
         return Err(if is_member {
             status::bad_urls()
         } else {
@@ -196,14 +199,14 @@ pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     };
     checks::peer_tls(&peer_urls, env)?;
 
-    let context = membership::update_context(request.id, request.peer_ur_ls);
-    let change = conf_change(ConfChangeType::ConfChangeUpdateNode, request.id, Some(context));
+    let context = membership::update_context(id, request.peer_ur_ls);
+    let change = conf_change(ConfChangeType::ConfChangeUpdateNode, id, Some(context));
     propose(call.id.into(), change, ClusterStep::Update, call.deadline.client_only(), env)
 }
 
 fn start_promotion(
     requester: Requester,
-    id: u64,
+    id: MemberId,
     caller: Forwarded,
     env: &mut Env<'_>,
 ) -> Result<(), Status> {
@@ -242,6 +245,6 @@ fn propose(
     Ok(())
 }
 
-fn conf_change(kind: ConfChangeType, node_id: u64, context: Option<Bytes>) -> ConfChange {
-    ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(node_id), context }
+fn conf_change(kind: ConfChangeType, node_id: MemberId, context: Option<Bytes>) -> ConfChange {
+    ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(node_id.0), context }
 }

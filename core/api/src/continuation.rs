@@ -10,6 +10,7 @@ use prost::Message;
 use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
 use state::{Version, auth, kv::RangeStream};
 use std::fmt;
+use units::{MemberId, Time};
 
 #[derive(Debug)]
 pub enum Continuation {
@@ -44,7 +45,7 @@ pub struct Postponed {
     pub body: Vec<u8>,
     pub credentials: Credentials,
     /// The client's deadline, and whether the server sets one too.
-    pub client_ms: Option<u64>,
+    pub client_ms: Option<Time>,
     pub is_limited: bool,
     pub _charge: call::Charge,
 }
@@ -128,10 +129,10 @@ pub struct Grant {
 #[derive(Debug)]
 pub enum ClusterStep {
     List,
-    Add { id: u64 },
+    Add { id: MemberId },
     Remove,
     Update,
-    Promote { id: u64, caller: Forwarded },
+    Promote { id: MemberId, caller: Forwarded },
 }
 
 #[derive(Clone, Copy, Debug)]

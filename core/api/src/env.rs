@@ -22,6 +22,7 @@ use state::{
     KvReply,
     auth::{Caller, Refusal},
 };
+use units::{MemberId, Time};
 
 /// Maximum milliseconds that a call waits for the committed entries to be applied. The value is etcd's.
 const APPLY_TIMEOUT_MS: u64 = 1000;
@@ -32,7 +33,7 @@ pub struct Context<'a> {
     /// The member's results, and the jobs for other threads.
     pub out: &'a mut Outputs,
     pub outbox: &'a mut Outbox,
-    pub now_ms: u64,
+    pub now_ms: Time,
 }
 
 /// The state of the API that belongs to no single service.
@@ -85,7 +86,7 @@ pub struct Env<'a> {
     pub member: &'a mut Member,
     pub out: &'a mut Outputs,
     pub outbox: &'a mut Outbox,
-    pub now_ms: u64,
+    pub now_ms: Time,
     pub config: &'a Config,
     pub budget: &'a Budget,
     pub connected: &'a Connected,
@@ -129,7 +130,7 @@ impl Env<'_> {
     }
 
     /// Returns 0 while no leader is known.
-    pub fn leader_id(&self) -> u64 {
+    pub fn leader_id(&self) -> MemberId {
         self.member.consensus().status().leader
     }
 

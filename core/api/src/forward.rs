@@ -20,6 +20,7 @@ use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
 use state::Reject;
 use std::time::Duration;
+use units::{MemberId, Term};
 
 /// Milliseconds before a failed request is repeated.
 const RETRY_MS: u64 = 50;
@@ -31,7 +32,7 @@ const RESPONSE_BYTES_MAX: usize = 100 << 20;
 #[derive(Debug, Default)]
 pub struct Forwarder {
     /// The term of the last leader that could answer lease requests.
-    lessor_term: u64,
+    lessor_term: Term,
 }
 
 impl Forwarder {
@@ -40,20 +41,21 @@ impl Forwarder {
     pub fn send_due(&mut self, env: &mut Env<'_>) -> Vec<Wait> {
         let status = env.member.consensus().status();
         // A new leader can answer lease requests only after it has taken over the lease deadlines.
-        let has_lessor = status.leader != 0 && (!env.is_leader() || env.member.deadlines().is_primary());
+        let has_lessor =
+            status.leader != MemberId::NONE && (!env.is_leader() || env.member.deadlines().is_primary());
         if has_lessor && self.lessor_term != status.term {
             self.lessor_term = status.term;
             env.waits.restart_forwards(is_about_lease);
         }
 
-        let follower = Follower { id: env.member.settings().member_id, term: status.term };
+        let follower = Follower { id: env.member.settings().member_id.0, term: status.term.0 };
         let mut local = Vec::new();
         for ticket in env.waits.take_due_forwards(env.now_ms) {
             let Some(wait) = env.waits.get(ticket) else { continue };
             match env.member.state().members().get(status.leader) {
                 Some(leader) if !env.is_leader() => {
                     let left_ms =
-                        (wait.since_ms + env.member.settings().request_timeout_ms).saturating_sub(env.now_ms);
+                        (wait.since_ms + env.member.settings().request_timeout_ms).since(env.now_ms);
                     env.outbox.requests.push(request(
                         ticket,
                         &wait.next,
@@ -166,7 +168,7 @@ fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderRespons
         (Continuation::Cluster(ClusterStep::Promote { .. }), 200) => {
             let members: Vec<Member> = serde_json::from_slice(&answer.body).ok()?;
             let members = members.into_iter().map(|member| pb::Member {
-                id: member.id,
+                id: member.id.0,
                 name: member.name,
                 peer_ur_ls: member.peer_urls,
                 client_ur_ls: member.client_urls,
@@ -182,9 +184,10 @@ fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderRespons
 mod tests {
     use super::*;
     use crate::auth::credentials::Forwarded;
+    use units::Time;
 
     fn promote() -> Continuation {
-        Continuation::Cluster(ClusterStep::Promote { id: 9, caller: Forwarded::Token("t".into()) })
+        Continuation::Cluster(ClusterStep::Promote { id: MemberId(9), caller: Forwarded::Token("t".into()) })
     }
 
     fn answer(status: u16, body: impl Into<Bytes>) -> ReceivedResponse {
@@ -253,10 +256,10 @@ mod tests {
     #[test]
     fn a_request_is_sent_once_when_it_is_due() {
         let mut waits = crate::waits::Waits::default();
-        waits.schedule_forward(7, 100);
-        assert!(waits.take_due_forwards(50).is_empty());
-        assert_eq!(waits.take_due_forwards(100), [7]);
-        assert!(waits.take_due_forwards(200).is_empty());
+        waits.schedule_forward(7, Time(100));
+        assert!(waits.take_due_forwards(Time(50)).is_empty());
+        assert_eq!(waits.take_due_forwards(Time(100)), [7]);
+        assert!(waits.take_due_forwards(Time(200)).is_empty());
         let request = request(7, &promote(), Follower::default(), vec!["http://a:1".into()], 4000);
         assert_eq!((request.path.as_str(), request.timeout), ("/members/promote/9", Duration::from_secs(4)));
         assert_eq!(request.headers, [("Authorization", "t".to_owned())]);

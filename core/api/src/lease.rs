@@ -35,6 +35,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     mem,
 };
+use units::{MemberId, Term, Time};
 
 /// The owner of a renewal that has to be tried again.
 #[derive(Debug)]
@@ -48,7 +49,7 @@ enum Waiter {
 struct Unconfirmed {
     waiter: Waiter,
     proof: Proof,
-    since_ms: u64,
+    since_ms: Time,
 }
 
 /// The renewals in progress.
@@ -257,7 +258,7 @@ impl Leases {
 }
 
 fn is_confirmed_by(follower: Option<Follower>, env: &Env<'_>) -> bool {
-    follower.is_some_and(|Follower { id, term }| env.member.is_confirmed_by(id, term))
+    follower.is_some_and(|Follower { id, term }| env.member.is_confirmed_by(MemberId(id), Term(term)))
 }
 
 /// Renews the further leases, up to the first that would have to wait. `ttl` is the result for the lease before them.

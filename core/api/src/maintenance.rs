@@ -26,6 +26,7 @@ use proto::{
     etcdserverpb::{self as pb, alarm_request::AlarmAction},
     method::Role,
 };
+use units::MemberId;
 
 #[derive(Debug, Default)]
 pub struct Maintenance {
@@ -204,7 +205,7 @@ fn status_response(env: &Env<'_>) -> pb::StatusResponse {
     let raft = member.consensus().status();
 
     let mut errors = Vec::new();
-    if raft.leader == 0 {
+    if raft.leader == MemberId::NONE {
         errors.push("etcdserver: no leader".to_owned());
     }
     errors.extend(state.alarms().list(pb::AlarmType::None as i32).iter().map(alarm_text));
@@ -214,10 +215,10 @@ fn status_response(env: &Env<'_>) -> pb::StatusResponse {
         header: headers::current(member),
         version: env.config.version.clone(),
         db_size: state.read_tx().size() as i64,
-        leader: raft.leader,
-        raft_index: raft.commit,
-        raft_term: state.applied_term(),
-        raft_applied_index: member.applied_index(),
+        leader: raft.leader.0,
+        raft_index: raft.commit.0,
+        raft_term: state.applied_term().0,
+        raft_applied_index: member.applied_index().0,
         errors,
         db_size_in_use: state.read_tx().size_in_use() as i64,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),

@@ -1,16 +1,17 @@
 //! Measures for how long each kind of work has waited for memory, by a sample at each tick.
 
 use call::Work;
+use units::Time;
 
 #[derive(Debug, Default)]
 pub struct MemoryWaits {
-    sampled_ms: Option<u64>,
+    sampled_ms: Option<Time>,
     total_ms: [u64; Work::ALL.len()],
     current_ms: [u64; Work::ALL.len()],
 }
 
 impl MemoryWaits {
-    pub(crate) fn sample(&mut self, now_ms: u64, is_waiting: impl Fn(Work) -> bool) {
+    pub(crate) fn sample(&mut self, now_ms: Time, is_waiting: impl Fn(Work) -> bool) {
         let elapsed_ms = now_ms - self.sampled_ms.replace(now_ms).unwrap_or(now_ms);
         for work in Work::ALL {
             if is_waiting(work) {

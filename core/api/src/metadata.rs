@@ -4,6 +4,7 @@ use crate::status;
 use bytes::Bytes;
 use call::{Metadata, Status};
 use member::Member;
+use units::MemberId;
 
 fn first<'a>(metadata: &'a Metadata, name: &str) -> Option<&'a Bytes> {
     metadata.headers.iter().find(|(n, _)| n == name.as_bytes()).map(|(_, value)| value)
@@ -26,7 +27,10 @@ pub fn check_leader(metadata: &Metadata, member: &Member) -> Result<(), Status> 
         return Ok(());
     }
     let consensus = member.consensus();
-    if requires_leader(metadata) && consensus.status().leader == 0 && !consensus.node().expects_successor() {
+    if requires_leader(metadata)
+        && consensus.status().leader == MemberId::NONE
+        && !consensus.node().expects_successor()
+    {
         return Err(status::no_leader());
     }
     Ok(())

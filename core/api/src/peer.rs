@@ -13,6 +13,7 @@ use prost::Message;
 use proto::{etcdserverpb as pb, leasepb};
 use serde::Serialize;
 use state::Reject;
+use units::MemberId;
 
 /// The largest body of a lease request that is accepted.
 const LEASE_BODY_BYTES_MAX: usize = 64 << 10;
@@ -23,7 +24,7 @@ const PROTOBUF: &str = "application/protobuf";
 pub enum PeerRequest {
     Members,
     Promote {
-        id: u64,
+        id: MemberId,
         caller: Forwarded,
     },
     Renew(leases::Renewals),
@@ -66,7 +67,7 @@ fn promote_request(id: &str, request: &HttpRequest, cluster_id: u64) -> Result<P
 
     // `parse` alone would accept a leading `+`.
     let is_unsigned = id.bytes().all(|b| b.is_ascii_digit());
-    let parsed = if is_unsigned { id.parse().ok() } else { None };
+    let parsed = if is_unsigned { id.parse().ok().map(MemberId) } else { None };
     let Some(id) = parsed else {
         let text = format!("member {id} not found in cluster");
         return Err(with_cluster_id(text_error(404, &text), cluster_id));
@@ -213,7 +214,7 @@ pub fn members(members: Vec<pb::Member>, cluster_id: u64) -> HttpResponse {
     let mut members: Vec<Member> = members
         .into_iter()
         .map(|member| Member {
-            id: member.id,
+            id: MemberId(member.id),
             peer_urls: member.peer_ur_ls,
             is_learner: member.is_learner,
             name: member.name,

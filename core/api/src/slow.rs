@@ -9,6 +9,7 @@ use proto::{
 };
 use state::{ChunkedResponse, KvReply, KvResponse, Op, Reject, Reply};
 use std::{mem, net::SocketAddr};
+use units::Time;
 
 /// Maximum number of slow calls that are kept until the server takes them. Further ones are only counted, so that they
 /// cannot flood the log.
@@ -21,7 +22,7 @@ const COUNTED_BYTES_MAX: usize = 1 << 20;
 pub struct SlowCall {
     pub path: &'static str,
     pub remote: Option<SocketAddr>,
-    pub since_ms: u64,
+    pub since_ms: Time,
     pub took_ms: u64,
     pub request: SlowRequest,
     pub response_bytes: usize,
@@ -51,13 +52,13 @@ pub(crate) struct CallTiming {
     /// `None` for stream messages and requests of other members, which are not measured.
     pub rpc: Option<Rpc>,
     pub remote: Option<SocketAddr>,
-    pub since_ms: u64,
+    pub since_ms: Time,
     /// Milliseconds until the ReadIndex round confirmed that the read is linearizable.
     pub read_index_ms: u64,
 }
 
 impl CallTiming {
-    pub fn start(rpc: Rpc, remote: Option<SocketAddr>, now_ms: u64) -> CallTiming {
+    pub fn start(rpc: Rpc, remote: Option<SocketAddr>, now_ms: Time) -> CallTiming {
         CallTiming { rpc: Some(rpc), remote, since_ms: now_ms, read_index_ms: 0 }
     }
 
@@ -108,17 +109,17 @@ impl CallTimer {
     }
 
     /// True if the current read has already taken long enough to be logged.
-    pub fn is_slow_read(&self, now_ms: u64) -> bool {
+    pub fn is_slow_read(&self, now_ms: Time) -> bool {
         now_ms - self.current.since_ms > self.slow_read_ms.min(self.slow_request_ms)
     }
 
     pub fn record_write(
         &mut self,
         request_id: u64,
-        proposed_ms: u64,
+        proposed_ms: Time,
         result: &Result<Reply, Reject>,
         member: &mut Member,
-        now_ms: u64,
+        now_ms: Time,
     ) {
         let Some(rpc) = self.current.rpc else { return };
         if let Some(op) = methods::op(rpc) {
@@ -150,7 +151,7 @@ impl CallTimer {
         rest: Option<&ChunkedResponse>,
         spans_turns: bool,
         member: &mut Member,
-        now_ms: u64,
+        now_ms: Time,
     ) {
         self.count_read(spans_turns, member, now_ms);
         if self.current.read_op().is_some() && self.is_slow_read(now_ms) {
@@ -159,7 +160,7 @@ impl CallTimer {
     }
 
     /// Records a successful read in the metrics only.
-    pub fn count_read(&self, spans_turns: bool, member: &mut Member, now_ms: u64) {
+    pub fn count_read(&self, spans_turns: bool, member: &mut Member, now_ms: Time) {
         let Some(op) = self.current.read_op() else { return };
         let took_ms = now_ms - self.current.since_ms;
         let times = member.times_mut();
@@ -171,7 +172,7 @@ impl CallTimer {
         }
     }
 
-    pub fn count_failed_read(&self, member: &mut Member, now_ms: u64) {
+    pub fn count_failed_read(&self, member: &mut Member, now_ms: Time) {
         let Some(op) = self.current.read_op() else { return };
         member.times_mut().requested(op, false, now_ms - self.current.since_ms);
         if op == Op::Range {
@@ -186,7 +187,7 @@ impl CallTimer {
         reply: &KvReply,
         rest: Option<&ChunkedResponse>,
         member: &Member,
-        now_ms: u64,
+        now_ms: Time,
     ) {
         let CallTiming { rpc: Some(rpc), since_ms, read_index_ms, .. } = self.current else { return };
         self.slow_reads += u64::from(now_ms - since_ms > self.slow_read_ms);
@@ -221,7 +222,7 @@ impl CallTimer {
         request: SlowRequest,
         response_bytes: usize,
         response_rows: Option<i64>,
-        now_ms: u64,
+        now_ms: Time,
     ) {
         let CallTiming { remote, since_ms, .. } = self.current;
         self.slow_calls.push(SlowCall {

@@ -5,19 +5,19 @@
 //! and lock or election calls that have written nothing.
 
 use crate::{
-    connected::quorum,
     env::Env,
     status,
     waits::{Expired, Wait, WaitFor},
 };
 use call::Status;
 use rustc_hash::FxHashSet;
+use units::{MemberId, Time, quorum};
 
 #[derive(Debug, Default)]
 pub struct Timeouts {
     was_leader: bool,
     /// The last time at which this member became the leader.
-    elected_ms: Option<u64>,
+    elected_ms: Option<Time>,
     expired_reads: u64,
 }
 
@@ -66,7 +66,7 @@ impl Timeouts {
 
     /// Returns the status for a proposal that has timed out. As in etcd, the text names the likely cause, if there is
     /// one: a leader change or a lost connection.
-    fn proposal_timeout(&self, proposed_ms: u64, env: &Env<'_>) -> Status {
+    fn proposal_timeout(&self, proposed_ms: Time, env: &Env<'_>) -> Status {
         let settings = env.member.settings();
         if let Some(elected_ms) = self.elected_ms {
             let lost_ms = elected_ms.saturating_sub(2 * settings.election_ms);
@@ -76,9 +76,9 @@ impl Timeouts {
         }
 
         let was_connected = match env.leader_id() {
-            0 => true,
+            MemberId::NONE => true,
             leader if leader == settings.member_id => {
-                let members: Vec<u64> = env.member.state().members().iter().map(|m| m.id).collect();
+                let members: Vec<MemberId> = env.member.state().members().iter().map(|m| m.id).collect();
                 env.connected.connected_since(leader, &members, proposed_ms) >= quorum(members.len())
             }
             leader => env.connected.is_connected_since(leader, proposed_ms),

@@ -5,6 +5,7 @@
 use member::{Member, reader::ReadJob};
 use mvcc::{Largest, Tally, UsageWalk};
 use std::collections::BTreeMap;
+use units::Time;
 
 /// Limits the walks at a time, and so their memory.
 const WALKS_MAX: usize = 2;
@@ -27,7 +28,7 @@ pub enum Progress {
 #[derive(Debug, Default)]
 pub struct Walks {
     /// Each walk's progress, and the time of its last poll.
-    walks: BTreeMap<u64, (Progress, u64)>,
+    walks: BTreeMap<u64, (Progress, Time)>,
 }
 
 impl Walks {
@@ -37,7 +38,7 @@ impl Walks {
         tally: Tally,
         limit: usize,
         member: &mut Member,
-        now_ms: u64,
+        now_ms: Time,
     ) -> Option<(u64, ReadJob)> {
         // A walk whose job is in flight still holds memory, so only `on_slice` may remove it.
         self.walks.retain(|_, (progress, polled_ms)| {
@@ -59,7 +60,7 @@ impl Walks {
         tag: u64,
         mut walk: Box<UsageWalk>,
         member: &mut Member,
-        now_ms: u64,
+        now_ms: Time,
     ) -> Option<ReadJob> {
         let (progress, polled_ms) = self.walks.get_mut(&tag)?;
         if now_ms >= *polled_ms + PATIENCE_MS {
@@ -77,7 +78,7 @@ impl Walks {
     }
 
     /// Forgets a walk that has ended.
-    pub fn poll(&mut self, id: u64, now_ms: u64) -> Option<Progress> {
+    pub fn poll(&mut self, id: u64, now_ms: Time) -> Option<Progress> {
         if let (Progress::Reading { read_bytes }, polled_ms) = self.walks.get_mut(&id)? {
             *polled_ms = now_ms;
             return Some(Progress::Reading { read_bytes: *read_bytes });

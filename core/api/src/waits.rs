@@ -19,6 +19,7 @@ use std::{
     cmp::Reverse,
     collections::{BinaryHeap, VecDeque},
 };
+use units::{Index, Time};
 
 /// The sender of a request: a client, or another member that uses HTTP on the peer port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ pub enum WaitFor {
     /// A ReadIndex round, and then a turn that has not yet reached its limit of response bytes.
     Read,
     /// The applied index must reach this value.
-    Applied(u64),
+    Applied(Index),
     /// The count of committed backend batches must reach this value.
     Commit(u64),
     /// The leader's response to a forwarded request.
@@ -78,7 +79,7 @@ pub struct Wait {
     pub requester: Requester,
     pub reason: WaitFor,
     pub next: Continuation,
-    pub since_ms: u64,
+    pub since_ms: Time,
     pub timing: CallTiming,
 }
 
@@ -87,19 +88,19 @@ pub struct Wait {
 pub struct Deadline {
     /// `u64::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this
     /// value.
-    pub server_ms: u64,
-    pub client_ms: Option<u64>,
+    pub server_ms: Time,
+    pub client_ms: Option<Time>,
 }
 
 impl Deadline {
-    pub const NONE: Deadline = Deadline { server_ms: u64::MAX, client_ms: None };
+    pub const NONE: Deadline = Deadline { server_ms: Time::MAX, client_ms: None };
 
-    pub fn at(server_ms: u64) -> Deadline {
+    pub fn at(server_ms: Time) -> Deadline {
         Deadline { server_ms, client_ms: None }
     }
 
     pub fn client_only(self) -> Deadline {
-        Deadline { server_ms: u64::MAX, ..self }
+        Deadline { server_ms: Time::MAX, ..self }
     }
 }
 
@@ -130,16 +131,16 @@ pub struct Waits {
     slots: Slab<Wait>,
     /// The waits without a server deadline, which must end when their call is canceled.
     unbounded: CallMap<Ticket>,
-    server_timers: [VecDeque<(u64, Ticket)>; TIMER_QUEUES],
-    client_timers: BinaryHeap<Reverse<(u64, Ticket)>>,
+    server_timers: [VecDeque<(Time, Ticket)>; TIMER_QUEUES],
+    client_timers: BinaryHeap<Reverse<(Time, Ticket)>>,
     /// The waits for [`WaitFor::Applied`] with their indexes, oldest first.
-    applied: VecDeque<(u64, Ticket)>,
+    applied: VecDeque<(Index, Ticket)>,
     /// The waits for [`WaitFor::Commit`] with their batch counts, oldest first.
     committed: VecDeque<(u64, Ticket)>,
     /// Reads that may run as soon as a turn has room for their responses.
     readable: VecDeque<Ticket>,
     /// Requests to send to the leader, each with the time of its next attempt.
-    forwards: Vec<(u64, Ticket)>,
+    forwards: Vec<(Time, Ticket)>,
     /// Maps the request ID of a proposal to the ticket of the wait that depends on it. These proposals have no wait of
     /// their own; see [`Waits::add_prerequisite`].
     prerequisites: FxHashMap<u64, Ticket>,
@@ -176,8 +177,8 @@ impl Waits {
         }
 
         match (deadline.server_ms, wait.requester) {
-            (u64::MAX, Requester::Client(call)) => drop(self.unbounded.insert(call, ticket)),
-            (u64::MAX, Requester::Peer(_)) => {}
+            (Time::MAX, Requester::Client(call)) => drop(self.unbounded.insert(call, ticket)),
+            (Time::MAX, Requester::Peer(_)) => {}
             (server_ms, _) => self.server_timers[timer_queue(wait.reason)].push_back((server_ms, ticket)),
         }
         if let Some(at) = deadline.client_ms.filter(|at| *at < deadline.server_ms) {
@@ -246,7 +247,7 @@ impl Waits {
         !self.readable.is_empty()
     }
 
-    pub fn schedule_forward(&mut self, ticket: Ticket, at_ms: u64) {
+    pub fn schedule_forward(&mut self, ticket: Ticket, at_ms: Time) {
         self.forwards.push((at_ms, ticket));
     }
 
@@ -257,15 +258,16 @@ impl Waits {
             wait.reason == WaitFor::Leader && is_selected(wait)
         };
         self.forwards.retain(|(_, ticket)| !self.calls.get(ticket).is_some_and(restarts));
-        self.forwards
-            .extend(self.calls.iter().filter(|(_, slot)| restarts(slot)).map(|(ticket, _)| (0, *ticket)));
+        self.forwards.extend(
+            self.calls.iter().filter(|(_, slot)| restarts(slot)).map(|(ticket, _)| (Time::ZERO, *ticket)),
+        );
     }
 
-    pub fn take_due_forwards(&mut self, now_ms: u64) -> Vec<Ticket> {
+    pub fn take_due_forwards(&mut self, now_ms: Time) -> Vec<Ticket> {
         self.forwards.extract_if(.., |(at_ms, _)| *at_ms <= now_ms).map(|(_, ticket)| ticket).collect()
     }
 
-    pub fn take_applied(&mut self, index: u64) -> Vec<Wait> {
+    pub fn take_applied(&mut self, index: Index) -> Vec<Wait> {
         let ready = take_reached(&mut self.applied, index);
         ready.into_iter().filter_map(|ticket| self.take(ticket)).collect()
     }
@@ -285,7 +287,7 @@ impl Waits {
         Some(wait)
     }
 
-    pub fn take_expired(&mut self, now_ms: u64) -> Vec<Expired> {
+    pub fn take_expired(&mut self, now_ms: Time) -> Vec<Expired> {
         let mut ended = Vec::new();
         while let Some((ticket, by_client)) = self.due(now_ms) {
             if let Some(wait) = self.take(ticket) {
@@ -298,7 +300,7 @@ impl Waits {
         ended
     }
 
-    fn due(&mut self, now_ms: u64) -> Option<(Ticket, bool)> {
+    fn due(&mut self, now_ms: Time) -> Option<(Ticket, bool)> {
         if self.client_timers.peek().is_some_and(|Reverse((at, _))| *at <= now_ms) {
             return self.client_timers.pop().map(|Reverse((_, ticket))| (ticket, true));
         }
@@ -350,7 +352,7 @@ fn timer_queue(reason: WaitFor) -> usize {
 
 /// Removes the waits at the front of `queue` whose target (an index or a batch count) is at most `reached`. Targets are
 /// almost always ascending. If not, a wait behind a higher target is merely delayed.
-fn take_reached(queue: &mut VecDeque<(u64, Ticket)>, reached: u64) -> Vec<Ticket> {
+fn take_reached<T: Copy + Ord>(queue: &mut VecDeque<(T, Ticket)>, reached: T) -> Vec<Ticket> {
     let count = queue.iter().take_while(|(number, _)| *number <= reached).count();
     queue.drain(..count).map(|(_, ticket)| ticket).collect()
 }
@@ -368,7 +370,7 @@ mod tests {
             requester: Requester::Client(call(stream)),
             reason,
             next: Continuation::Respond,
-            since_ms: 0,
+            since_ms: Time::ZERO,
             timing: CallTiming::default(),
         }
     }
@@ -377,14 +379,14 @@ mod tests {
     fn proposals_wait_until_their_result_or_fail() {
         let mut waits = Waits::default();
         for (ticket, server_ms) in [(1, 100), (2, 200), (3, u64::MAX), (4, 300)] {
-            waits.add(ticket, Deadline::at(server_ms), wait(ticket as u32, WaitFor::Proposal));
+            waits.add(ticket, Deadline::at(Time(server_ms)), wait(ticket as u32, WaitFor::Proposal));
         }
         let counts = |pending, failed| ProposalCounts { pending, failed };
         assert_eq!(waits.proposal_counts(), counts(4, 0));
         assert!(waits.take(1).is_some());
         assert!(waits.take(1).is_none());
         assert_eq!(waits.proposal_counts(), counts(3, 0));
-        let expired = waits.take_expired(250);
+        let expired = waits.take_expired(Time(250));
         assert_eq!(expired.iter().map(|e| (e.ticket, e.by_client)).collect::<Vec<_>>(), [(2, false)]);
         assert!(waits.cancel(call(3)).is_some(), "nothing else would end it");
         assert!(waits.cancel(call(4)).is_none(), "its deadline ends it");
@@ -394,19 +396,22 @@ mod tests {
     #[test]
     fn each_wait_ends_once() {
         let mut waits = Waits::default();
-        let deadline = Deadline { server_ms: 1000, client_ms: Some(500) };
+        let deadline = Deadline { server_ms: Time(1000), client_ms: Some(Time(500)) };
         for (ticket, index) in [(1, 5), (2, 7), (3, 9)] {
-            waits.add(ticket, deadline, wait(ticket as u32, WaitFor::Applied(index)));
+            waits.add(ticket, deadline, wait(ticket as u32, WaitFor::Applied(Index(index))));
         }
         let streams = |wait: &[Wait]| wait.iter().map(|w| w.requester).collect::<Vec<_>>();
-        assert!(waits.take_applied(4).is_empty());
-        assert_eq!(streams(&waits.take_applied(7)), [1, 2].map(|stream| Requester::Client(call(stream))));
-        assert!(waits.take_expired(499).is_empty());
-        let expired = waits.take_expired(500);
+        assert!(waits.take_applied(Index(4)).is_empty());
+        assert_eq!(
+            streams(&waits.take_applied(Index(7))),
+            [1, 2].map(|stream| Requester::Client(call(stream)))
+        );
+        assert!(waits.take_expired(Time(499)).is_empty());
+        let expired = waits.take_expired(Time(500));
         assert_eq!(expired.len(), 1);
         assert!(expired[0].by_client);
-        assert!(waits.take_applied(9).is_empty());
-        assert!(waits.take_expired(5000).is_empty());
+        assert!(waits.take_applied(Index(9)).is_empty());
+        assert!(waits.take_expired(Time(5000)).is_empty());
         assert!(waits.is_empty());
     }
 }

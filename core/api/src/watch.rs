@@ -28,6 +28,7 @@ use proto::etcdserverpb::{self as pb, watch_create_request::FilterType, watch_re
 use rustc_hash::FxHashMap;
 use state::auth::Refusal;
 use std::collections::BTreeSet;
+use units::Time;
 
 /// Responses are fragmented at the request size limit plus this many bytes, as in etcd.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 * 1024;
@@ -40,7 +41,7 @@ struct Stream {
     sender: Sender,
     credentials: Credentials,
     requires_leader: bool,
-    next_progress_ms: u64,
+    next_progress_ms: Time,
     /// The interval between this stream's progress notifications.
     period_ms: u64,
     is_blocked: bool,
@@ -69,12 +70,12 @@ pub struct Watches {
     streams: FxHashMap<StreamId, Stream>,
     next_stream: StreamId,
     /// The streams on which a watcher has asked for progress notifications, by their `next_progress_ms`.
-    progress_timers: BTreeSet<(u64, StreamId)>,
+    progress_timers: BTreeSet<(Time, StreamId)>,
     encodings: Encodings,
     loading: Loading,
     /// The number of watchers that were refused for lack of memory.
     refused_count: u64,
-    next_refusal_log_ms: u64,
+    next_refusal_log_ms: Time,
     /// The sum of the streams' `pending_events`.
     pending_events: usize,
     /// The random number generator that varies the streams' progress periods.

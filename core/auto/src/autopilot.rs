@@ -42,6 +42,7 @@ use obstacle::Obstacle;
 use relocation::Relocation;
 use std::{collections::BTreeMap, mem::take};
 use stop_guard::StopGuard;
+use units::{Index, MemberId, Term, Time};
 
 /// Maximum number of open questions whether a member is safe to stop. Only one of them can get a yes.
 const STOP_REQUESTS_MAX: usize = 64;
@@ -55,7 +56,7 @@ pub enum Event {
     /// messages with them.
     Introduce(Vec<peer::Member>),
     /// The transport must dial this listed member at these URLs, until the membership gives it new ones.
-    Redirect { id: u64, urls: Urls },
+    Redirect { id: MemberId, urls: Urls },
     /// Call [`crate::DataDir::write_lineage`] before the turn goes on.
     Record { cluster_id: u64, lineage: Lineage },
     /// A change that this member proposed has been applied.
@@ -96,7 +97,7 @@ struct Context<'a> {
     member: &'a mut Member,
     seen: &'a Observations,
     out: &'a mut Outputs,
-    now_ms: u64,
+    now_ms: Time,
     /// True once the local member has been told to stop.
     is_stopping: bool,
 }
@@ -115,7 +116,7 @@ impl Context<'_> {
 #[derive(Debug, Default)]
 pub struct Autopilot {
     config: Config,
-    started_ms: u64,
+    started_ms: Time,
     seen: Observations,
     /// Set while this member leads.
     leader: Option<Leader>,
@@ -130,7 +131,7 @@ pub struct Autopilot {
 
 impl Autopilot {
     /// Call this before the member's first turn.
-    pub fn new(mut config: Config, member: &mut Member, now_ms: u64) -> Autopilot {
+    pub fn new(mut config: Config, member: &mut Member, now_ms: Time) -> Autopilot {
         if config.auto.is_some() {
             HostPoller::postpone_elections(member);
         }
@@ -144,7 +145,7 @@ impl Autopilot {
     }
 
     /// Call this once per heartbeat interval. Returns a reason if the member must give up its data.
-    pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: u64) -> Option<Rejoin> {
+    pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: Time) -> Option<Rejoin> {
         self.seen.tick(member, connected, now_ms);
         self.tick_stop_guard(member, now_ms);
         self.follow_leadership(member, now_ms);
@@ -168,7 +169,7 @@ impl Autopilot {
     }
 
     /// Begins or ends the leader's duties. A question can arrive between an election and the next tick.
-    fn follow_leadership(&mut self, member: &Member, now_ms: u64) {
+    fn follow_leadership(&mut self, member: &Member, now_ms: Time) {
         let term = member.consensus().is_leader().then(|| member.consensus().status().term);
         if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
             deposed.stop_requests.on_deposed(&mut self.out);
@@ -179,12 +180,12 @@ impl Autopilot {
     }
 
     /// Records that a raft message of this peer has arrived.
-    pub fn on_heard(&mut self, peer: u64, now_ms: u64) {
+    pub fn on_heard(&mut self, peer: MemberId, now_ms: Time) {
         self.seen.on_heard(peer, now_ms);
     }
 
     /// Records that the connection to this peer has begun or ended.
-    pub fn on_connection(&mut self, peer: u64, is_connected: bool, now_ms: u64) {
+    pub fn on_connection(&mut self, peer: MemberId, is_connected: bool, now_ms: Time) {
         self.seen.on_connection(peer, is_connected, now_ms);
     }
 
@@ -218,7 +219,7 @@ impl Autopilot {
     }
 
     /// Takes a query that another member has forwarded. Exactly one response with this ID follows.
-    pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now_ms: u64) {
+    pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now_ms: Time) {
         self.follow_leadership(member, now_ms);
 
         let requester = Requester::Peer(id);
@@ -231,7 +232,7 @@ impl Autopilot {
     }
 
     /// Starts to wait until the local member is safe to stop, unless it waits already. Returns true once it may stop.
-    pub fn request_stop(&mut self, now_ms: u64) -> bool {
+    pub fn request_stop(&mut self, now_ms: Time) -> bool {
         let wait_ms = self.config.stop_wait_ms;
         wait_ms == 0 || self.stop_guard.get_or_insert_with(|| StopGuard::new(wait_ms, now_ms)).is_released()
     }
@@ -243,7 +244,7 @@ impl Autopilot {
         true
     }
 
-    fn tick_stop_guard(&mut self, member: &mut Member, now_ms: u64) {
+    fn tick_stop_guard(&mut self, member: &mut Member, now_ms: Time) {
         let Some(guard) = &mut self.stop_guard else { return };
         if let Some(verdict) = self.out.own_verdict.take() {
             guard.on_verdict(verdict);
@@ -270,7 +271,7 @@ impl Autopilot {
         name: Option<&str>,
         action: StopAction,
         member: &Member,
-        now_ms: u64,
+        now_ms: Time,
     ) {
         self.ask_leader(Requester::Local { token }, name, action, member, now_ms);
     }
@@ -281,7 +282,7 @@ impl Autopilot {
         name: Option<&str>,
         action: StopAction,
         member: &Member,
-        now_ms: u64,
+        now_ms: Time,
     ) {
         self.follow_leadership(member, now_ms);
         let settings = member.settings();
@@ -308,7 +309,7 @@ impl Autopilot {
     }
 
     /// Describes the members and newcomers that are not in their ordinary state, as this member sees them.
-    pub fn member_notes(&self, member: &Member, now_ms: u64) -> Vec<MemberNote> {
+    pub fn member_notes(&self, member: &Member, now_ms: Time) -> Vec<MemberNote> {
         notes::list(&self.config, member, &self.seen, now_ms)
     }
 
@@ -364,7 +365,7 @@ impl Autopilot {
     }
 
     /// Answers the query of a newcomer or of another member.
-    pub fn report(&mut self, query: Query, member: &Member, now_ms: u64) -> Report {
+    pub fn report(&mut self, query: Query, member: &Member, now_ms: Time) -> Report {
         let settings = member.settings();
         let members = member.state().members();
         let is_own_cluster = query.cluster_id == settings.cluster_id;
@@ -463,7 +464,7 @@ fn is_unused(member: &Member) -> bool {
     // A founder has no membership until its first turn. A member that was restored from a backup has one from the start.
     let is_auto_founder = match member.state().members().get(member.settings().member_id) {
         Some(own) => own.attributes.is_auto,
-        None => member.applied_index() == 0 && member.state().members().is_empty(),
+        None => member.applied_index() == Index::ZERO && member.state().members().is_empty(),
     };
-    is_auto_founder && node.term_of(node.last_index()) == Some(1)
+    is_auto_founder && node.term_of(node.last_index()) == Some(Term(1))
 }

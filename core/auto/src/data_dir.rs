@@ -18,6 +18,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use units::{Index, MemberId, Term};
 use wal::Wal;
 
 /// The name of the ticket in the data directory.
@@ -94,7 +95,7 @@ impl DataDir {
     }
 
     /// The members that a database without a log lists. An unreadable database lists none.
-    pub(crate) fn members_of_remains(&self) -> Vec<u64> {
+    pub(crate) fn members_of_remains(&self) -> Vec<MemberId> {
         let remains = recover::read_file(&*self.disk, &self.layout.backend());
         remains.iter().flat_map(|remains| &remains.survivor.members).map(|peer| peer.id).collect()
     }
@@ -113,7 +114,8 @@ impl DataDir {
         let snapshot =
             Wal::newest_snapshot(&*self.disk, &self.layout.wal_dir).ok().flatten().unwrap_or_default();
         let replay = Wal::read(&*self.disk, &self.layout.wal_dir, &snapshot);
-        snapshot.term() > 1 || replay.is_ok_and(|replay| replay.entries.iter().any(|entry| entry.term() > 1))
+        snapshot.raft_term() > Term(1)
+            || replay.is_ok_and(|replay| replay.entries.iter().any(|entry| entry.raft_term() > Term(1)))
     }
 
     /// True if the log records no term. Its member has then never voted or acknowledged an entry.
@@ -121,7 +123,7 @@ impl DataDir {
         let Layout { wal_dir, segment_bytes, .. } = &self.layout;
         let snapshot = Wal::newest_snapshot(&*self.disk, wal_dir)?.unwrap_or_default();
         let (_, replay) = Wal::open_sized(self.disk.clone(), wal_dir, &snapshot, *segment_bytes)?;
-        Ok(snapshot.index() == 0 && replay.hard_state.term() == 0)
+        Ok(snapshot.raft_index() == Index::ZERO && replay.hard_state.raft_term() == Term::ZERO)
     }
 }
 

@@ -72,7 +72,3 @@ pub struct Auto {
     /// `--quota-backend-bytes`; `None` for no quota.
     pub quota_bytes: Option<u64>,
 }
-
-fn quorum(voters: usize) -> usize {
-    voters / 2 + 1
-}

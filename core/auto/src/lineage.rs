@@ -79,11 +79,12 @@ impl Lineage {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use units::MemberId;
 
     #[test]
     fn an_adopted_record_fits_a_query() {
         let ids = || u64::MAX - 200..u64::MAX;
-        let point = RecoveryPoint { member_ids: ids().collect(), ..RecoveryPoint::default() };
+        let point = RecoveryPoint { member_ids: ids().map(MemberId).collect(), ..RecoveryPoint::default() };
         let long = Lineage {
             ancestors: ids().map(|id| (id, Some(point.clone()))).collect(),
             rivals: ids().collect(),

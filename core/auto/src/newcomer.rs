@@ -26,6 +26,7 @@ use member::restart::{Bootstrap, recover};
 use reason::Wait;
 use seeded::Rng;
 use std::io;
+use units::{MemberId, Time};
 
 /// After this many election timeouts without any change, a newcomer asks only once per election timeout.
 const EAGER_TIMEOUTS: u64 = 10;
@@ -63,12 +64,12 @@ pub struct Newcomer {
     /// Every change is durable before a request or report shows it.
     ticket: Ticket,
     /// The IDs in a database whose log is lost, if the host had one at its start.
-    old_members: Option<Vec<u64>>,
+    old_members: Option<Vec<MemberId>>,
     lookup: Lookup,
     requests: Requests,
     /// The round in flight, with the source's answer at its start.
     round: Option<(Round, Addresses)>,
-    next_round_ms: u64,
+    next_round_ms: Time,
     /// See [`EmptyReport::listed`].
     listed: Vec<Host>,
     /// The ID of the cluster to which this host applies; 0 if there is none.
@@ -82,7 +83,7 @@ pub struct Newcomer {
 #[derive(Debug, Default)]
 struct Waiting {
     reason: String,
-    since_ms: u64,
+    since_ms: Time,
     /// True if the reason is that the cluster has all its voters.
     is_spare: bool,
 }
@@ -91,7 +92,7 @@ struct Waiting {
 struct Lookup {
     latest: Option<Addresses>,
     in_flight: bool,
-    started_ms: Option<u64>,
+    started_ms: Option<Time>,
 }
 
 impl Newcomer {
@@ -107,7 +108,7 @@ impl Newcomer {
             lookup: Lookup::default(),
             requests: Requests::default(),
             round: None,
-            next_round_ms: 0,
+            next_round_ms: Time::ZERO,
             listed: Vec::new(),
             target: 0,
             member_urls: Vec::new(),
@@ -173,7 +174,7 @@ impl Newcomer {
     }
 
     /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
-    pub fn turn(&mut self, now_ms: u64) -> io::Result<Vec<Action>> {
+    pub fn turn(&mut self, now_ms: Time) -> io::Result<Vec<Action>> {
         let mut actions = Vec::new();
         let election_ms = self.auto.election_ms;
         if let Some((round, _)) = &mut self.round {

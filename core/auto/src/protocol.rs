@@ -11,6 +11,7 @@ use messages::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use state::member::{cluster_id, member_id};
 use std::collections::BTreeMap;
+use units::{Index, MemberId};
 
 /// Takes a [`Query`] and returns a [`Report`].
 pub const REPORT_PATH: &str = "/quorate/assembly";
@@ -32,7 +33,7 @@ pub struct Host {
 
 impl Host {
     /// The ID under which a running cluster admits this host.
-    pub fn learner_id(&self) -> u64 {
+    pub fn learner_id(&self) -> MemberId {
         member_id(&self.peer_urls, &format!("{:x}", self.nonce), None)
     }
 }
@@ -57,7 +58,7 @@ impl Plan {
         self.hosts.iter().fold(self.ballot.to_string(), |token, host| format!("{token}-{:x}", host.nonce))
     }
 
-    pub fn member_id(&self, founder: &Host) -> u64 {
+    pub fn member_id(&self, founder: &Host) -> MemberId {
         member_id(&founder.peer_urls, &self.id_salt(), None)
     }
 
@@ -79,7 +80,7 @@ pub struct Query {
     /// The cluster that the sender belongs or applies to; 0 if there is none.
     pub cluster_id: u64,
     /// The ID that the sender has, or would have, in that cluster.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// Set if the sender asks to be admitted.
     pub applicant: Option<Host>,
     /// The advertised URLs of a member that is starting, and may have a new address.
@@ -137,7 +138,7 @@ pub struct MemberReport {
     /// `None` from an earlier release.
     pub position: Option<Position>,
     pub cluster_version: Option<String>,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The member's `--quorate-cluster-size`; `None` without `auto`.
     pub size: Option<usize>,
     /// True until the attributes that the member publishes at its start are applied.
@@ -149,17 +150,17 @@ pub struct MemberReport {
     /// True if the member runs under `auto` with the sender's cluster token. An earlier release does not say.
     pub has_token: bool,
     /// 0 unless the member leads, or has just heard from its leader.
-    pub leader: u64,
-    pub applied_index: u64,
+    pub leader: MemberId,
+    pub applied_index: Index,
     pub members: Vec<Member>,
     /// The IDs of those members that it knows to run under `auto`; `None` from an earlier release.
-    pub auto_members: Option<Vec<u64>>,
+    pub auto_members: Option<Vec<MemberId>>,
     /// True for a founder whose log has received nothing from any leader.
     pub is_unused: bool,
     /// For each peer, the time since this member last had contact with it.
-    pub silent_ms: BTreeMap<u64, u64>,
+    pub silent_ms: BTreeMap<MemberId, u64>,
     /// For each peer, the time over which this member has lost its connection again and again.
-    pub unsteady_ms: BTreeMap<u64, u64>,
+    pub unsteady_ms: BTreeMap<MemberId, u64>,
     /// The time since this process started; `None` from an earlier release.
     pub uptime_ms: Option<u64>,
     /// How long the log or the database has had work without finishing any.

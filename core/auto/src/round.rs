@@ -13,6 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
+use units::MemberId;
 
 /// Maximum bytes of a response. A report takes a few hundred bytes per host.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
@@ -168,7 +169,7 @@ impl Round {
         })
     }
 
-    pub fn member(&self, cluster_id: u64, member_id: u64) -> Option<&MemberReport> {
+    pub fn member(&self, cluster_id: u64, member_id: MemberId) -> Option<&MemberReport> {
         self.members().find(|report| (report.cluster_id, report.member_id) == (cluster_id, member_id))
     }
 }

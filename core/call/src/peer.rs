@@ -4,6 +4,7 @@ use crate::HttpResponse;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::time::Duration;
+use units::MemberId;
 
 /// Identifies a pending request on the peer port. A transport never reuses an ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -61,7 +62,7 @@ pub enum RequestError {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     #[serde(default)]
-    pub id: u64,
+    pub id: MemberId,
     #[serde(default, rename = "peerURLs", deserialize_with = "null_is_empty")]
     pub peer_urls: Vec<String>,
     #[serde(default, rename = "isLearner", skip_serializing_if = "std::ops::Not::not")]

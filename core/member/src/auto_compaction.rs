@@ -3,6 +3,7 @@
 //! This module only decides. The caller passes in the time and proposes the compaction.
 
 use std::collections::VecDeque;
+use units::Time;
 
 /// The parsed values of `--auto-compaction-mode` and `--auto-compaction-retention`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,14 +29,14 @@ pub struct AutoCompaction {
     /// Periodic samples of the revision, oldest first. Once the queue is full, the first sample is one retention period
     /// old.
     samples: VecDeque<i64>,
-    next_sample_ms: u64,
-    last_success_ms: u64,
+    next_sample_ms: Time,
+    last_success_ms: Time,
     last_revision: i64,
     first_done: bool,
 }
 
 impl AutoCompaction {
-    pub fn new(policy: Policy, now_ms: u64) -> Self {
+    pub fn new(policy: Policy, now_ms: Time) -> Self {
         AutoCompaction {
             policy,
             samples: VecDeque::new(),
@@ -50,7 +51,7 @@ impl AutoCompaction {
     }
 
     /// Returns the revision to compact at, if a compaction is due. Call this again at [`AutoCompaction::wake_ms`].
-    pub fn poll(&mut self, now_ms: u64, current_revision: i64, leader: bool) -> Option<i64> {
+    pub fn poll(&mut self, now_ms: Time, current_revision: i64, leader: bool) -> Option<i64> {
         if now_ms < self.next_sample_ms {
             return None;
         }
@@ -78,21 +79,21 @@ impl AutoCompaction {
 
                 let wait = if self.first_done { interval } else { retention_ms };
                 let revision = *self.samples.front()?;
-                let due = now_ms.saturating_sub(self.last_success_ms) >= wait;
+                let due = now_ms.since(self.last_success_ms) >= wait;
                 (leader && due && revision != self.last_revision).then_some(revision)
             }
         }
     }
 
     /// Records that the compaction at `revision` succeeded, or that the store was already compacted there.
-    pub fn done(&mut self, revision: i64, now_ms: u64) {
+    pub fn done(&mut self, revision: i64, now_ms: Time) {
         self.last_revision = revision;
         self.last_success_ms = now_ms;
         self.first_done = true;
     }
 
     /// When to poll next.
-    pub fn wake_ms(&self) -> u64 {
+    pub fn wake_ms(&self) -> Time {
         self.next_sample_ms
     }
 }
@@ -103,10 +104,10 @@ mod tests {
 
     /// Polls for `hours` while the revision grows by one per minute. Returns each compaction's minute and revision.
     fn run(policy: Policy, hours: u64) -> Vec<(u64, i64)> {
-        let mut auto = AutoCompaction::new(policy, 0);
+        let mut auto = AutoCompaction::new(policy, Time::ZERO);
         let mut compacted = Vec::new();
         for minute in 0..=hours * 60 {
-            let now = minute * 60_000;
+            let now = Time(minute * 60_000);
             if let Some(revision) = auto.poll(now, minute as i64 + 1, true) {
                 auto.done(revision, now);
                 compacted.push((minute, revision));
@@ -138,10 +139,10 @@ mod tests {
     #[test]
     fn wake_time_misses_no_sample() {
         for policy in [Policy::Periodic { retention_ms: HOUR_MS }, Policy::Revision { retention: 10 }] {
-            let mut auto = AutoCompaction::new(policy, 0);
-            let mut now = 0;
+            let mut auto = AutoCompaction::new(policy, Time::ZERO);
+            let mut now = Time::ZERO;
             let mut looks = 0;
-            while now < HOUR_MS {
+            while now < Time(HOUR_MS) {
                 now = now.max(auto.wake_ms());
                 auto.poll(now, 1000, true);
                 assert!(auto.wake_ms() > now);
@@ -149,23 +150,23 @@ mod tests {
             }
             assert_eq!(looks, if matches!(policy, Policy::Revision { .. }) { 12 } else { 11 });
         }
-        let mut auto = AutoCompaction::new(Policy::Revision { retention: 10 }, 0);
-        assert_eq!(auto.poll(REVISION_INTERVAL_MS, 10, true), None, "there is no revision 0");
+        let mut auto = AutoCompaction::new(Policy::Revision { retention: 10 }, Time::ZERO);
+        assert_eq!(auto.poll(Time(REVISION_INTERVAL_MS), 10, true), None, "there is no revision 0");
     }
 
     #[test]
     fn a_follower_only_samples() {
-        let mut auto = AutoCompaction::new(Policy::Periodic { retention_ms: HOUR_MS }, 0);
+        let mut auto = AutoCompaction::new(Policy::Periodic { retention_ms: HOUR_MS }, Time::ZERO);
         for minute in 0..300 {
-            assert_eq!(auto.poll(minute * 60_000, 5, false), None);
+            assert_eq!(auto.poll(Time(minute * 60_000), 5, false), None);
         }
-        assert_eq!(auto.poll(301 * 60_000, 5, true), Some(5));
+        assert_eq!(auto.poll(Time(301 * 60_000), 5, true), Some(5));
     }
 
     #[test]
     fn a_late_first_sample_is_kept_for_a_whole_retention() {
-        let mut auto = AutoCompaction::new(Policy::Periodic { retention_ms: HOUR_MS }, 0);
-        assert_eq!(auto.poll(5 * HOUR_MS, 7, true), None);
-        assert_eq!(auto.poll(6 * HOUR_MS, 9, true), Some(7));
+        let mut auto = AutoCompaction::new(Policy::Periodic { retention_ms: HOUR_MS }, Time::ZERO);
+        assert_eq!(auto.poll(Time(5 * HOUR_MS), 7, true), None);
+        assert_eq!(auto.poll(Time(6 * HOUR_MS), 9, true), Some(7));
     }
 }

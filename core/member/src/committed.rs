@@ -9,13 +9,14 @@ use proto::{
     raftpb::{ConfChange, Entry, EntryType},
 };
 use std::collections::VecDeque;
+use units::{Index, Term};
 use wal::Record;
 
 /// Identifies an entry across members and restores. A restored cluster reuses indexes and terms, but not request IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    pub index: u64,
-    pub term: u64,
+    pub index: Index,
+    pub term: Term,
     /// 0 if the entry has no request ID, or if it is unknown.
     pub request: u64,
 }
@@ -26,7 +27,7 @@ impl Position {
             EntryType::EntryNormal => state::command::request_id(entry.data()),
             _ => ConfChange::decode(entry.data()).ok().and_then(|change| change.id),
         };
-        Position { index: entry.index(), term: entry.term(), request: request.unwrap_or(0) }
+        Position { index: entry.raft_index(), term: entry.raft_term(), request: request.unwrap_or(0) }
     }
 
     /// True unless the two are known to be different entries.
@@ -40,9 +41,9 @@ impl Position {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gap {
     /// A received snapshot stands for the entries after it.
-    Skipped(u64),
+    Skipped(Index),
     /// The log has another entry in its place, or none.
-    Diverged(u64),
+    Diverged(Index),
 }
 
 /// Takes records in the order of the file, and yields the committed entries after a start, in order and once.
@@ -59,7 +60,7 @@ pub struct CommittedEntries {
     ready: VecDeque<Entry>,
     ready_bytes: usize,
     /// See [`CommittedEntries::take_overwritten`].
-    overwritten: Option<u64>,
+    overwritten: Option<Index>,
 }
 
 /// Before its commit, an entry may have been written, overwritten and written again.
@@ -85,8 +86,8 @@ impl CommittedEntries {
     }
 
     /// Starts after whichever entry is committed at `index`.
-    pub fn after_index(index: u64) -> CommittedEntries {
-        CommittedEntries::new(Position { index, term: 0, request: 0 }, Sought::Index)
+    pub fn after_index(index: Index) -> CommittedEntries {
+        CommittedEntries::new(Position { index, term: Term::ZERO, request: 0 }, Sought::Index)
     }
 
     fn new(start: Position, sought: Sought) -> CommittedEntries {
@@ -107,7 +108,7 @@ impl CommittedEntries {
     }
 
     /// The index of the last entry that is known to be committed.
-    pub fn committed(&self) -> u64 {
+    pub fn committed(&self) -> Index {
         self.committed.index
     }
 
@@ -117,13 +118,13 @@ impl CommittedEntries {
     }
 
     /// Returns the highest index of the entries that the log has replaced since the last call.
-    pub fn take_overwritten(&mut self) -> Option<u64> {
+    pub fn take_overwritten(&mut self) -> Option<Index> {
         self.overwritten.take()
     }
 
     /// Takes the next committed entry, if it is ready and its index is at most `index_max`.
-    pub fn take(&mut self, index_max: u64) -> Option<Entry> {
-        if self.ready.front()?.index() > index_max {
+    pub fn take(&mut self, index_max: Index) -> Option<Entry> {
+        if self.ready.front()?.raft_index() > index_max {
             return None;
         }
 
@@ -136,15 +137,15 @@ impl CommittedEntries {
     pub fn on_record(&mut self, record: Record) -> Result<(), Gap> {
         match record {
             Record::Entry(entry) => self.on_entry(entry),
-            Record::State(state) => self.on_commit(state.commit()),
-            Record::Snapshot(snapshot) => self.on_snapshot(snapshot.index(), snapshot.term()),
+            Record::State(state) => self.on_commit(state.commit_index()),
+            Record::Snapshot(snapshot) => self.on_snapshot(snapshot.raft_index(), snapshot.raft_term()),
             Record::Metadata(_) | Record::Crc(_) => Ok(()),
         }
     }
 
     /// Takes the caller's word that this entry is committed, if the log holds it. Call this only at the log's end, because
     /// a later record could write the entry again.
-    pub fn confirm(&mut self, index: u64, term: u64) {
+    pub fn confirm(&mut self, index: Index, term: Term) {
         if self.holds(index, term) {
             self.commit(index);
         }
@@ -152,7 +153,7 @@ impl CommittedEntries {
 
     fn on_entry(&mut self, entry: Entry) -> Result<(), Gap> {
         // The entry's place in `uncommitted`; `None` if it is at or before `committed`.
-        let slot = entry.index().checked_sub(self.committed.index + 1);
+        let slot = entry.raft_index().checked_since(self.committed.index + 1);
         match (slot, &mut self.search) {
             // Only a forced start overwrites a committed entry.
             (None, None) => return Err(Gap::Diverged(self.committed.index)),
@@ -168,7 +169,7 @@ impl CommittedEntries {
             }
             (Some(slot), _) => {
                 let last_dropped =
-                    self.uncommitted.drain(slot as usize..).next_back().map(|entry| entry.index());
+                    self.uncommitted.drain(slot as usize..).next_back().map(|entry| entry.raft_index());
                 self.overwritten = self.overwritten.max(last_dropped);
                 self.uncommitted.push_back(entry);
             }
@@ -176,8 +177,8 @@ impl CommittedEntries {
         Ok(())
     }
 
-    fn on_commit(&mut self, index: u64) -> Result<(), Gap> {
-        match index.checked_sub(self.committed.index) {
+    fn on_commit(&mut self, index: Index) -> Result<(), Gap> {
+        match index.checked_since(self.committed.index) {
             None => Ok(()),
             Some(_) if !self.holds(self.committed.index, self.committed.term) => {
                 Err(Gap::Diverged(self.committed.index))
@@ -191,7 +192,7 @@ impl CommittedEntries {
     }
 
     /// A snapshot from a leader commits an index whose entries in this log may be stale.
-    fn on_snapshot(&mut self, index: u64, term: u64) -> Result<(), Gap> {
+    fn on_snapshot(&mut self, index: Index, term: Term) -> Result<(), Gap> {
         if index < self.committed.index || self.holds(index, term) {
             return Ok(());
         }
@@ -215,16 +216,16 @@ impl CommittedEntries {
     }
 
     /// True if the log holds this entry, and it is `committed` or follows it.
-    fn holds(&self, index: u64, term: u64) -> bool {
-        let found = match index.checked_sub(self.committed.index) {
+    fn holds(&self, index: Index, term: Term) -> bool {
+        let found = match index.checked_since(self.committed.index) {
             None => None,
             Some(0) => Some(self.committed.term),
-            Some(count) => self.uncommitted.get(count as usize - 1).map(Entry::term),
+            Some(count) => self.uncommitted.get(count as usize - 1).map(Entry::raft_term),
         };
         self.search.as_ref().is_none_or(|search| search.is_present) && found == Some(term)
     }
 
-    fn commit(&mut self, index: u64) {
+    fn commit(&mut self, index: Index) {
         self.search = None;
 
         let count = (index - self.committed.index) as usize;
@@ -242,7 +243,7 @@ impl Search {
     /// Takes an entry at or before `start`, and completes `start` if it is that entry.
     fn on_entry(&mut self, entry: Entry, start: &mut Position) {
         self.is_present = false;
-        if entry.index() != start.index {
+        if entry.raft_index() != start.index {
             return;
         }
 

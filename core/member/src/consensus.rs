@@ -27,6 +27,7 @@ use bytes::Bytes;
 use proposals::{Proposals, is_misdirected, step_forwarded};
 use proto::raftpb;
 use queue::Proposal;
+use units::{Index, MemberId, Term, Time};
 
 /// Maximum number of queued configuration changes. Only one at a time can take effect.
 pub const CHANGES_QUEUED_MAX: usize = 100;
@@ -37,7 +38,7 @@ pub const READ_RETRY_MS: u64 = 500;
 /// A batch of reads, identified by the caller's tokens, that may be served once `index` is applied.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ReadRound {
-    pub index: u64,
+    pub index: Index,
     pub tokens: Vec<u64>,
 }
 
@@ -82,7 +83,7 @@ struct Round {
     tokens: Vec<u64>,
     /// The ID (raft's context) of each ReadIndex request sent for this round. A response to any of them completes it.
     contexts: Vec<u64>,
-    retry_at_ms: u64,
+    retry_at_ms: Time,
     /// The round began after the last stall, so its answer confirms the leadership.
     ends_stall: bool,
 }
@@ -105,7 +106,7 @@ pub struct Consensus {
     /// True once an entry of the term in `status` is committed.
     committed_in_term: bool,
     /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
-    now_ms: u64,
+    now_ms: Time,
     stall_ms: u64,
     /// True if this member stalled as the leader, and has not yet confirmed that it is still the leader.
     stalled: bool,
@@ -127,7 +128,7 @@ impl Consensus {
             contexts,
             status,
             committed_in_term: false,
-            now_ms: 0,
+            now_ms: Time::ZERO,
             stall_ms: u64::MAX,
             stalled: false,
         }
@@ -146,8 +147,8 @@ impl Consensus {
 
     /// Advances the clock and detects a stall. Call this before [`Consensus::step`], because the messages may have
     /// arrived during a stall.
-    pub fn set_time(&mut self, now_ms: u64) {
-        if now_ms.saturating_sub(self.now_ms) >= self.stall_ms && self.is_leader() {
+    pub fn set_time(&mut self, now_ms: Time) {
+        if now_ms.since(self.now_ms) >= self.stall_ms && self.is_leader() {
             self.stalled = true;
             if let Some(round) = &mut self.round {
                 round.ends_stall = false;
@@ -175,7 +176,7 @@ impl Consensus {
 
     /// An upper bound on the commit index, as far as this member knows. A new leader must assume that its whole log is
     /// committed until it has committed an entry of its own term.
-    pub fn commit_max(&self) -> u64 {
+    pub fn commit_max(&self) -> Index {
         if self.is_leader() && !self.node.committed_in_term() {
             self.node.last_index()
         } else {
@@ -202,8 +203,12 @@ impl Consensus {
                 // Entries that do not extend the log stay in the message. Their first acknowledgement may have been lost, and
                 // the leader cannot commit them without another one.
                 let last_index = self.node.last_index();
-                let entries =
-                    message.entries.iter().take_while(|entry| entry.index() <= last_index).cloned().collect();
+                let entries = message
+                    .entries
+                    .iter()
+                    .take_while(|entry| entry.raft_index() <= last_index)
+                    .cloned()
+                    .collect();
                 self.node.step(&raftpb::Message { entries, ..message.clone() })
             }
             _ => self.node.step(message),
@@ -216,8 +221,9 @@ impl Consensus {
     /// terms cannot: only entries of the current term commit or overwrite it. Dropping those would block the member
     /// forever.
     fn must_apply_before(&self, append: &raftpb::Message) -> bool {
-        let can_apply = append.commit().min(append.index()) > self.node.applied_index();
-        self.node.unapplied_bytes() >= self.bytes_max && (can_apply || append.log_term() == append.term())
+        let can_apply = append.commit_index().min(append.raft_index()) > self.node.applied_index();
+        self.node.unapplied_bytes() >= self.bytes_max
+            && (can_apply || append.entry_term() == append.raft_term())
     }
 
     /// Queues a proposal whose data is from [`crate::proposal::encode`]; false when the queue is full.
@@ -231,14 +237,14 @@ impl Consensus {
         self.queue(request_id, data, Some(self.status().term))
     }
 
-    fn queue(&mut self, request_id: u64, data: Bytes, term: Option<u64>) -> bool {
+    fn queue(&mut self, request_id: u64, data: Bytes, term: Option<Term>) -> bool {
         let proposal = Proposal { request_id, data, term, since_ms: self.now_ms, is_repeat: false };
         self.proposals.queue.push(proposal, self.queued_bytes_max)
     }
 
     /// Records whether a peer honors term tags. Only the proposals to such a leader are tagged and can be made again. The
     /// record may be outdated, so the transport must keep tagged proposals away from a process that ignores the tag.
-    pub fn set_honors_tags(&mut self, peer: u64, honors: bool) {
+    pub fn set_honors_tags(&mut self, peer: MemberId, honors: bool) {
         if honors {
             self.proposals.honoring.insert(peer);
         } else {
@@ -247,7 +253,7 @@ impl Consensus {
     }
 
     /// True if the peer is known to honor term tags, which Go etcd does not.
-    pub fn honors_tags(&self, peer: u64) -> bool {
+    pub fn honors_tags(&self, peer: MemberId) -> bool {
         self.proposals.honoring.contains(&peer)
     }
 
@@ -266,7 +272,7 @@ impl Consensus {
     }
 
     fn knows_leader(&self) -> bool {
-        self.status().leader != 0 && !self.stalled
+        self.status().leader != MemberId::NONE && !self.stalled
     }
 
     fn needs_round(&self) -> bool {
@@ -310,7 +316,7 @@ impl Consensus {
     }
 
     /// Runs raft until it has no more output.
-    pub fn turn(&mut self, now_ms: u64) -> Turn {
+    pub fn turn(&mut self, now_ms: Time) -> Turn {
         let mut turn = Turn::default();
         self.set_time(now_ms);
         self.submit(&mut turn);
@@ -369,7 +375,7 @@ impl Consensus {
     }
 
     /// Starts a round for the waiting reads, or retries an overdue one. Returns true if it requested a read index.
-    fn begin_round(&mut self, now_ms: u64) -> bool {
+    fn begin_round(&mut self, now_ms: Time) -> bool {
         let needed = self.needs_round();
         match &mut self.round {
             Some(round) if now_ms < round.retry_at_ms => return false,
@@ -415,7 +421,7 @@ impl Consensus {
 
         // A read that was sent to one leader must not be confirmed by another.
         if now.leader != before.leader
-            && before.leader != 0
+            && before.leader != MemberId::NONE
             && let Some(round) = self.round.take()
         {
             turn.cut_off.extend(round.tokens);
@@ -450,7 +456,11 @@ impl Consensus {
     /// Request IDs of the proposals that raft has never had, and that are queued because there is no leader.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
         let (proposals, changes): (&[Proposal], &[raftpb::ConfChange]) =
-            if self.status().leader == 0 { (self.proposals.queue.own(), &self.changes) } else { (&[], &[]) };
+            if self.status().leader == MemberId::NONE {
+                (self.proposals.queue.own(), &self.changes)
+            } else {
+                (&[], &[])
+            };
 
         let first_attempts = proposals.iter().filter(|proposal| !proposal.is_repeat);
         first_attempts.map(|proposal| proposal.request_id).chain(changes.iter().map(|change| change.id()))

@@ -9,6 +9,7 @@ use disk::Disk;
 use messages::log::EntryId;
 use proto::{Message as _, raftpb::Entry};
 use std::{path::PathBuf, sync::Arc};
+use units::{Index, Term};
 use wal::{Followed, Follower};
 
 /// A job that finds nothing to send ends after this many chunks, so that other reads get their turn.
@@ -68,7 +69,7 @@ struct DryRun {
 #[derive(Debug)]
 pub struct LogReader {
     files: LogFiles,
-    start: u64,
+    start: Index,
     chunk_bytes: usize,
     cursor: Option<Cursor>,
     dry_run: Option<DryRun>,
@@ -101,13 +102,18 @@ impl LogRead {
 impl LogReader {
     /// The dry run fails if the entries after `start` exceed `dry_run_bytes_max`. `None` skips it, for a follower whose data
     /// at `start` came from this member.
-    pub fn new(files: LogFiles, start: u64, chunk_bytes: usize, dry_run_bytes_max: Option<u64>) -> LogReader {
+    pub fn new(
+        files: LogFiles,
+        start: Index,
+        chunk_bytes: usize,
+        dry_run_bytes_max: Option<u64>,
+    ) -> LogReader {
         let dry_run = dry_run_bytes_max.map(|bytes_left| DryRun { bytes_left, beginning: None });
         LogReader { files, start, chunk_bytes, cursor: None, dry_run }
     }
 
     /// The term of the entry at the start, once it is found.
-    pub fn start_term(&self) -> Option<u64> {
+    pub fn start_term(&self) -> Option<Term> {
         Some(self.cursor.as_ref()?.entries.start()?.term)
     }
 
@@ -145,7 +151,7 @@ impl LogReader {
 }
 
 impl Cursor {
-    fn before(files: &LogFiles, start: u64) -> Result<Cursor, SnapshotCause> {
+    fn before(files: &LogFiles, start: Index) -> Result<Cursor, SnapshotCause> {
         let follower = Follower::before(&*files.disk, &files.dir, start)?.ok_or(SnapshotCause::Purged)?;
         Ok(Cursor { follower, entries: CommittedEntries::after_index(start) })
     }
@@ -155,7 +161,7 @@ impl Cursor {
     }
 
     fn take_entries(&mut self) -> impl Iterator<Item = Entry> {
-        std::iter::from_fn(|| self.entries.take(u64::MAX))
+        std::iter::from_fn(|| self.entries.take(Index::MAX))
     }
 
     fn read(&mut self, files: &LogFiles, bytes: usize, through: EntryId) -> Result<(), SnapshotCause> {

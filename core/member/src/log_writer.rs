@@ -7,6 +7,7 @@ use crate::raft::Persist;
 use disk::Disk;
 use proto::{raftpb, walpb};
 use std::{path::PathBuf, sync::Arc};
+use units::Index;
 use wal::Wal;
 
 /// Work for the stage, done in order.
@@ -25,7 +26,7 @@ pub enum LogDone {
     /// This job and all before it are durable.
     Persisted(u64),
     SnapshotSaved {
-        index: u64,
+        index: Index,
     },
 }
 
@@ -34,7 +35,7 @@ pub enum LogDone {
 pub struct Pending {
     persisted: Option<u64>,
     /// The index of a snapshot file that these jobs saved.
-    pub saved: Option<u64>,
+    pub saved: Option<Index>,
 }
 
 #[derive(Debug)]
@@ -131,7 +132,7 @@ impl LogWriter {
     }
 
     /// Saves the `.snap` file before its marker, because etcd 3.4 to 3.6 cannot open a marker without a file.
-    fn append_snapshot(&mut self, snapshot: &raftpb::Snapshot, file: &[u8]) -> wal::Result<u64> {
+    fn append_snapshot(&mut self, snapshot: &raftpb::Snapshot, file: &[u8]) -> wal::Result<Index> {
         wal::snap::save_encoded(&*self.disk, &self.snap_dir, snapshot, file)?;
         let metadata = snapshot.metadata.clone().unwrap_or_default();
         self.wal.append_snapshot(&walpb::Snapshot {
@@ -139,6 +140,6 @@ impl LogWriter {
             term: metadata.term,
             conf_state: metadata.conf_state.clone(),
         });
-        Ok(metadata.index())
+        Ok(metadata.raft_index())
     }
 }

@@ -56,6 +56,7 @@ use proto::raftpb;
 use state::{
     Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller, space::Space,
 };
+use units::{Index, MemberId, Term, Time};
 
 /// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
 /// as one, however much it reads. So a higher limit would let such entries delay the heartbeats.
@@ -79,7 +80,7 @@ pub struct Member {
     snapshots: Snapshots,
     compaction: Compaction,
     versions: Versions,
-    now_ms: u64,
+    now_ms: Time,
     stats: Stats,
 }
 
@@ -90,7 +91,7 @@ impl Member {
         mut consensus: Consensus,
         state: State,
         auto_compaction: Option<AutoCompaction>,
-        snapshot_index: u64,
+        snapshot_index: Index,
         start_unix_ms: u64,
     ) -> Self {
         consensus.limit_bytes(settings.log_bytes_max, settings.queued_bytes_max);
@@ -116,7 +117,7 @@ impl Member {
             snapshots: Snapshots::default(),
             compaction: Compaction::new(auto_compaction),
             versions: Versions::default(),
-            now_ms: 0,
+            now_ms: Time::ZERO,
             stats: Stats::default(),
         };
 
@@ -159,12 +160,12 @@ impl Member {
         self.stats.totals
     }
 
-    pub fn applied_index(&self) -> u64 {
+    pub fn applied_index(&self) -> Index {
         self.queue.applied_index
     }
 
     /// Sets the time for the following calls. [`Member::turn`] takes the time as an argument.
-    pub fn set_time(&mut self, now_ms: u64) {
+    pub fn set_time(&mut self, now_ms: Time) {
         self.advance_clocks(now_ms);
         self.consensus.set_time(now_ms);
     }
@@ -197,7 +198,7 @@ impl Member {
             if !rest.entries.is_empty() {
                 self.consensus.step(&rest)?;
             }
-            return Err(crate::raft::Refused::Proposal { from: message.from(), reason });
+            return Err(crate::raft::Refused::Proposal { from: message.sender(), reason });
         }
 
         if without_database::is_offer(message) {
@@ -248,7 +249,7 @@ impl Member {
     }
 
     /// Begins to hand leadership to a voter. Does nothing on a member that is not the leader.
-    pub fn transfer_leader(&mut self, to: u64) {
+    pub fn transfer_leader(&mut self, to: MemberId) {
         self.consensus.node_mut().transfer_leader(to);
     }
 
@@ -258,12 +259,12 @@ impl Member {
     }
 
     /// A message to this peer was lost.
-    pub fn report_unreachable(&mut self, peer: u64) {
+    pub fn report_unreachable(&mut self, peer: MemberId) {
         self.consensus.node_mut().report_unreachable(peer);
     }
 
     /// See [`Consensus::set_honors_tags`].
-    pub fn set_honors_tags(&mut self, peer: u64, honors: bool) {
+    pub fn set_honors_tags(&mut self, peer: MemberId, honors: bool) {
         self.consensus.set_honors_tags(peer, honors);
     }
 
@@ -328,7 +329,7 @@ impl Member {
     }
 
     /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_ms`] returns.
-    pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) -> Result<(), state::Error> {
+    pub fn turn(&mut self, now_ms: Time, out: &mut Outputs) -> Result<(), state::Error> {
         self.advance_clocks(now_ms);
         if self.lacks_database() {
             return self.turn_without_database(out);
@@ -367,7 +368,7 @@ impl Member {
 
     /// Returns the time at which to call [`Member::turn`] again if no input arrives. `None` means that the next tick is
     /// soon enough.
-    pub fn wake_ms(&self) -> Option<u64> {
+    pub fn wake_ms(&self) -> Option<Time> {
         if self.lacks_database() {
             return (self.consensus.has_queued() || self.may_skip_entry()).then_some(self.now_ms);
         }
@@ -401,7 +402,7 @@ impl Member {
                 self.begin_install(job.number, snapshot);
             }
             if let Some(last) = job.entries.last() {
-                self.stats.timeline.handed(job.number, last.index(), self.now_ms);
+                self.stats.timeline.handed(job.number, last.raft_index(), self.now_ms);
             }
             // The job carries the commit index.
             self.batches.log_commit_ms = None;
@@ -411,12 +412,12 @@ impl Member {
         // Raft's snapshot messages are not sent: the follower may be able to catch up from the WAL instead.
         let is_snapshot = |message: &raftpb::Message| message.r#type() == raftpb::MessageType::MsgSnap;
         while let Some(index) = turn.messages.iter().position(is_snapshot) {
-            self.begin_return(turn.messages.remove(index).to());
+            self.begin_return(turn.messages.remove(index).receiver());
         }
         append(&mut out.messages, turn.messages);
 
         if let Some(last) = turn.committed.last() {
-            self.stats.timeline.committed(last.index(), self.now_ms);
+            self.stats.timeline.committed(last.raft_index(), self.now_ms);
         }
         self.queue.entries.extend(turn.committed);
 
@@ -463,7 +464,7 @@ impl Member {
             let context = self.context();
             let applied = match std::mem::take(&mut self.queue.rows) {
                 // After a snapshot, the rows may have been loaded for another entry.
-                Rows::Ready if self.queue.rows_index == entry.index() => {
+                Rows::Ready if self.queue.rows_index == entry.raft_index() => {
                     self.state.apply(&entry, &context)?
                 }
                 _ => match self.state.try_apply(&entry, &context, self.settings.entry_keys_max) {
@@ -480,7 +481,7 @@ impl Member {
                         break;
                     }
                     Err(Stop::Cold(rows)) => {
-                        self.queue.rows_index = entry.index();
+                        self.queue.rows_index = entry.raft_index();
                         self.queue.entries.push_front(entry);
                         self.queue.rows = Rows::Loading;
                         out.reads.push(ReadJob::Rows(rows));
@@ -528,13 +529,13 @@ impl Member {
         changes: usize,
         out: &mut Outputs,
     ) {
-        self.queue.applied_index = entry.index();
+        self.queue.applied_index = entry.raft_index();
         // A leader begins its term with an empty entry.
         if entry.data().is_empty() && entry.r#type() == raftpb::EntryType::EntryNormal {
-            self.reached_term(entry.term());
+            self.reached_term(entry.raft_term());
         }
 
-        let cost = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
+        let cost = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.raft_index() };
         self.stats.heaviest = self.stats.heaviest.max(cost);
         self.compaction.count_written(changes);
         if let Some(op) = applied.op {
@@ -585,7 +586,7 @@ impl Member {
 
     fn changed_members(&mut self, change: raftpb::ConfChange, out: &mut Outputs) {
         self.consensus.node_mut().apply_conf_change(&change);
-        self.snapshots.pauses.forget(change.node_id());
+        self.snapshots.pauses.forget(change.member_id());
         self.queue.apply_rule.changes += 1;
         out.notices.push(Notice::MembersChanged(change));
     }
@@ -595,7 +596,7 @@ impl Member {
         match self.proposer.internal.remove(&applied.request_id) {
             Some(PendingProposal { kind, proposed_ms }) => {
                 if let Some(op) = applied.op {
-                    self.stats.times.requested(op, true, self.now_ms.saturating_sub(proposed_ms));
+                    self.stats.times.requested(op, true, self.now_ms.since(proposed_ms));
                 }
                 self.internal_done(kind, Some(&applied.result), out);
             }
@@ -606,7 +607,7 @@ impl Member {
 
     /// Starts a new leader's lease and version duties when its state has reached its term, by the term's empty entry or
     /// by a snapshot. Only then does the state include all entries of earlier terms.
-    fn reached_term(&mut self, term: u64) {
+    fn reached_term(&mut self, term: Term) {
         let status = self.consensus.status();
         // A later empty entry must not revive the leases whose revocation is under way.
         if status.role == Role::Leader && status.term == term && !self.expiry.deadlines.is_primary() {

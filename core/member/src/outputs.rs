@@ -4,6 +4,7 @@ use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob, restart::Inst
 use backend::{Batch, ReadTx};
 use proto::raftpb;
 use state::{Reject, Reply};
+use units::Index;
 
 /// Jobs, peer messages and results from one turn. The driver drains them.
 #[derive(Debug, Default)]
@@ -64,17 +65,17 @@ pub enum Notice {
     /// A configuration change was applied. Its node ID is 0 if it was rejected or changed nothing.
     MembersChanged(raftpb::ConfChange),
     SnapshotTriggered {
-        applied: u64,
-        last: u64,
+        applied: Index,
+        last: Index,
         /// True if a lower cluster version required the snapshot.
         forced: bool,
     },
     SnapshotSaved {
-        index: u64,
+        index: Index,
     },
     /// A snapshot from the leader replaced the state. Reads in progress refer to the old state.
     SnapshotInstalled {
-        index: u64,
+        index: Index,
     },
     CompactionScheduled {
         revision: i64,

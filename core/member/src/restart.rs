@@ -32,6 +32,7 @@ use mvcc::{Indexer, SpawnThread};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
 use std::{path::PathBuf, sync::Arc};
+use units::{Index, MemberId, Term};
 use wal::Wal;
 
 /// The paths in a data directory.
@@ -49,11 +50,11 @@ impl Layout {
     }
 
     /// The database that has arrived with the snapshot of this index.
-    fn received(&self, index: u64) -> PathBuf {
+    fn received(&self, index: Index) -> PathBuf {
         self.snap_dir.join(Layout::received_name(index))
     }
 
-    pub(crate) fn received_name(index: u64) -> String {
+    pub(crate) fn received_name(index: Index) -> String {
         format!("{index:016x}.snap.db")
     }
 
@@ -83,7 +84,7 @@ pub enum Bootstrap {
     /// Like `NewCluster`, but marks all members as started with `auto`. A founder that never starts can then be replaced.
     NewAutoCluster(NewCluster),
     /// Joins a cluster that has added this member. The configuration is empty until entries or a snapshot arrive.
-    Join { member_id: u64, cluster_id: u64 },
+    Join { member_id: MemberId, cluster_id: u64 },
 }
 
 /// A cluster that does not exist yet.
@@ -111,7 +112,7 @@ impl NewCluster {
     }
 
     /// The ID that the local member will have.
-    pub fn local_id(&self) -> Result<u64, Error> {
+    pub fn local_id(&self) -> Result<MemberId, Error> {
         let local = self.members.iter().find(|member| member.name == self.name);
         let local = local.ok_or_else(|| Error::NoLocalName(self.name.clone()))?;
         Ok(state::member::member_id(&local.peer_urls, &self.token, None))
@@ -155,13 +156,13 @@ pub enum Error {
     #[error("the database that was received does not fit: {0}")]
     Received(String),
     #[error("database file ({path}, index {index}) does not match with snapshot (index {snapshot})")]
-    BackendMismatch { path: String, index: u64, snapshot: u64 },
+    BackendMismatch { path: String, index: Index, snapshot: Index },
     #[error("membership: too many learner members in cluster")]
     TooManyLearners,
     #[error("entry {index} of the log is no configuration change: {reason}")]
-    ConfChange { index: u64, reason: prost::DecodeError },
+    ConfChange { index: Index, reason: prost::DecodeError },
     #[error("the log ends at entry {last} ({end}), but entries up to {needed} were {what}")]
-    LogEndsEarly { last: u64, needed: u64, what: &'static str, end: wal::Place },
+    LogEndsEarly { last: Index, needed: Index, what: &'static str, end: wal::Place },
     #[error(
         "there is no log, although {data} holds data. If the log is elsewhere, correct --wal-dir or mount its volume; \
          if the data is left over from another cluster, move it away"
@@ -175,7 +176,7 @@ pub enum Error {
     VolumeMissing { empty: String, other: String },
     /// The driver has found this member among the started members of a running cluster.
     #[error("member {0:x} has been started before, and its data is gone")]
-    DataGone(u64),
+    DataGone(MemberId),
     #[error(
         "this data is of etcd {0}, and this program reads data up to {release}; nothing was changed. Start the newer \
          release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/upgrade.md",
@@ -193,7 +194,7 @@ pub enum Error {
 /// The parts of a member, loaded from its data directory.
 #[derive(Debug)]
 pub struct Opened {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub cluster_id: u64,
     /// True when there was a log already.
     pub restarted: bool,
@@ -207,7 +208,7 @@ pub struct Opened {
     pub forced: Option<Forced>,
     /// The pair (index of the log's newest snapshot, consistent index of the backend found on disk), or `None` without
     /// a snapshot. If the consistent index is lower, the backend was replaced by the snapshot's database.
-    pub snapshot: Option<(u64, u64)>,
+    pub snapshot: Option<(Index, Index)>,
 }
 
 /// Bytes of pages that are cached while a few rows are read from a database that is not opened yet.
@@ -266,7 +267,8 @@ fn open_with(
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
     let found = peek(&**disk, layout)?;
     let is_foreign = found.as_ref().is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
-    let has_applied = found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > 0));
+    let has_applied =
+        found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > Index::ZERO));
 
     let data = layout.snap_dir.display().to_string();
     let log = layout.wal_dir.display().to_string();
@@ -276,7 +278,8 @@ fn open_with(
     if is_split
         && had_wal
         && disk.list(&layout.snap_dir)?.is_empty()
-        && Wal::newest_snapshot(&**disk, &layout.wal_dir)?.is_some_and(|snapshot| snapshot.index() > 0)
+        && Wal::newest_snapshot(&**disk, &layout.wal_dir)?
+            .is_some_and(|snapshot| snapshot.raft_index() > Index::ZERO)
     {
         return Err(Error::VolumeMissing { empty: data, other: log });
     }
@@ -292,7 +295,7 @@ fn open_with(
     let beginning = if had_wal { None } else { Some(beginning()?) };
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
-    if !had_wal && consistent_index(&committer.reader())? > 0 {
+    if !had_wal && consistent_index(&committer.reader())? > Index::ZERO {
         return Err(log_missing());
     }
 
@@ -340,7 +343,7 @@ fn open_backend(
 
 #[derive(Debug, Default)]
 struct InitialLog {
-    member_id: u64,
+    member_id: MemberId,
     cluster_id: u64,
     hard_state: raftpb::HardState,
     conf_state: raftpb::ConfState,
@@ -362,13 +365,15 @@ fn bootstrap(
         member.attributes.is_auto = is_auto;
     }
 
-    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+    let ids: Vec<MemberId> = members.iter().map(|member| member.id).collect();
     let cluster_id = state::member::cluster_id(&ids);
     let member_id = cluster.local_id()?;
 
-    let entries: Vec<_> =
-        (1..).zip(&members).map(|(index, member)| change_entry(1, index, &add_change(member))).collect();
-    let hard_state = raftpb::HardState::new(1, 0, entries.len() as u64);
+    let entries: Vec<_> = (1..)
+        .zip(&members)
+        .map(|(index, member)| change_entry(Term(1), Index(index), &add_change(member)))
+        .collect();
+    let hard_state = raftpb::HardState::new(Term(1), MemberId::NONE, Index(entries.len() as u64));
     let conf_state = raftpb::ConfState::simple(ids, Vec::new());
 
     let first = InitialLog { member_id, cluster_id, hard_state, conf_state, entries };
@@ -384,7 +389,7 @@ fn create(
     first: InitialLog,
 ) -> Result<Opened, Error> {
     let InitialLog { member_id, cluster_id, hard_state, conf_state, entries } = first;
-    let metadata = etcdserverpb::Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+    let metadata = etcdserverpb::Metadata { node_id: Some(member_id.0), cluster_id: Some(cluster_id) };
 
     let mut wal = Wal::create_sized(disk.clone(), &layout.wal_dir, &metadata, layout.segment_bytes)?;
     for entry in &entries {
@@ -397,7 +402,14 @@ fn create(
     sync_directories(&**disk, layout)?;
 
     let state = State::open(committer.reader(), options)?;
-    let log = NodeLog { index: 0, term: 0, hard_state, conf_state, entries, files: layout.log_files(disk) };
+    let log = NodeLog {
+        index: Index::ZERO,
+        term: Term::ZERO,
+        hard_state,
+        conf_state,
+        entries,
+        files: layout.log_files(disk),
+    };
     Ok(Opened {
         member_id,
         cluster_id,
@@ -425,21 +437,21 @@ fn add_change(member: &state::member::Member) -> raftpb::ConfChange {
     raftpb::ConfChange {
         id: None,
         r#type: Some(raftpb::ConfChangeType::ConfChangeAddNode as i32),
-        node_id: Some(member.id),
+        node_id: Some(member.id.0),
         context: Some(state::member::add_context(member)),
     }
 }
 
-fn remove_change(id: u64) -> raftpb::ConfChange {
+fn remove_change(id: MemberId) -> raftpb::ConfChange {
     raftpb::ConfChange {
         id: None,
         r#type: Some(raftpb::ConfChangeType::ConfChangeRemoveNode as i32),
-        node_id: Some(id),
+        node_id: Some(id.0),
         context: None,
     }
 }
 
-pub fn change_entry(term: u64, index: u64, change: &raftpb::ConfChange) -> raftpb::Entry {
+pub fn change_entry(term: Term, index: Index, change: &raftpb::ConfChange) -> raftpb::Entry {
     raftpb::Entry::new(raftpb::EntryType::EntryConfChange, term, index, change.encode_to_vec().into())
 }
 
@@ -465,10 +477,10 @@ fn resume(
 
     // A crash may have come between logging a received snapshot and installing its database.
     let index = consistent_index(&committer.reader())?;
-    if snapshot.index() > index {
+    if snapshot.raft_index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
-        received::take(disk, layout, committer, snapshot.index(), false)?;
+        received::take(disk, layout, committer, snapshot.raft_index(), false)?;
         (committer, rows) = open_backend(disk, layout, bolt, options.spawn_thread)?;
     }
 
@@ -477,9 +489,9 @@ fn resume(
         |replay: &_| ahead::check(&**disk, layout, &committer.reader(), is_foreign, &snapshot, replay);
     let (wal, replay) = Wal::open_if(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes, check)?;
 
-    let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
+    let options = state::Options { replay_from: snapshot.raft_index(), v2_store, ..options };
     let state = State::open_with(committer.reader(), rows, options)?;
-    if !existed && snapshot.index() <= index && state.members().version().is_some() {
+    if !existed && snapshot.raft_index() <= index && state.members().version().is_some() {
         return Err(Error::BackendMissing(layout.backend().display().to_string()));
     }
     let learners = state.members().iter().filter(|member| member.is_learner).count();
@@ -490,20 +502,20 @@ fn resume(
     // The last applied entry is committed, so the commit index can be raised to it. Compare the term too: Go etcd may
     // apply an entry before logging it, so the log may hold a different entry at that index.
     let applied = (state.consistent_index(), state.consistent_term());
-    let applied = replay.entries.iter().find(|entry| (entry.index(), entry.term()) == applied);
-    let known = implied_commit(&replay.entries).max(applied.map_or(0, |entry| entry.index()));
-    let commit = replay.hard_state.commit().max(known);
+    let applied = replay.entries.iter().find(|entry| (entry.raft_index(), entry.raft_term()) == applied);
+    let known = implied_commit(&replay.entries).max(applied.map_or(Index::ZERO, |entry| entry.raft_index()));
+    let commit = replay.hard_state.commit_index().max(known);
 
     let log = NodeLog {
-        index: snapshot.index(),
-        term: snapshot.term(),
-        hard_state: raftpb::HardState { commit: Some(commit), ..replay.hard_state },
+        index: snapshot.raft_index(),
+        term: snapshot.raft_term(),
+        hard_state: raftpb::HardState { commit: Some(commit.0), ..replay.hard_state },
         conf_state: state.members().conf_state(),
         entries: replay.entries,
         files: layout.log_files(disk),
     };
     let opened = Opened {
-        member_id: replay.metadata.node_id(),
+        member_id: replay.metadata.member_id(),
         cluster_id: replay.metadata.cluster_id(),
         restarted: true,
         log,
@@ -512,7 +524,7 @@ fn resume(
         state,
         repaired: replay.repaired,
         forced: None,
-        snapshot: (snapshot.index() > 0).then_some((snapshot.index(), index)),
+        snapshot: (snapshot.raft_index() > Index::ZERO).then_some((snapshot.raft_index(), index)),
     };
     Ok((opened, replay.end))
 }
@@ -525,11 +537,11 @@ fn resume(
 ///
 /// Without this rule, a member could campaign in a configuration that is two changes old. A majority of that
 /// configuration need not overlap a current majority (etcd-io/raft#558).
-fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
+fn implied_commit(entries: &[raftpb::Entry]) -> Index {
     let mut changes = entries.iter().rev().filter(|entry| entry.r#type() != raftpb::EntryType::EntryNormal);
     match (changes.next(), changes.next()) {
-        (Some(last), Some(previous)) if last.term() > 1 => previous.index(),
-        _ => 0,
+        (Some(last), Some(previous)) if last.raft_term() > Term(1) => previous.raft_index(),
+        _ => Index::ZERO,
     }
 }
 
@@ -540,7 +552,7 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
 /// new entries until its log reached the old length.
 fn check_end(opened: &Opened, end: wal::Place, has_other_voters: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
-    let committed = opened.log.hard_state.commit();
+    let committed = opened.log.hard_state.commit_index();
     let applied = opened.state.consistent_index();
 
     if committed > last {
@@ -560,7 +572,7 @@ fn choose_snapshot(
     read_tx: &ReadTx,
 ) -> Result<(walpb::Snapshot, Option<bytes::Bytes>), Error> {
     let newest = Wal::newest_snapshot(&**disk, &layout.wal_dir)?.unwrap_or_default();
-    if !state::is_legacy(read_tx)? || newest.index() == 0 {
+    if !state::is_legacy(read_tx)? || newest.raft_index() == Index::ZERO {
         return Ok((newest, None));
     }
 
@@ -575,9 +587,9 @@ fn choose_snapshot(
     Ok((record, found.data))
 }
 
-fn consistent_index(read_tx: &ReadTx) -> Result<u64, Error> {
+fn consistent_index(read_tx: &ReadTx) -> Result<Index, Error> {
     let row = read_tx.get(backend::Bucket::Meta.name(), meta::CONSISTENT_INDEX)?;
-    Ok(row.and_then(|row| row[..].try_into().ok()).map_or(0, u64::from_be_bytes))
+    Ok(row.and_then(|row| row[..].try_into().ok()).map(u64::from_be_bytes).map_or(Index::ZERO, Index))
 }
 
 #[cfg(test)]
@@ -587,8 +599,8 @@ mod tests {
     /// Each founder writes the first entries itself, and tools compare the members' logs byte by byte.
     #[test]
     fn local_changes_have_no_id_field_as_in_go() {
-        let member = state::member::Member { id: 7, ..Default::default() };
+        let member = state::member::Member { id: MemberId(7), ..Default::default() };
         assert!(add_change(&member).encode_to_vec().starts_with(b"\x10\x00\x18\x07\x22"));
-        assert_eq!(remove_change(7).encode_to_vec(), b"\x10\x01\x18\x07");
+        assert_eq!(remove_change(MemberId(7)).encode_to_vec(), b"\x10\x01\x18\x07");
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::restart::Layout;
 use disk::{Disk, Space};
+use units::Index;
 use wal::SegmentSize;
 
 /// A disk is short if less than this fraction of it is free, and also less than [`MARGIN_BYTES_MAX`]. That lasts for a few
@@ -20,11 +21,11 @@ const DATABASE_COPIES: u64 = 2;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// The index of the received database that is being installed.
-    pub installing: Option<u64>,
+    pub installing: Option<Index>,
     /// Received databases below this index were refused or overtaken, and go whatever their number.
-    pub obsolete_below: u64,
+    pub obsolete_below: Index,
     /// The first entry that the receiver of a snapshot may still need.
-    pub for_receiver: Option<u64>,
+    pub for_receiver: Option<Index>,
     /// True if as much log as `database_bytes` should stay. A snapshot would be smaller than any more.
     pub for_absent: bool,
     pub database_bytes: u64,
@@ -127,10 +128,15 @@ mod tests {
     /// Ten segments of 10 bytes and 100 entries each, on a disk of 1,000 bytes, beside a database of 35.
     fn kept(for_absent: bool, for_receiver: Option<u64>, free_bytes: u64, database_disk: u64) -> usize {
         let segments: Vec<_> =
-            (0..10).map(|n| SegmentSize { name: String::new(), index: 100 * n, bytes: 10 }).collect();
+            (0..10).map(|n| SegmentSize { name: String::new(), index: Index(100 * n), bytes: 10 }).collect();
         let [log, database] =
             [1000, database_disk].map(|total_bytes| Some(Space { free_bytes, total_bytes }));
-        let retention = Retention { for_receiver, for_absent, database_bytes: 35, ..Retention::default() };
+        let retention = Retention {
+            for_receiver: for_receiver.map(Index),
+            for_absent,
+            database_bytes: 35,
+            ..Retention::default()
+        };
         10 - retention.choose(&segments, Lacks::new(log, database, 35)).unwrap()
     }
 

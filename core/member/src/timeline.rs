@@ -4,6 +4,7 @@
 //! are kept.
 
 use std::collections::VecDeque;
+use units::{Index, Time};
 
 const RECORDS_MAX: usize = 4096;
 
@@ -11,16 +12,16 @@ const RECORDS_MAX: usize = 4096;
 #[derive(Clone, Copy, Debug)]
 struct Logged {
     job: u64,
-    last_index: u64,
-    handed_ms: u64,
-    durable_ms: Option<u64>,
+    last_index: Index,
+    handed_ms: Time,
+    durable_ms: Option<Time>,
 }
 
 /// A commit index, and the time at which this member learned of it.
 #[derive(Clone, Copy, Debug)]
 struct Committed {
-    last_index: u64,
-    at_ms: u64,
+    last_index: Index,
+    at_ms: Time,
 }
 
 #[derive(Debug, Default)]
@@ -44,13 +45,13 @@ pub struct Steps {
 
 impl Timeline {
     /// Records that `job`, whose entries end at `last_index`, was handed to the log writer.
-    pub fn handed(&mut self, job: u64, last_index: u64, now_ms: u64) {
+    pub fn handed(&mut self, job: u64, last_index: Index, now_ms: Time) {
         let logged = Logged { job, last_index, handed_ms: now_ms, durable_ms: None };
         record(&mut self.logged, logged, |last| last.handed_ms == now_ms);
     }
 
     /// Marks this job and all earlier ones as durable.
-    pub fn durable(&mut self, job: u64, now_ms: u64) {
+    pub fn durable(&mut self, job: u64, now_ms: Time) {
         for logged in self.logged.iter_mut().rev().skip_while(|logged| logged.job > job) {
             if logged.durable_ms.is_some() {
                 break;
@@ -59,12 +60,12 @@ impl Timeline {
         }
     }
 
-    pub fn committed(&mut self, last_index: u64, now_ms: u64) {
+    pub fn committed(&mut self, last_index: Index, now_ms: Time) {
         record(&mut self.committed, Committed { last_index, at_ms: now_ms }, |last| last.at_ms == now_ms);
     }
 
     /// Returns the latency breakdown of an applied entry that was requested at `since_ms`.
-    pub fn steps(&self, index: u64, since_ms: u64, now_ms: u64) -> Option<Steps> {
+    pub fn steps(&self, index: Index, since_ms: Time, now_ms: Time) -> Option<Steps> {
         let logged = find(&self.logged, |logged| logged.last_index >= index)?;
         let committed_ms = find(&self.committed, |committed| committed.last_index >= index)?.at_ms;
 
@@ -107,14 +108,14 @@ mod tests {
     #[test]
     fn the_steps_of_a_request_are_its_time() {
         let mut timeline = Timeline::default();
-        timeline.handed(1, 10, 100);
-        timeline.handed(2, 20, 150);
-        timeline.durable(2, 400);
-        timeline.committed(20, 450);
+        timeline.handed(1, Index(10), Time(100));
+        timeline.handed(2, Index(20), Time(150));
+        timeline.durable(2, Time(400));
+        timeline.committed(Index(20), Time(450));
         let steps = |queue_ms, sync_ms, commit_ms, apply_ms| Steps { queue_ms, sync_ms, commit_ms, apply_ms };
-        assert_eq!(timeline.steps(15, 90, 500), Some(steps(60, 250, 50, 50)));
-        assert_eq!(timeline.steps(10, 90, 500), Some(steps(10, 300, 50, 50)));
-        assert_eq!(timeline.steps(21, 90, 500), None, "not logged");
+        assert_eq!(timeline.steps(Index(15), Time(90), Time(500)), Some(steps(60, 250, 50, 50)));
+        assert_eq!(timeline.steps(Index(10), Time(90), Time(500)), Some(steps(10, 300, 50, 50)));
+        assert_eq!(timeline.steps(Index(21), Time(90), Time(500)), None, "not logged");
     }
 
     #[test]
@@ -122,14 +123,18 @@ mod tests {
         let mut timeline = Timeline::default();
         let records = RECORDS_MAX as u64;
         for turn in 0..6 * records {
-            timeline.handed(turn, turn, turn / 3);
-            timeline.durable(turn, turn / 3);
-            timeline.committed(turn, turn / 3);
+            timeline.handed(turn, Index(turn), Time(turn / 3));
+            timeline.durable(turn, Time(turn / 3));
+            timeline.committed(Index(turn), Time(turn / 3));
         }
         assert_eq!(timeline.logged.len(), RECORDS_MAX);
         let end = 2 * records;
-        assert_eq!(timeline.steps(3 * records - 1, 0, end), None, "it went its way before the first note");
-        let way = timeline.steps(4 * records, 0, end).unwrap();
+        assert_eq!(
+            timeline.steps(Index(3 * records - 1), Time::ZERO, Time(end)),
+            None,
+            "it went its way before the first note"
+        );
+        let way = timeline.steps(Index(4 * records), Time::ZERO, Time(end)).unwrap();
         assert_eq!((way.queue_ms, way.apply_ms), (4 * records / 3, end - 4 * records / 3));
     }
 }

@@ -4,6 +4,7 @@
 //! the checks of its Go peers.
 
 use serde::{Deserialize, Serialize};
+use units::Index;
 
 /// The patch releases in which a minor release of etcd 3 has changed its checks.
 struct MinorRelease {
@@ -106,7 +107,7 @@ pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Op
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Choice {
     /// About the log index at which Go members were first seen to have these checks; 0 if none was ever seen.
-    pub seen_at: u64,
+    pub seen_at: Index,
     pub checks: ApplyChecks,
 }
 

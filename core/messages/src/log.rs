@@ -2,6 +2,7 @@
 
 use crate::apply_checks::ApplyChecks;
 use serde::{Deserialize, Serialize};
+use units::{Index, MemberId, Term};
 
 /// `GET` returns a [`Survivor`].
 pub const PATH: &str = "/quorate/log";
@@ -9,19 +10,19 @@ pub const PATH: &str = "/quorate/log";
 /// The term and index of a log entry. A log is more up to date than another if its last entry has a greater ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntryId {
-    pub term: u64,
-    pub index: u64,
+    pub term: Term,
+    pub index: Index,
 }
 
 impl EntryId {
     /// The first entry of a new cluster's log.
-    pub const FIRST: EntryId = EntryId { term: 1, index: 1 };
+    pub const FIRST: EntryId = EntryId { term: Term(1), index: Index(1) };
 }
 
 /// A member of the cluster, as a survivor knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    pub id: u64,
+    pub id: MemberId,
     /// Empty if the member has never started.
     pub name: String,
     pub peer_urls: Vec<String>,
@@ -33,22 +34,22 @@ pub struct Peer {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survivor {
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The last entry of the log, committed or not.
     pub last: EntryId,
     /// The highest index that the member knows to be committed.
-    pub commit: u64,
+    pub commit: Index,
     /// The revision without the entries after `commit`.
     pub revision: i64,
     /// The leader that a running member follows, or 0.
-    pub leader: u64,
+    pub leader: MemberId,
     pub members: Vec<Peer>,
     /// True if the log holds a membership change that has not been applied.
     pub has_pending_change: bool,
     pub has_alarm: bool,
     /// The members that the alarm CORRUPT names, where 0 means all, and this member if it is outvoted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub suspects: Vec<u64>,
+    pub suspects: Vec<MemberId>,
     /// The member's `--data-dir`, if known.
     pub data_dir: Option<String>,
     /// The member's `--wal-dir`, if it has one.
@@ -59,7 +60,7 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    pub fn peer(&self, id: u64) -> Option<&Peer> {
+    pub fn peer(&self, id: MemberId) -> Option<&Peer> {
         self.members.iter().find(|peer| peer.id == id)
     }
 }

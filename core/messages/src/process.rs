@@ -2,6 +2,7 @@
 
 use crate::apply_checks::Choice;
 use serde::{Deserialize, Serialize};
+use units::{Index, MemberId};
 
 /// `GET` on the peer port returns a [`Status`].
 pub const PATH: &str = "/quorate/process";
@@ -11,7 +12,7 @@ pub const SIGHTING_PATH: &str = "/quorate/sighting";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sighting {
-    pub member_id: u64,
+    pub member_id: MemberId,
 }
 
 /// Many fields: a plain report.
@@ -19,7 +20,7 @@ pub struct Sighting {
 #[serde(default)]
 pub struct Status {
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub process: u64,
     pub build: String,
     /// A digest of `--initial-cluster-token`, under `auto`.
@@ -27,14 +28,14 @@ pub struct Status {
     pub token_digest: Option<u64>,
     pub has_corruption_checks: bool,
     /// The last entry that `revision` and `counts` include.
-    pub index: u64,
+    pub index: Index,
     pub revision: i64,
     /// `None` in the status of an earlier build.
     pub compact_revision: Option<i64>,
     pub counts: Counts,
     /// Always 0, for a source that is unknown. Earlier builds replace their database if a majority of originals has
     /// another hash, and this keeps them from counting the member as one.
-    pub copied_from: Option<u64>,
+    pub copied_from: Option<MemberId>,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
     /// True while the member repairs itself. Its numbers may then be those of a stand-in.

@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 use std::{net::IpAddr, ops::AddAssign};
+use units::MemberId;
 
 /// `GET` returns a [`Report`].
 pub const PATH: &str = "/quorate/top";
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The time that the counts cover.
     pub span_ms: u64,
     pub clients: Vec<Row<ClientName>>,

@@ -1,23 +1,71 @@
-//! Constructors for proto2 raft messages with every scalar present, as etcd writes them, and the term tag of
-//! a proposal.
+//! Converts between raft's protobuf messages and the types of [`units`].
+//!
+//! The constructors set every scalar, as etcd does. The accessors have other names than their fields, because prost's
+//! own accessors, which return a bare `u64`, have taken those.
 
-use crate::raftpb::{ConfState, Entry, EntryType, HardState, Message, MessageType};
+use crate::{
+    etcdserverpb::Metadata,
+    raftpb::{ConfChange, ConfState, Entry, EntryType, HardState, Message, MessageType, SnapshotMetadata},
+    walpb,
+};
 use bytes::Bytes;
+use units::{Index, MemberId, Term};
 
 impl Entry {
     /// An entry as etcd writes it: all scalars present, data absent when empty (a leader's no-op).
     #[inline]
-    pub fn new(kind: EntryType, term: u64, index: u64, data: Bytes) -> Self {
+    pub fn new(kind: EntryType, term: Term, index: Index, data: Bytes) -> Self {
         Entry {
             r#type: Some(kind as i32),
-            term: Some(term),
-            index: Some(index),
+            term: Some(term.0),
+            index: Some(index.0),
             data: if data.is_empty() { None } else { Some(data) },
         }
+    }
+
+    #[inline]
+    pub fn raft_term(&self) -> Term {
+        Term(self.term())
+    }
+
+    #[inline]
+    pub fn raft_index(&self) -> Index {
+        Index(self.index())
     }
 }
 
 impl Message {
+    #[inline]
+    pub fn sender(&self) -> MemberId {
+        MemberId(self.from())
+    }
+
+    #[inline]
+    pub fn receiver(&self) -> MemberId {
+        MemberId(self.to())
+    }
+
+    #[inline]
+    pub fn raft_term(&self) -> Term {
+        Term(self.term())
+    }
+
+    #[inline]
+    pub fn raft_index(&self) -> Index {
+        Index(self.index())
+    }
+
+    /// The term of the entry at [`Message::raft_index`].
+    #[inline]
+    pub fn entry_term(&self) -> Term {
+        Term(self.log_term())
+    }
+
+    #[inline]
+    pub fn commit_index(&self) -> Index {
+        Index(self.commit())
+    }
+
     /// The size of the data in its entries.
     pub fn entry_bytes(&self) -> usize {
         self.entries.iter().map(|entry| entry.data().len()).sum()
@@ -27,15 +75,30 @@ impl Message {
     ///
     /// The tag is in `log_term`, which etcd leaves 0 in a proposal and never reads. It cannot be in `term`, because a Go
     /// member panics when it forwards a proposal that has one.
-    pub fn term_tag(&self) -> Option<u64> {
-        self.log_term.filter(|term| *term != 0 && self.r#type() == MessageType::MsgProp)
+    pub fn term_tag(&self) -> Option<Term> {
+        self.log_term.filter(|term| *term != 0 && self.r#type() == MessageType::MsgProp).map(Term)
     }
 }
 
 impl HardState {
     /// A hard state with all three fields present.
-    pub fn new(term: u64, vote: u64, commit: u64) -> Self {
-        HardState { term: Some(term), vote: Some(vote), commit: Some(commit) }
+    pub fn new(term: Term, vote: MemberId, commit: Index) -> Self {
+        HardState { term: Some(term.0), vote: Some(vote.0), commit: Some(commit.0) }
+    }
+
+    #[inline]
+    pub fn raft_term(&self) -> Term {
+        Term(self.term())
+    }
+
+    #[inline]
+    pub fn voted_for(&self) -> MemberId {
+        MemberId(self.vote())
+    }
+
+    #[inline]
+    pub fn commit_index(&self) -> Index {
+        Index(self.commit())
     }
 
     /// True if term, vote and commit are all zero. etcd neither writes nor sends such a state.
@@ -46,7 +109,58 @@ impl HardState {
 
 impl ConfState {
     /// A simple (non-joint) configuration.
-    pub fn simple(voters: Vec<u64>, learners: Vec<u64>) -> Self {
-        ConfState { voters, learners, auto_leave: Some(false), ..ConfState::default() }
+    pub fn simple(voters: Vec<MemberId>, learners: Vec<MemberId>) -> Self {
+        let numbers = |ids: Vec<MemberId>| ids.into_iter().map(|id| id.0).collect();
+        ConfState {
+            voters: numbers(voters),
+            learners: numbers(learners),
+            auto_leave: Some(false),
+            ..ConfState::default()
+        }
+    }
+
+    pub fn voter_ids(&self) -> impl Iterator<Item = MemberId> + Clone {
+        self.voters.iter().copied().map(MemberId)
+    }
+
+    pub fn learner_ids(&self) -> impl Iterator<Item = MemberId> + Clone {
+        self.learners.iter().copied().map(MemberId)
+    }
+}
+
+impl ConfChange {
+    #[inline]
+    pub fn member_id(&self) -> MemberId {
+        MemberId(self.node_id())
+    }
+}
+
+impl SnapshotMetadata {
+    #[inline]
+    pub fn raft_term(&self) -> Term {
+        Term(self.term())
+    }
+
+    #[inline]
+    pub fn raft_index(&self) -> Index {
+        Index(self.index())
+    }
+}
+
+impl walpb::Snapshot {
+    #[inline]
+    pub fn raft_term(&self) -> Term {
+        Term(self.term())
+    }
+
+    #[inline]
+    pub fn raft_index(&self) -> Index {
+        Index(self.index())
+    }
+}
+
+impl Metadata {
+    pub fn member_id(&self) -> MemberId {
+        MemberId(self.node_id())
     }
 }

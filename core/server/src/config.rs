@@ -3,6 +3,7 @@
 use crate::root_password::RootPassword;
 use call::Budget;
 use member::{Settings, auto_compaction::Policy, raft::NodeConfig};
+use units::MemberId;
 
 #[derive(Debug)]
 pub struct Config {
@@ -27,7 +28,7 @@ pub struct Config {
 
 impl Config {
     /// Settings close to etcd's defaults, for tests and benchmarks, which have no flags.
-    pub fn for_tests(member_id: u64, cluster_id: u64) -> Config {
+    pub fn for_tests(member_id: MemberId, cluster_id: u64) -> Config {
         let member = Settings {
             member_id,
             cluster_id,
@@ -82,13 +83,13 @@ impl Config {
             api,
             autopilot: auto::Config::default(),
             upkeep: upkeep::Config::default(),
-            raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id },
+            raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id.0 },
             auto_compaction: None,
             advance_first_election: true,
             purge_interval_ms: 30_000,
             budget: Budget::new(1 << 30),
             outbox_batches: 1,
-            hash_secret: member_id,
+            hash_secret: member_id.0,
             root_password: None,
         }
     }

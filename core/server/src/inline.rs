@@ -18,6 +18,7 @@ use member::{
 };
 use proto::raftpb::{ConfChange, ConfChangeType, ConfState, HardState};
 use std::{collections::VecDeque, mem};
+use units::{Index, MemberId, Term, Time};
 
 /// Returns the log of a new cluster whose only member has the ID 1.
 pub fn single_member_log() -> NodeLog {
@@ -29,16 +30,16 @@ pub fn single_member_log() -> NodeLog {
     };
 
     NodeLog {
-        hard_state: HardState::new(1, 0, 1),
-        conf_state: ConfState::simple(vec![1], vec![]),
-        entries: vec![change_entry(1, 1, &add)],
+        hard_state: HardState::new(Term(1), MemberId::NONE, Index(1)),
+        conf_state: ConfState::simple(vec![MemberId(1)], vec![]),
+        entries: vec![change_entry(Term(1), Index(1), &add)],
         ..NodeLog::default()
     }
 }
 
 #[derive(Debug)]
 pub struct InlineDriver {
-    pub now_ms: u64,
+    pub now_ms: Time,
     /// The Unix time at which `now_ms` was 0.
     pub unix_origin_ms: u64,
     pub client_events: Vec<Event>,
@@ -51,7 +52,7 @@ pub struct InlineDriver {
 }
 
 impl InlineDriver {
-    pub fn new(committer: Committer, now_ms: u64) -> InlineDriver {
+    pub fn new(committer: Committer, now_ms: Time) -> InlineDriver {
         InlineDriver {
             now_ms,
             unix_origin_ms: 0,
@@ -73,7 +74,7 @@ impl InlineDriver {
                 Output::Log(LogJob::Persist(job)) => JobResult::Logged(vec![LogDone::Persisted(job.number)]),
                 Output::Log(LogJob::Commit(_)) => continue,
                 Output::Log(LogJob::Snapshot(snapshot)) => {
-                    let index = snapshot.metadata.unwrap_or_default().index();
+                    let index = snapshot.metadata.unwrap_or_default().raft_index();
                     JobResult::Logged(vec![LogDone::SnapshotSaved { index }])
                 }
                 Output::Commit(batch) => JobResult::Committed(self.committer.commit(&batch)?),
@@ -101,12 +102,12 @@ impl InlineDriver {
 }
 
 impl Driver for InlineDriver {
-    fn now_ms(&self) -> u64 {
+    fn now_ms(&self) -> Time {
         self.now_ms
     }
 
     fn unix_ms(&self) -> u64 {
-        self.unix_origin_ms + self.now_ms
+        self.unix_origin_ms + self.now_ms.0
     }
 
     fn peer_events(&mut self) -> Vec<PeerEvent> {

@@ -16,6 +16,7 @@ use member::{
 };
 use proto::raftpb::Message;
 use state::State;
+use units::MemberId;
 
 /// Work that the server hands to its driver.
 #[derive(Debug)]
@@ -89,26 +90,26 @@ pub enum PeerEvent {
         checked: Option<Box<Checked>>,
     },
     SnapshotSent {
-        to: u64,
+        to: MemberId,
         delivered: bool,
     },
     /// Messages to the peer with this ID were dropped.
-    Unreachable(u64),
+    Unreachable(MemberId),
     /// The connections to this peer have closed, and it has refused a new one. Reported once for each such loss.
-    Refused(u64),
-    Connected(u64),
-    Disconnected(u64),
+    Refused(MemberId),
+    Connected(MemberId),
+    Disconnected(MemberId),
     /// A peer has shown whether it honors the term tag of a proposal. A driver that reports `true` must never deliver a
     /// tagged proposal twice, or to a process that ignores the tag, even if the peer restarts as another program.
     TermTags {
-        id: u64,
+        id: MemberId,
         honored: bool,
     },
     /// A peer reports that the cluster has removed the local member.
     Removed,
     /// A caller with this cluster's ID was refused because it is no member. `urls` are the peer URLs that it claims.
     Stranger {
-        id: u64,
+        id: MemberId,
         urls: Vec<String>,
     },
     Addresses(auto::Addresses),

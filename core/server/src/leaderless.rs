@@ -4,6 +4,7 @@
 use api::connected::Connected;
 use state::Membership;
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// Number of election timeouts without a leader before the first report. The delay allows for a split vote or for
 /// members that are still starting. A member that had a leader and is now cut off from a quorum waits only one timeout.
@@ -36,7 +37,7 @@ impl NoLeader {
 
     /// The number of voters that form a quorum.
     pub fn needed(&self) -> usize {
-        self.voters / 2 + 1
+        units::quorum(self.voters)
     }
 }
 
@@ -50,7 +51,7 @@ pub enum LeaderNotice {
 /// The last [`LeaderNotice::Missing`], and its time.
 #[derive(Debug)]
 struct LastReport {
-    at_ms: u64,
+    at_ms: Time,
     report: NoLeader,
 }
 
@@ -58,16 +59,16 @@ struct LastReport {
 pub struct LeaderMonitor {
     election_ms: u64,
     unix_origin_ms: u64,
-    member_id: u64,
+    member_id: MemberId,
     /// The last tick at which each peer was connected.
-    connected_at_unix_ms: BTreeMap<u64, u64>,
+    connected_at_unix_ms: BTreeMap<MemberId, u64>,
     had_leader: bool,
-    leaderless_since_ms: Option<u64>,
+    leaderless_since_ms: Option<Time>,
     last_report: Option<LastReport>,
 }
 
 impl LeaderMonitor {
-    pub fn new(member_id: u64, election_ms: u64, unix_origin_ms: u64) -> LeaderMonitor {
+    pub fn new(member_id: MemberId, election_ms: u64, unix_origin_ms: u64) -> LeaderMonitor {
         LeaderMonitor { election_ms, unix_origin_ms, member_id, ..LeaderMonitor::default() }
     }
 
@@ -80,11 +81,11 @@ impl LeaderMonitor {
         has_leader: bool,
         members: &Membership,
         connected: &Connected,
-        now_ms: u64,
+        now_ms: Time,
     ) -> Option<LeaderNotice> {
         self.connected_at_unix_ms.retain(|id, _| !members.is_removed(*id));
         let active = members.iter().filter(|member| connected.is_active(member.id));
-        self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now_ms)));
+        self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now_ms.0)));
 
         if has_leader {
             self.had_leader = true;
@@ -129,7 +130,11 @@ mod tests {
 
     /// Three voters and a learner.
     fn members() -> Membership {
-        Membership::initial((1..=4).map(|id| Member { id, is_learner: id == 4, ..Member::default() }))
+        Membership::initial((1..=4).map(|id| Member {
+            id: MemberId(id),
+            is_learner: id == 4,
+            ..Member::default()
+        }))
     }
 
     fn report_times(
@@ -139,25 +144,25 @@ mod tests {
     ) -> Vec<u64> {
         times_ms
             .step_by(100)
-            .filter(|now_ms| monitor.tick(false, &members(), connected, *now_ms).is_some())
+            .filter(|now_ms| monitor.tick(false, &members(), connected, Time(*now_ms)).is_some())
             .collect()
     }
 
     #[test]
     fn a_lost_quorum_is_reported_soon_then_on_changes_and_once_a_minute() {
         let mut connected = Connected::default();
-        let mut monitor = LeaderMonitor::new(1, 1000, 7000);
-        connected.active(2, 0);
-        assert_eq!(monitor.tick(true, &members(), &connected, 50), None);
-        connected.inactive(2);
+        let mut monitor = LeaderMonitor::new(MemberId(1), 1000, 7000);
+        connected.active(MemberId(2), Time::ZERO);
+        assert_eq!(monitor.tick(true, &members(), &connected, Time(50)), None);
+        connected.inactive(MemberId(2));
         assert_eq!(report_times(&mut monitor, &connected, 100..61_200), [1100, 61_100]);
         let silent = [("2", Some(7050)), ("3", None)]
             .map(|(name, since_unix_ms)| SilentVoter { name: name.into(), since_unix_ms });
         assert_eq!(monitor.report(&members(), &connected), NoLeader { voters: 3, silent: silent.into() });
-        connected.active(3, 0);
+        connected.active(MemberId(3), Time::ZERO);
         assert_eq!(report_times(&mut monitor, &connected, 61_200..70_000), [62_100]);
         assert_eq!(
-            [70_000, 70_100].map(|now| monitor.tick(true, &members(), &connected, now)),
+            [70_000, 70_100].map(|now| monitor.tick(true, &members(), &connected, Time(now))),
             [Some(LeaderNotice::Found), None]
         );
     }
@@ -165,10 +170,10 @@ mod tests {
     #[test]
     fn a_start_and_an_ordinary_election_get_more_time() {
         let mut connected = Connected::default();
-        let mut monitor = LeaderMonitor::new(1, 1000, 0);
+        let mut monitor = LeaderMonitor::new(MemberId(1), 1000, 0);
         assert_eq!(report_times(&mut monitor, &connected, 0..9000), [5000]);
-        connected.active(2, 0);
-        monitor.tick(true, &members(), &connected, 9000);
+        connected.active(MemberId(2), Time::ZERO);
+        monitor.tick(true, &members(), &connected, Time(9000));
         assert_eq!(report_times(&mut monitor, &connected, 10_000..20_000), [15_000]);
     }
 }

@@ -10,6 +10,7 @@ use notation::hex;
 use rustc_hash::FxHashMap;
 use state::Version;
 use std::{collections::BTreeMap, time::Duration};
+use units::MemberId;
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum bytes of a response to a survey. It is a JSON object of about 100 bytes.
@@ -17,7 +18,7 @@ const RESPONSE_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
 enum Purpose {
-    Survey { peer: u64 },
+    Survey { peer: MemberId },
     Api { token: u64 },
     Autopilot { token: u64 },
     Upkeep { token: u64 },
@@ -27,7 +28,7 @@ enum Purpose {
 /// response.
 #[derive(Debug)]
 pub enum Completed {
-    Versions(BTreeMap<u64, Option<Version>>),
+    Versions(BTreeMap<MemberId, Option<Version>>),
     Api { token: u64, result: Result<ReceivedResponse, RequestError> },
     Autopilot { token: u64, result: Result<ReceivedResponse, RequestError> },
     Upkeep { token: u64, result: Result<ReceivedResponse, RequestError> },
@@ -39,7 +40,7 @@ pub struct PeerRequests {
     /// The requests without a response, by token.
     pending: FxHashMap<u64, Purpose>,
     last_token: u64,
-    versions: BTreeMap<u64, Option<Version>>,
+    versions: BTreeMap<MemberId, Option<Version>>,
 }
 
 impl PeerRequests {

@@ -14,6 +14,7 @@ use state::{
     version::V3_4,
 };
 use std::fmt;
+use units::Time;
 
 /// Identifies the reads and the password jobs. It is among `api::SERVER_TOKENS`.
 pub(crate) const TOKEN: u64 = (1 << 63) + 4;
@@ -42,7 +43,7 @@ pub(crate) struct RootSetup {
     password: RootPassword,
     phase: Phase,
     last_job: Option<FinishedJob>,
-    reminder_ms: u64,
+    reminder_ms: Time,
 }
 
 #[derive(Debug)]
@@ -62,7 +63,7 @@ enum Phase {
     /// Waits until the auth revision changes or the time is up, since a proposal may be lost.
     Resting {
         revision: u64,
-        until_ms: u64,
+        until_ms: Time,
     },
 }
 
@@ -74,7 +75,7 @@ enum Step {
 
 impl RootSetup {
     pub fn new(password: RootPassword) -> RootSetup {
-        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_ms: 0 }
+        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_ms: Time::ZERO }
     }
 
     /// Returns true if clients may be served, and then warns if they need no password. Neither of the two conditions can
@@ -110,7 +111,7 @@ impl RootSetup {
     }
 
     /// Call this after the API's tick, which drops the queued proposals that no call waits for.
-    pub fn tick(&mut self, member: &mut Member, now_ms: u64) -> Option<SecretJob> {
+    pub fn tick(&mut self, member: &mut Member, now_ms: Time) -> Option<SecretJob> {
         match self.phase {
             Phase::Reading | Phase::Computing(_) => {}
             Phase::Resting { revision, until_ms }
@@ -127,7 +128,7 @@ impl RootSetup {
         None
     }
 
-    fn act(&mut self, member: &mut Member, now_ms: u64) -> Option<SecretJob> {
+    fn act(&mut self, member: &mut Member, now_ms: Time) -> Option<SecretJob> {
         match self.next_step(member) {
             Step::Compute(secret) => {
                 self.phase = Phase::Computing(secret.clone());

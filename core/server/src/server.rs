@@ -34,6 +34,7 @@ use member::{
 };
 use messages::{members::MemberNote, stoppable::StopAction};
 use state::State;
+use units::{MemberId, Time};
 use upkeep::Upkeep;
 
 /// Milliseconds between two looks at the memory budget while work waits for it. Other threads release that memory.
@@ -54,7 +55,7 @@ pub struct Server {
     root_setup: Option<Box<RootSetup>>,
     /// True once the driver has been told to accept clients.
     is_serving: bool,
-    now_ms: u64,
+    now_ms: Time,
     /// True if the last turn reached its limit of job results.
     has_more_results: bool,
     /// Set once this member no longer belongs to its cluster. The first reason stays.
@@ -65,17 +66,17 @@ pub struct Server {
 /// The time at which the server will exit, and the reason.
 #[derive(Clone, Copy, Debug)]
 struct Departure {
-    at_ms: u64,
+    at_ms: Time,
     reason: Rejoin,
 }
 
 impl Server {
     /// Builds a server from the log and the state that [`member::restart`] has opened.
-    pub fn new(config: Config, log: NodeLog, state: State, now_ms: u64) -> Result<Server, Fault> {
+    pub fn new(config: Config, log: NodeLog, state: State, now_ms: Time) -> Result<Server, Fault> {
         let id = config.member.member_id;
-        let unix_ms = config.api.unix_origin_ms + now_ms;
+        let unix_ms = config.api.unix_origin_ms + now_ms.0;
         let snapshot_index = log.index;
-        let is_only_voter = log.conf_state.voters == [id];
+        let is_only_voter = log.conf_state.voter_ids().eq([id]);
         let timers = Timers::new(&config, now_ms);
         let leader_monitor = LeaderMonitor::new(id, config.member.election_ms, config.api.unix_origin_ms);
 
@@ -95,7 +96,7 @@ impl Server {
 
         Ok(Server {
             member,
-            api: Api::new(config.api, config.budget, unix_ms ^ id, config.hash_secret),
+            api: Api::new(config.api, config.budget, unix_ms ^ id.0, config.hash_secret),
             out: Outputs::default(),
             outbox: Outbox::new(config.outbox_batches),
             timers,
@@ -159,12 +160,12 @@ impl Server {
     }
 
     /// Returns the time of the next turn if no input arrives. It may lie in the past.
-    pub fn wake_ms(&self) -> u64 {
+    pub fn wake_ms(&self) -> Time {
         if self.api.has_work() || self.has_more_results {
             return self.now_ms;
         }
 
-        let wake_ms = self.member.wake_ms().unwrap_or(u64::MAX).min(self.timers.next_tick_ms());
+        let wake_ms = self.member.wake_ms().unwrap_or(Time::MAX).min(self.timers.next_tick_ms());
         if self.api.needs_memory(&self.member) { wake_ms.min(self.now_ms + MEMORY_POLL_MS) } else { wake_ms }
     }
 
@@ -276,7 +277,7 @@ impl Server {
 
     /// Follows the steps of the wall clock since the start.
     fn read_wall_clock(&mut self, driver: &impl Driver) {
-        let unix_origin_ms = driver.unix_ms().saturating_sub(driver.now_ms());
+        let unix_origin_ms = driver.unix_ms().saturating_sub(driver.now_ms().0);
         self.api.set_unix_origin(unix_origin_ms);
         self.leader_monitor.set_unix_origin(unix_origin_ms);
     }
@@ -310,7 +311,7 @@ impl Server {
             return self.with_upkeep(Upkeep::tick);
         }
 
-        let has_leader = self.member.consensus().status().leader != 0;
+        let has_leader = self.member.consensus().status().leader != MemberId::NONE;
         if self.timers.take_leaderless_timeout(has_leader, now_ms) {
             self.with_api(Api::no_leader);
         }

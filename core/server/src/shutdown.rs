@@ -5,25 +5,26 @@ use api::connected::Connected;
 use member::{Member, raft::Reluctance};
 use notation::{GoDuration, hex};
 use std::time::Duration;
+use units::{MemberId, Time};
 
 #[derive(Debug)]
 pub struct Shutdown {
     /// When the current step started.
-    since_ms: u64,
+    since_ms: Time,
     /// When the whole shutdown started.
-    began_ms: u64,
-    transferee: Option<u64>,
+    began_ms: Time,
+    transferee: Option<MemberId>,
     /// When the wait for the log started.
-    logging_since_ms: Option<u64>,
+    logging_since_ms: Option<Time>,
 }
 
 impl Shutdown {
-    pub fn begin(now_ms: u64) -> Shutdown {
+    pub fn begin(now_ms: Time) -> Shutdown {
         Shutdown { since_ms: now_ms, began_ms: now_ms, transferee: None, logging_since_ms: None }
     }
 
     /// Returns true when the shutdown is complete. `drained` is true if no call is open.
-    pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
+    pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: Time) -> bool {
         if self.logging_since_ms.is_none() && !self.hand_over(drained, member, peers, now_ms) {
             return false;
         }
@@ -35,7 +36,7 @@ impl Shutdown {
     }
 
     /// Returns true when the first two steps are complete.
-    fn hand_over(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: u64) -> bool {
+    fn hand_over(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: Time) -> bool {
         // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
         if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
             return false;
@@ -71,7 +72,7 @@ impl Shutdown {
 
 /// Starts to transfer leadership to the voter that has been connected longest, and returns that voter. A voter with a
 /// poor disk is the last choice.
-fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
+fn start_transfer(member: &mut Member, peers: &Connected) -> Option<MemberId> {
     let id = member.settings().member_id;
     let local = hex(id);
     if !member.consensus().is_leader() {
@@ -82,7 +83,8 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
         return None;
     }
 
-    let voters: Vec<u64> = member.state().members().voters().map(|m| m.id).filter(|m| *m != id).collect();
+    let voters: Vec<MemberId> =
+        member.state().members().voters().map(|m| m.id).filter(|m| *m != id).collect();
     if voters.is_empty() {
         log::info!(
             "local-member-id":% = local, "current-leader-member-id":% = local;
@@ -92,7 +94,7 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
     }
 
     let among = |reluctance| {
-        let has_it = |id: &u64| member.consensus().node().reluctance_of(*id) == reluctance;
+        let has_it = |id: &MemberId| member.consensus().node().reluctance_of(*id) == reluctance;
         peers.longest_active(&voters.iter().copied().filter(has_it).collect::<Vec<_>>())
     };
     let Some(transferee) =

@@ -1,6 +1,7 @@
 //! The server's timers: raft ticks, the early first election, streams without a leader, and the purge of old files.
 
 use crate::config::Config;
+use units::Time;
 
 /// Maximum number of missed ticks that are run after a stall. More would start needless elections.
 const MISSED_TICKS_MAX: u64 = 1;
@@ -21,15 +22,15 @@ pub struct Timers {
     heartbeat_ms: u64,
     election_ms: u64,
     election_ticks: usize,
-    next_tick_ms: u64,
-    advance_until_ms: Option<u64>,
-    leaderless_since_ms: Option<u64>,
+    next_tick_ms: Time,
+    advance_until_ms: Option<Time>,
+    leaderless_since_ms: Option<Time>,
     purge_interval_ms: u64,
-    next_purge_ms: u64,
+    next_purge_ms: Time,
 }
 
 impl Timers {
-    pub fn new(config: &Config, now_ms: u64) -> Timers {
+    pub fn new(config: &Config, now_ms: Time) -> Timers {
         Timers {
             heartbeat_ms: config.api.heartbeat_ms,
             election_ms: config.member.election_ms,
@@ -42,13 +43,13 @@ impl Timers {
         }
     }
 
-    pub fn next_tick_ms(&self) -> u64 {
+    pub fn next_tick_ms(&self) -> Time {
         self.next_tick_ms
     }
 
     /// Returns the number of raft ticks that are due.
-    pub fn take_ticks(&mut self, now_ms: u64) -> u64 {
-        let Some(late_ms) = now_ms.checked_sub(self.next_tick_ms) else { return 0 };
+    pub fn take_ticks(&mut self, now_ms: Time) -> u64 {
+        let Some(late_ms) = now_ms.checked_since(self.next_tick_ms) else { return 0 };
         let missed = late_ms / self.heartbeat_ms;
         // Advance by whole intervals, so that late turns do not make the ticks drift.
         self.next_tick_ms += (missed + 1) * self.heartbeat_ms;
@@ -56,7 +57,7 @@ impl Timers {
     }
 
     /// Returns the extra ticks that shorten the first election timeout. At most one call returns more than 0.
-    pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now_ms: u64) -> usize {
+    pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now_ms: Time) -> usize {
         if connected_peers < ADVANCE_PEERS_MIN {
             return 0;
         }
@@ -67,7 +68,7 @@ impl Timers {
     }
 
     /// Returns true once every [`LEADERLESS_TIMEOUTS_MAX`] election timeouts while the member has no leader.
-    pub fn take_leaderless_timeout(&mut self, has_leader: bool, now_ms: u64) -> bool {
+    pub fn take_leaderless_timeout(&mut self, has_leader: bool, now_ms: Time) -> bool {
         if has_leader {
             self.leaderless_since_ms = None;
             return false;
@@ -83,11 +84,11 @@ impl Timers {
 
     /// Makes the next purge due at once.
     pub fn hasten_purge(&mut self) {
-        self.next_purge_ms = 0;
+        self.next_purge_ms = Time::ZERO;
     }
 
     /// Returns true at the start, which may be all that a failing member reaches, and then once in each purge interval.
-    pub fn take_purge(&mut self, now_ms: u64) -> bool {
+    pub fn take_purge(&mut self, now_ms: Time) -> bool {
         let due = now_ms >= self.next_purge_ms;
         if due {
             self.next_purge_ms = now_ms + self.purge_interval_ms;
@@ -99,36 +100,40 @@ impl Timers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use units::MemberId;
 
     fn timers() -> Timers {
-        Timers::new(&Config::for_tests(1, 1), 0)
+        Timers::new(&Config::for_tests(MemberId(1), 1), Time::ZERO)
     }
 
     #[test]
     fn a_stall_adds_one_tick_and_keeps_the_rhythm() {
         let mut timers = timers();
-        assert_eq!([0, 99, 100, 5050, 5099, 5100].map(|now| timers.take_ticks(now)), [1, 0, 1, 2, 0, 1]);
+        assert_eq!(
+            [0, 99, 100, 5050, 5099, 5100].map(|now| timers.take_ticks(Time(now))),
+            [1, 0, 1, 2, 0, 1]
+        );
     }
 
     #[test]
     fn the_first_election_is_advanced_once_and_only_soon_after_the_start() {
         let mut early = timers();
-        assert_eq!([1, 2, 2].map(|peers| early.take_advance(peers, false, 100)), [0, 8, 0]);
-        assert_eq!(timers().take_advance(2, true, 100), 0);
-        assert_eq!(timers().take_advance(2, false, 5000), 0);
+        assert_eq!([1, 2, 2].map(|peers| early.take_advance(peers, false, Time(100))), [0, 8, 0]);
+        assert_eq!(timers().take_advance(2, true, Time(100)), 0);
+        assert_eq!(timers().take_advance(2, false, Time(5000)), 0);
     }
 
     #[test]
     fn the_first_purge_does_not_wait() {
         let mut timers = timers();
-        assert_eq!([0, 29_999, 30_000].map(|now| timers.take_purge(now)), [true, false, true]);
+        assert_eq!([0, 29_999, 30_000].map(|now| timers.take_purge(Time(now))), [true, false, true]);
     }
 
     #[test]
     fn a_leader_restarts_the_leaderless_timeout() {
         let mut timers = timers();
         let steps = [(false, 0), (true, 2000), (false, 3000), (false, 5999), (false, 6000), (false, 6100)];
-        let due = steps.map(|(has_leader, now)| timers.take_leaderless_timeout(has_leader, now));
+        let due = steps.map(|(has_leader, now)| timers.take_leaderless_timeout(has_leader, Time(now)));
         assert_eq!(due, [false, false, false, false, true, false]);
     }
 }

@@ -15,6 +15,7 @@ use crate::{
 use bytes::Bytes;
 use prost::encoding::{DecodeContext, WireType, skip_field};
 use proto::{Message, etcdserverpb as pb, membershippb, txn};
+use units::MemberId;
 
 /// A command, with its caller and the request ID that its proposer waits for.
 #[derive(Clone, Debug, PartialEq)]
@@ -85,7 +86,7 @@ pub enum Command<'a> {
     Alarm(pb::AlarmRequest),
     ClusterVersion(String),
     MemberAttributes {
-        member: u64,
+        member: MemberId,
         attributes: Attributes,
     },
     Downgrade(membershippb::DowngradeInfoSetRequest),
@@ -227,7 +228,7 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
             let request = membershippb::ClusterMemberAttrSetRequest::decode(body)?;
             let attributes = request.member_attributes.unwrap_or_default();
             Command::MemberAttributes {
-                member: request.member_id,
+                member: MemberId(request.member_id),
                 attributes: Attributes {
                     name: attributes.name,
                     client_urls: attributes.client_urls,
@@ -308,7 +309,7 @@ impl RequestV2 {
     }
 
     /// Publishes a member's name and client URLs.
-    pub fn attributes(id: u64, member: u64, attributes: &Attributes) -> RequestV2 {
+    pub fn attributes(id: u64, member: MemberId, attributes: &Attributes) -> RequestV2 {
         RequestV2::put(id, format!("/0/members/{member:x}/attributes"), attributes.to_json())
     }
 
@@ -340,6 +341,7 @@ fn v2_command(request: RequestV2) -> Result<Command<'static>, Unreadable> {
         .strip_prefix("/0/members/")
         .and_then(|rest| rest.strip_suffix("/attributes"))
         .and_then(|id| u64::from_str_radix(id, 16).ok())
+        .map(MemberId)
         .ok_or_else(user_data)?;
     let attributes = Attributes::from_json(request.val().as_bytes())?;
     Ok(Command::MemberAttributes { member, attributes })
@@ -438,7 +440,7 @@ mod tests {
             Attributes { name: "m1".into(), client_urls: vec!["http://a:1".into()], ..Attributes::default() };
         assert_eq!(
             read(&v2("PUT", "/0/members/1f/attributes", json)).unwrap().command,
-            Command::MemberAttributes { member: 0x1f, attributes }
+            Command::MemberAttributes { member: MemberId(0x1f), attributes }
         );
         assert_eq!(read(&v2("SYNC", "", "")).unwrap().command, Command::Nothing);
         assert_eq!(read(&v2("QGET", "/1/a", "")).unwrap().command, Command::Nothing);

@@ -2,6 +2,7 @@
 
 use crate::{Reject, Unreadable};
 use backend::Bucket;
+use units::Index;
 
 /// A fatal error: the member must stop.
 #[derive(Debug, thiserror::Error)]
@@ -10,10 +11,10 @@ pub enum Error {
     Backend(#[from] backend::Error),
     /// An entry that no release of etcd writes, or one this server cannot apply.
     #[error("entry {index}: {reason}")]
-    Entry { index: u64, reason: Unreadable },
+    Entry { index: Index, reason: Unreadable },
     /// The entry does not follow the last one that was applied.
     #[error("entry {index}: the entry before it that was applied is {applied}")]
-    Gap { index: u64, applied: u64 },
+    Gap { index: Index, applied: Index },
     /// A row that no release of etcd writes.
     #[error("bucket {}: {reason}", String::from_utf8_lossy(.bucket.name()))]
     Row { bucket: Bucket, reason: Unreadable },

@@ -29,6 +29,7 @@ mod unreadable;
 pub mod version;
 
 use proto::{etcdserverpb as pb, raftpb};
+use units::MemberId;
 
 pub use alarm::Alarms;
 pub use auth::Auth;
@@ -91,7 +92,7 @@ impl From<mvcc::Reject> for Reject {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Context {
     /// This member's ID, for the alarm that it raises.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// Bytes of the backend file as of the last commit.
     pub backend_bytes: u64,
     /// The limit on the backend file's size in bytes; `None` if there is no quota.

@@ -14,6 +14,7 @@ pub use open::{Options, is_legacy};
 use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, rows, version};
 use backend::{Batch, Bucket, Buffer, ReadTx, View, meta};
 use bytes::Bytes;
+use units::{Index, Term};
 
 /// The state machine of one member.
 #[derive(Debug)]
@@ -25,13 +26,13 @@ pub struct State {
     storage_version: Option<Version>,
     options: Options,
     /// The consistent index: the last entry whose effects are in the buffer or the backend. Never decreases.
-    index: u64,
+    index: Index,
     /// The term of the entry at `index`.
-    term: u64,
+    term: Term,
     /// Term of the last entry applied by this process, replayed ones included; 0 before the first.
-    applied_term: u64,
+    applied_term: Term,
     /// The consistent index of the last sealed batch.
-    sealed_index: u64,
+    sealed_index: Index,
     /// Whether the configuration has changed since the last sealed batch.
     conf_state_changed: bool,
     /// Whether the membership is rebuilt from a v2 store and the log, so that replayed entries still change it.
@@ -44,9 +45,9 @@ impl State {
     pub fn seal(&mut self) -> Option<Batch> {
         if self.index != self.sealed_index {
             assert!(self.index > self.sealed_index, "the consistent index went back");
-            self.put_meta(meta::CONSISTENT_INDEX, rows::be64(self.index));
-            if self.term != 0 {
-                self.put_meta(meta::TERM, rows::be64(self.term));
+            self.put_meta(meta::CONSISTENT_INDEX, rows::be64(self.index.0));
+            if self.term != Term::ZERO {
+                self.put_meta(meta::TERM, rows::be64(self.term.0));
             }
             self.sealed_index = self.index;
         }
@@ -103,17 +104,17 @@ impl State {
     }
 
     /// Index of the last entry whose effects are in the buffer or the backend.
-    pub fn consistent_index(&self) -> u64 {
+    pub fn consistent_index(&self) -> Index {
         self.index
     }
 
     /// Term of the entry at the consistent index; 0 if the backend never stored one.
-    pub fn consistent_term(&self) -> u64 {
+    pub fn consistent_term(&self) -> Term {
         self.term
     }
 
     /// The term of the last entry that this process applied, which response headers report as `raft_term`.
-    pub fn applied_term(&self) -> u64 {
+    pub fn applied_term(&self) -> Term {
         self.applied_term
     }
 

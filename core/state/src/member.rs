@@ -23,6 +23,7 @@ use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
 use proto::{etcdserverpb as pb, membershippb, raftpb};
 use std::collections::{BTreeMap, BTreeSet};
+use units::MemberId;
 
 const VERSION_KEY: &[u8] = b"clusterVersion";
 const DOWNGRADE_KEY: &[u8] = b"downgrade";
@@ -45,20 +46,23 @@ impl Attributes {
     pub const LEAVING: u64 = u64::MAX;
 
     /// Builds the request that sets these attributes of a member.
-    pub fn into_request(self, member_id: u64) -> membershippb::ClusterMemberAttrSetRequest {
+    pub fn into_request(self, member_id: MemberId) -> membershippb::ClusterMemberAttrSetRequest {
         let attributes = membershippb::Attributes {
             name: self.name,
             client_urls: self.client_urls,
             quorate_auto: self.is_auto,
             quorate_stop_reservation: self.stop_reservation,
         };
-        membershippb::ClusterMemberAttrSetRequest { member_id, member_attributes: Some(attributes) }
+        membershippb::ClusterMemberAttrSetRequest {
+            member_id: member_id.0,
+            member_attributes: Some(attributes),
+        }
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    pub id: u64,
+    pub id: MemberId,
     pub peer_urls: Vec<String>,
     pub is_learner: bool,
     pub attributes: Attributes,
@@ -85,7 +89,7 @@ impl Member {
 
     pub fn to_proto(&self) -> pb::Member {
         pb::Member {
-            id: self.id,
+            id: self.id.0,
             name: self.attributes.name.clone(),
             peer_ur_ls: self.peer_urls.clone(),
             client_ur_ls: self.attributes.client_urls.clone(),
@@ -105,8 +109,8 @@ pub struct Downgrade {
 /// The members and the cluster-wide version settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    members: BTreeMap<u64, Member>,
-    removed: BTreeSet<u64>,
+    members: BTreeMap<MemberId, Member>,
+    removed: BTreeSet<MemberId>,
     version: Option<Version>,
     downgrade: Downgrade,
     learners_max: usize,
@@ -150,7 +154,7 @@ impl Membership {
     /// Overwrites the database's member rows with this membership, which comes from another source such as a v2 store.
     pub fn overwrite_rows(&self, read_tx: &ReadTx, buffer: &mut Buffer) -> Result<(), Error> {
         for (bucket, known) in [
-            (Bucket::Members, self.members.keys().copied().collect::<BTreeSet<u64>>()),
+            (Bucket::Members, self.members.keys().copied().collect::<BTreeSet<MemberId>>()),
             (Bucket::MembersRemoved, self.removed.clone()),
         ] {
             for (key, _) in rows::all(read_tx, bucket)? {
@@ -177,7 +181,7 @@ impl Membership {
         Membership { downgrade: stored.downgrade, ..self }
     }
 
-    pub fn get(&self, id: u64) -> Option<&Member> {
+    pub fn get(&self, id: MemberId) -> Option<&Member> {
         self.members.get(&id)
     }
 
@@ -195,12 +199,12 @@ impl Membership {
     }
 
     /// A removed ID can never rejoin.
-    pub fn is_removed(&self, id: u64) -> bool {
+    pub fn is_removed(&self, id: MemberId) -> bool {
         self.removed.contains(&id)
     }
 
     /// The removed IDs, ascending.
-    pub fn removed(&self) -> impl Iterator<Item = u64> {
+    pub fn removed(&self) -> impl Iterator<Item = MemberId> {
         self.removed.iter().copied()
     }
 
@@ -236,7 +240,7 @@ impl Membership {
     pub(crate) fn set_attributes(
         &mut self,
         buffer: &mut Buffer,
-        id: u64,
+        id: MemberId,
         mut attributes: Attributes,
     ) -> Result<(), Unreadable> {
         match self.members.get_mut(&id) {
@@ -269,6 +273,6 @@ fn save(buffer: &mut Buffer, member: &Member) {
     buffer.put(Bucket::Members, row::id(member.id), member.to_json());
 }
 
-fn save_removed(buffer: &mut Buffer, id: u64) {
+fn save_removed(buffer: &mut Buffer, id: MemberId) {
     buffer.put(Bucket::MembersRemoved, row::id(id), Bytes::from_static(b"removed"));
 }

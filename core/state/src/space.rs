@@ -7,6 +7,7 @@
 
 use crate::command::Command;
 use proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
+use units::Time;
 
 /// Estimated bytes of a key's metadata.
 const KEY_OVERHEAD_BYTES: u64 = 256;
@@ -79,14 +80,14 @@ pub struct Space {
 /// The pause that counts from the start of the last automatic defragmentation.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pause {
-    started_ms: u64,
+    started_ms: Time,
     length_ms: u64,
 }
 
 /// The free bytes of the file at one time.
 #[derive(Clone, Copy, Debug)]
 struct FreeSample {
-    at_ms: u64,
+    at_ms: Time,
     free: u64,
 }
 
@@ -137,7 +138,7 @@ impl Space {
     /// True if the caller must defragment now: enough of the file is free and stays so, and enough time has passed since
     /// the last defragmentation. Call this regularly, also if nothing is committed.
     #[inline]
-    pub fn begin_defragmentation(&mut self, file: FileState, now_ms: u64) -> bool {
+    pub fn begin_defragmentation(&mut self, file: FileState, now_ms: Time) -> bool {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
         let worthwhile = is_urgent || self.wants_copy || size - used > self.free_bytes_min.max(size / 3);
@@ -186,10 +187,10 @@ impl Space {
     }
 
     /// False once the free space has shrunk too slowly over a whole window.
-    fn may_refill(&mut self, free: u64, now_ms: u64) -> bool {
+    fn may_refill(&mut self, free: u64, now_ms: Time) -> bool {
         let current = FreeSample { at_ms: now_ms, free };
         let before = *self.refill_from.get_or_insert(current);
-        let elapsed_ms = now_ms.saturating_sub(before.at_ms);
+        let elapsed_ms = now_ms.since(before.at_ms);
         if elapsed_ms < REFILL_WINDOW_MS {
             return true;
         }
@@ -306,24 +307,24 @@ mod tests {
         ] {
             let file = FileState { has_alarm, ..file(size * MB, used * MB) };
             assert_eq!(
-                Space::new(Some(100 * MB), FREE_BYTES_MIN).begin_defragmentation(file, 0),
+                Space::new(Some(100 * MB), FREE_BYTES_MIN).begin_defragmentation(file, Time::ZERO),
                 due,
                 "{file:?}"
             );
         }
         let mut space = Space::new(Some(100 * MB), FREE_BYTES_MIN);
         let full = file(100 * MB, 80 * MB);
-        assert!(space.begin_defragmentation(full, 0));
-        assert!(!space.begin_defragmentation(full, 60_000), "a slow copy is not started again");
+        assert!(space.begin_defragmentation(full, Time::ZERO));
+        assert!(!space.begin_defragmentation(full, Time(60_000)), "a slow copy is not started again");
         space.end_defragmentation(0);
-        assert!(!space.begin_defragmentation(full, 2999));
-        assert!(space.begin_defragmentation(full, 3000));
+        assert!(!space.begin_defragmentation(full, Time(2999)));
+        assert!(space.begin_defragmentation(full, Time(3000)));
         space.end_defragmentation(6 * MB);
         assert!(
-            !space.begin_defragmentation(file(96 * MB, 90 * MB), 60_000),
+            !space.begin_defragmentation(file(96 * MB, 90 * MB), Time(60_000)),
             "another copy would gain nothing"
         );
-        assert!(space.begin_defragmentation(file(96 * MB, 85 * MB), 60_000));
+        assert!(space.begin_defragmentation(file(96 * MB, 85 * MB), Time(60_000)));
     }
 
     #[test]
@@ -377,7 +378,7 @@ mod tests {
             (2 * GB, GB, false, 230_000, true),
         ] {
             let file = FileState { is_changing: compacting, ..file(size, used) };
-            assert_eq!(space.begin_defragmentation(file, now_ms), due, "{size} {used} {now_ms}");
+            assert_eq!(space.begin_defragmentation(file, Time(now_ms)), due, "{size} {used} {now_ms}");
             space.end_defragmentation(0);
         }
     }
@@ -386,16 +387,16 @@ mod tests {
     fn a_large_database_is_not_defragmented_while_writes_refill_it() {
         let mut space = Space::new(None, 100);
         for second in 0..=60 {
-            assert!(!space.begin_defragmentation(file(3 * GB, GB + second * 5_000_000), second * 1000));
+            assert!(!space.begin_defragmentation(file(3 * GB, GB + second * 5_000_000), Time(second * 1000)));
         }
         // The writes slow down from 5 MB to 1 MB a second.
-        assert!(!space.begin_defragmentation(file(3 * GB, 1_309_000_000), 69_000));
-        assert!(space.begin_defragmentation(file(3 * GB, 1_310_000_000), 70_000));
+        assert!(!space.begin_defragmentation(file(3 * GB, 1_309_000_000), Time(69_000)));
+        assert!(space.begin_defragmentation(file(3 * GB, 1_310_000_000), Time(70_000)));
 
         // Writes that extend the file, because the free pages are too scattered, refill nothing.
         let mut space = Space::new(None, 100);
-        assert!(!space.begin_defragmentation(file(3 * GB, GB), 0));
-        assert!(space.begin_defragmentation(file(4 * GB, 2 * GB), 10_000));
+        assert!(!space.begin_defragmentation(file(3 * GB, GB), Time::ZERO));
+        assert!(space.begin_defragmentation(file(4 * GB, 2 * GB), Time(10_000)));
     }
 
     #[test]

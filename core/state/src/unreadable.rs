@@ -5,6 +5,7 @@
 use crate::version;
 use prost::{DecodeError, encoding::WireType};
 use proto::txn;
+use units::MemberId;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
@@ -26,7 +27,7 @@ pub enum Unreadable {
     #[error("v2 user data ({method} {path:?})")]
     V2UserRequest { method: Box<str>, path: Box<str> },
     #[error("attributes of member {0:x}, which is unknown")]
-    UnknownMember(u64),
+    UnknownMember(MemberId),
 
     #[error("configuration change of version 2")]
     ChangeV2,
@@ -35,7 +36,7 @@ pub enum Unreadable {
     #[error("context of a configuration change: {0}")]
     ChangeContext(JsonError),
     #[error("configuration change of member {id:x} with context of {context_id:x}")]
-    ChangeOfOther { id: u64, context_id: u64 },
+    ChangeOfOther { id: MemberId, context_id: MemberId },
 
     #[error(transparent)]
     Json(#[from] JsonError),

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb, raftpb};
 use std::fmt;
+use units::Term;
 
 /// The etcd release that this server implements.
 pub const SERVER: Version = Version { major: 3, minor: 7, patch: 5 };
@@ -108,8 +109,8 @@ pub fn cluster_version_may_change(from: Version, to: Version) -> bool {
 
 /// Detects the schema version. Without a `storageVersion` row it is 3.5 if a term is stored, and otherwise unknown
 /// (3.4, or 3.5 before its first snapshot).
-pub fn detect_storage(row: Option<Version>, term: u64) -> Option<Version> {
-    row.or_else(|| (term != 0).then_some(V3_5))
+pub fn detect_storage(row: Option<Version>, term: Term) -> Option<Version> {
+    row.or_else(|| (term != Term::ZERO).then_some(V3_5))
 }
 
 /// The schema version to migrate to: the cluster version, if that is decided and differs from `storage`.
@@ -178,6 +179,7 @@ pub fn entry_version(entry: &raftpb::Entry) -> Option<Version> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use units::Index;
 
     #[test]
     fn parsing() {
@@ -194,9 +196,9 @@ mod tests {
 
     #[test]
     fn the_schema_follows_the_cluster() {
-        assert_eq!(detect_storage(None, 0), None);
-        assert_eq!(detect_storage(None, 2), Some(V3_5));
-        assert_eq!(detect_storage(Some(V3_7), 2), Some(V3_7));
+        assert_eq!(detect_storage(None, Term::ZERO), None);
+        assert_eq!(detect_storage(None, Term(2)), Some(V3_5));
+        assert_eq!(detect_storage(Some(V3_7), Term(2)), Some(V3_7));
         assert_eq!(storage_target(Some(V3_5), None), None);
         assert_eq!(storage_target(Some(V3_5), Some(UNDECIDED)), None);
         assert_eq!(storage_target(Some(V3_5), Some(V3_7)), Some(V3_7));
@@ -244,7 +246,12 @@ mod tests {
     #[test]
     fn entries_need_no_more_than_3_5_but_the_test_marker() {
         let entry = |request: pb::InternalRaftRequest| {
-            raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, 1, request.encode_to_vec().into())
+            raftpb::Entry::new(
+                raftpb::EntryType::EntryNormal,
+                Term(1),
+                Index(1),
+                request.encode_to_vec().into(),
+            )
         };
         let put = pb::InternalRaftRequest { put: Some(pb::PutRequest::default()), ..Default::default() };
         assert_eq!(entry_version(&entry(put)), None);

@@ -7,6 +7,7 @@ use call::{
 };
 use member::Member;
 use std::time::Duration;
+use units::Time;
 
 /// Maximum bytes of a peer's response. The longest is a list of members.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -18,7 +19,7 @@ pub struct Context<'a> {
     pub member: &'a mut Member,
     /// The member's jobs for the driver.
     pub jobs: &'a mut member::Outputs,
-    pub now_ms: u64,
+    pub now_ms: Time,
 }
 
 #[derive(Debug, Default)]

@@ -14,6 +14,7 @@ use messages::{
     process::{self, Status},
 };
 use std::{cmp::Reverse, collections::BTreeMap};
+use units::{Index, Time};
 
 /// Election timeouts between two rounds while no member starts. A peer may have been silent in the last round.
 const INTERVAL_TIMEOUTS: u64 = 10;
@@ -54,13 +55,13 @@ impl Round {
     }
 
     /// If the fixed checks differ, follows the most members, and then the fewest checks, which keep more writes.
-    fn choose(&self, own: Choice, commit: u64) -> Choice {
+    fn choose(&self, own: Choice, commit: Index) -> Choice {
         let known = self.choices.iter().copied().fold(own, Choice::max);
         let support = |checks: &ApplyChecks| {
             (self.fixed.iter().filter(|other| *other == checks).count(), Reverse(*checks))
         };
         match self.fixed.iter().copied().max_by_key(support) {
-            Some(checks) if checks != known.checks || known.seen_at == 0 => {
+            Some(checks) if checks != known.checks || known.seen_at == Index::ZERO => {
                 Choice { seen_at: commit.max(known.seen_at.saturating_add(1)), checks }
             }
             _ => known,
@@ -77,8 +78,8 @@ pub struct GoChecks {
     /// The `asked_at` of the last round.
     last_asked_at: Option<u64>,
     /// The time of the next round, unless a member starts earlier.
-    next_round_ms: u64,
-    next_report_ms: u64,
+    next_round_ms: Time,
+    next_report_ms: Time,
 }
 
 impl GoChecks {
@@ -89,8 +90,8 @@ impl GoChecks {
             is_stored: stored.is_some(),
             round: None,
             last_asked_at: None,
-            next_round_ms: 0,
-            next_report_ms: 0,
+            next_round_ms: Time::ZERO,
+            next_report_ms: Time::ZERO,
         }
     }
 

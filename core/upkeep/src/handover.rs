@@ -15,6 +15,7 @@ use member::{
 };
 use notation::hex;
 use std::fmt;
+use units::MemberId;
 
 /// A log is slow once the others have outrun it for this many election timeouts.
 const OUTRUN_TIMEOUTS: u64 = 3;
@@ -84,7 +85,7 @@ pub struct Handover {
     blocking_ticks: u64,
     next_attempt: u64,
     /// The voter of the last attempt. The next attempt prefers another.
-    last_successor: u64,
+    last_successor: MemberId,
     attempts: u64,
 }
 
@@ -143,7 +144,7 @@ impl Handover {
     }
 
     /// From the tick `due` on, begins a transfer if a voter can take over. Returns that voter.
-    fn attempt(&mut self, due: u64, reluctance_max: Reluctance, member: &mut Member) -> Option<u64> {
+    fn attempt(&mut self, due: u64, reluctance_max: Reluctance, member: &mut Member) -> Option<MemberId> {
         let node = member.consensus().node();
         if self.now < due.max(self.next_attempt) || node.transferee().is_some() {
             return None;

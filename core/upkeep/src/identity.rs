@@ -31,6 +31,7 @@ use crate::{Context, Outputs, Response, status::Process};
 use clones::{CloneCheck, Relay};
 use copies::CopyCheck;
 use member::{Fault, Member};
+use units::Time;
 use unknown_callers::UnknownCallers;
 
 /// The checks that last as long as the process. A [`PriorRunCheck`] ends with the check of restored data, which owns it.
@@ -43,7 +44,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    pub fn new(process: &Process, member: &Member, now_ms: u64) -> Identity {
+    pub fn new(process: &Process, member: &Member, now_ms: Time) -> Identity {
         Identity {
             clones: CloneCheck::new(member),
             copies: CopyCheck::default(),

@@ -8,6 +8,7 @@ use crate::{Context, Outputs, Response, status};
 use member::raft::Reluctance;
 use notation::hex;
 use std::collections::BTreeSet;
+use units::Time;
 
 /// Election timeouts for which a leader must be late without a break.
 const LATE_TIMEOUTS: u64 = 2;
@@ -20,16 +21,16 @@ const PAUSE_TIMEOUTS_MAX: u64 = 256;
 /// follows the leadership.
 #[derive(Debug, Default)]
 struct Backoff {
-    last_attempt_ms: Option<u64>,
+    last_attempt_ms: Option<Time>,
     pause_timeouts: u64,
 }
 
 impl Backoff {
-    fn is_over(&self, now_ms: u64, election_ms: u64) -> bool {
+    fn is_over(&self, now_ms: Time, election_ms: u64) -> bool {
         self.last_attempt_ms.is_none_or(|at_ms| now_ms - at_ms >= self.pause_timeouts * election_ms)
     }
 
-    fn on_attempt(&mut self, now_ms: u64, election_ms: u64) {
+    fn on_attempt(&mut self, now_ms: Time, election_ms: u64) {
         let reset_ms = 2 * PAUSE_TIMEOUTS_MAX * election_ms;
         self.pause_timeouts = match self.last_attempt_ms {
             Some(at_ms) if now_ms - at_ms < reset_ms => PAUSE_TIMEOUTS_MAX.min(2 * self.pause_timeouts),
@@ -41,13 +42,13 @@ impl Backoff {
 
 #[derive(Debug, Default)]
 pub struct LateLeader {
-    late_since_ms: Option<u64>,
+    late_since_ms: Option<Time>,
     attempts: u64,
     backoff: Backoff,
     /// A follower's test: its requests in flight, and the number that was answered in time.
     in_flight: BTreeSet<u64>,
     answered: usize,
-    next_test_ms: u64,
+    next_test_ms: Time,
 }
 
 impl LateLeader {
@@ -72,7 +73,7 @@ impl LateLeader {
                 .map(|voter| status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out))
                 .collect();
             self.answered = 0;
-            self.next_test_ms = cx.now_ms + election_ms;
+            self.next_test_ms = cx.now_ms + *election_ms;
         }
     }
 

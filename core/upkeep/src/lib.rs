@@ -39,6 +39,7 @@ use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
+use units::{Index, MemberId, Time};
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
 pub const TOKENS: [u64; 3] = [(1 << 63) + 1, (1 << 63) + 2, (1 << 63) + 3];
@@ -91,7 +92,7 @@ pub struct Upkeep {
     corruption: CorruptionCheck,
     hashes: Option<SelfCheck>,
     /// The index of the last snapshot that the member has refused because it was outvoted.
-    refused_snapshot: u64,
+    refused_snapshot: Index,
     /// Set until restored data is known to be the cluster's.
     restored: Option<RestoreCheck>,
     /// Set while this member is being repaired. The other policies rest meanwhile.
@@ -108,7 +109,7 @@ pub struct Upkeep {
 
 impl Upkeep {
     /// Call this before the member's first turn.
-    pub fn new(config: Config, member: &mut Member, now_ms: u64) -> Upkeep {
+    pub fn new(config: Config, member: &mut Member, now_ms: Time) -> Upkeep {
         let mut out = Outputs::default();
         let repair::Findings { repair, is_outvoted, read_again_unix_ms, apply_checks, seeds } =
             config.findings;
@@ -120,7 +121,7 @@ impl Upkeep {
             go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, is_outvoted)),
-            refused_snapshot: 0,
+            refused_snapshot: Index::ZERO,
             restored: if repair.is_none() { RestoreCheck::start(member, now_ms) } else { None },
             repair,
             support: Support::default(),
@@ -203,7 +204,7 @@ impl Upkeep {
     }
 
     /// The members that are being repaired, this one included.
-    pub fn repair_steps(&self, member: &Member) -> impl Iterator<Item = (u64, Step)> {
+    pub fn repair_steps(&self, member: &Member) -> impl Iterator<Item = (MemberId, Step)> {
         let own = self.repair.as_ref().map(|repair| (member.settings().member_id, repair.step()));
         own.into_iter().chain(self.support.steps())
     }
@@ -216,9 +217,9 @@ impl Upkeep {
 
     /// Returns false if raft must not get this message.
     #[inline]
-    pub fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
+    pub fn passes(&mut self, message: &Message, member: &Member, now_ms: Time) -> bool {
         self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now_ms))
-            && self.restored.as_ref().is_none_or(|restored| restored.accepts_from(message.from(), member))
+            && self.restored.as_ref().is_none_or(|restored| restored.accepts_from(message.sender(), member))
     }
 
     /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries, or
@@ -264,7 +265,7 @@ impl Upkeep {
     }
 
     /// Takes note of a caller that has this cluster's ID, and is no member.
-    pub fn on_unknown_caller(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
+    pub fn on_unknown_caller(&mut self, id: MemberId, urls: Vec<String>, now_ms: Time) {
         self.identity.unknown_callers.on_call(id, urls, now_ms);
     }
 
@@ -278,7 +279,7 @@ impl Upkeep {
         self.hashes.as_ref().is_some_and(SelfCheck::is_outvoted)
     }
 
-    pub fn on_snapshot_refused(&mut self, index: u64) {
+    pub fn on_snapshot_refused(&mut self, index: Index) {
         self.refused_snapshot = index;
     }
 
@@ -353,7 +354,7 @@ impl Upkeep {
     }
 
     /// Takes a slice that a reader has verified for the background pass.
-    pub fn on_slice(&mut self, slice: backend::Slice, now_ms: u64) {
+    pub fn on_slice(&mut self, slice: backend::Slice, now_ms: Time) {
         self.scrub.on_slice(slice, now_ms);
     }
 

@@ -4,23 +4,24 @@ use crate::{Response, status};
 use call::peer;
 use member::Member;
 use notation::hex;
+use units::MemberId;
 
 /// etcd's route for the member list, on the peer port.
 pub const MEMBERS_PATH: &str = "/members";
 
 /// The number of voters that form a majority.
 pub fn quorum(member: &Member) -> usize {
-    member.state().members().voters().count() / 2 + 1
+    units::quorum(member.state().members().voters().count())
 }
 
 /// Names members for a log line.
-pub fn names(ids: impl IntoIterator<Item = u64>, member: &Member) -> String {
+pub fn names(ids: impl IntoIterator<Item = MemberId>, member: &Member) -> String {
     let name = |id| member.state().members().get(id).map_or(hex(id), |peer| peer.name_or_id());
     ids.into_iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the member's entry, if the response is a member list of this cluster.
-pub fn listed(response: &Response, cluster_id: u64, member_id: u64) -> Option<peer::Member> {
+pub fn listed(response: &Response, cluster_id: u64, member_id: MemberId) -> Option<peer::Member> {
     if response.as_ref().ok()?.header("X-Etcd-Cluster-ID")? != hex(cluster_id) {
         return None;
     }

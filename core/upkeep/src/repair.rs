@@ -40,6 +40,7 @@ use contacts::Contacts;
 use member::{Fault, Member, Part, raft::LostEntries};
 use proto::raftpb::{Message, MessageType};
 use sources::Sources;
+use units::{Term, Time};
 
 /// An unchanged reason for waiting is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
@@ -84,11 +85,11 @@ pub struct Repair {
     task: Task,
     contacts: Contacts,
     sources: Sources,
-    started_ms: u64,
+    started_ms: Time,
     /// See [`Plan::waits`].
     waits: bool,
     /// The last tick at which nothing held the task up.
-    unhindered_ms: u64,
+    unhindered_ms: Time,
     last_step: Option<Step>,
     reported: Option<LoggedReason>,
 }
@@ -97,7 +98,7 @@ pub struct Repair {
 #[derive(Debug)]
 struct LoggedReason {
     text: String,
-    at_ms: u64,
+    at_ms: Time,
 }
 
 /// Converts raft's proof of lost entries.
@@ -111,7 +112,7 @@ pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostE
 
 impl Repair {
     /// Prepares the member for its task. Call this before the member's first turn.
-    pub(crate) fn begin(plan: Plan, member: &mut Member, now_ms: u64, out: &mut Outputs) -> Repair {
+    pub(crate) fn begin(plan: Plan, member: &mut Member, now_ms: Time, out: &mut Outputs) -> Repair {
         let Plan { damage, task, contacts: known, waits } = plan;
         match &task {
             Task::Database(_) => member.begin_without_database(),
@@ -149,10 +150,10 @@ impl Repair {
     }
 
     /// Returns false if raft must not get this message.
-    pub(crate) fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
+    pub(crate) fn passes(&mut self, message: &Message, member: &Member, now_ms: Time) -> bool {
         match &mut self.task {
             Task::Database(_) => {
-                message.r#type() != MessageType::MsgSnap || self.sources.allows(message.from())
+                message.r#type() != MessageType::MsgSnap || self.sources.allows(message.sender())
             }
             Task::Admission(wait) => {
                 wait.observe(message, now_ms);
@@ -247,7 +248,7 @@ impl Repair {
                 assert_eq!(self.damage.part, Part::Log, "only a damaged log is given up");
                 assert_eq!(
                     cx.member.consensus().status().term,
-                    0,
+                    Term::ZERO,
                     "the proof needs a member that was silent in raft"
                 );
 
@@ -267,7 +268,7 @@ impl Repair {
 
     fn report(&mut self, reason: String, cx: &Context<'_>) {
         let due_ms = match &self.reported {
-            None => 0,
+            None => Time::ZERO,
             Some(last) if last.text == reason => last.at_ms + REMINDER_MS,
             Some(last) => last.at_ms + REPORT_DELAY_TIMEOUTS * cx.member.settings().election_ms,
         };

@@ -25,6 +25,7 @@ use member::{
 use messages::process::{Counts, Status};
 use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
+use units::{Index, MemberId, Term, Time};
 
 /// Identifies the reader job that computes this member's hash, and its linearizable read.
 pub const TOKEN: u64 = crate::TOKENS[1];
@@ -53,8 +54,8 @@ struct Answer {
 #[derive(Debug, Default)]
 struct Peer {
     token: Option<u64>,
-    asked_ms: u64,
-    next_ask_ms: u64,
+    asked_ms: Time,
+    next_ask_ms: Time,
     /// Requests that have timed out. Each adds to the time for the next, because the peer may have far more data.
     timeouts: u64,
     unjudged: Option<Answer>,
@@ -69,7 +70,7 @@ struct Peer {
 
 impl Peer {
     /// Judges a peer whose keys agree. This member has had the `own` counts from `own_index` on.
-    fn judge_counts(&mut self, own: Counts, own_index: u64) -> Verdict {
+    fn judge_counts(&mut self, own: Counts, own_index: Index) -> Verdict {
         match &self.status {
             Some(status) if status.index < own_index && self.recounts < RECOUNTS_MAX => {
                 self.recounts += 1;
@@ -92,7 +93,7 @@ enum Verdict {
 /// This member's position when it had caught up with the log.
 #[derive(Clone, Copy, Debug)]
 struct CaughtUp {
-    at_ms: u64,
+    at_ms: Time,
     revision: i64,
     compact_revision: i64,
 }
@@ -108,7 +109,7 @@ struct Local {
     read_confirmed: u64,
     counts: Counts,
     /// The index since which `counts` are unchanged.
-    counts_index: u64,
+    counts_index: Index,
 }
 
 impl Local {
@@ -148,7 +149,7 @@ impl Local {
     fn judge(
         &mut self,
         answer: Answer,
-        asked_ms: u64,
+        asked_ms: Time,
         caught_up: CaughtUp,
         cx: &mut Context<'_>,
     ) -> Option<Verdict> {
@@ -191,18 +192,18 @@ impl Local {
 #[derive(Debug, Default)]
 pub struct RestoreCheck {
     /// The other voters, by ID.
-    peers: BTreeMap<u64, Peer>,
+    peers: BTreeMap<MemberId, Peer>,
     local: Local,
     caught_up: Option<CaughtUp>,
     prior_run: PriorRunCheck,
-    next_report_ms: u64,
+    next_report_ms: Time,
 }
 
 impl RestoreCheck {
     /// Returns a check if the member is freshly restored. Call this before the member's first turn.
-    pub fn start(member: &mut Member, now_ms: u64) -> Option<RestoreCheck> {
+    pub fn start(member: &mut Member, now_ms: Time) -> Option<RestoreCheck> {
         let index = member.applied_index();
-        let is_restored = index > 0 && member.consensus().node().term_of(index) == Some(1);
+        let is_restored = index > Index::ZERO && member.consensus().node().term_of(index) == Some(Term(1));
         if !is_restored {
             return None;
         }
@@ -213,7 +214,7 @@ impl RestoreCheck {
     }
 
     /// Returns false if raft must get no message from this peer.
-    pub fn accepts_from(&self, id: u64, member: &Member) -> bool {
+    pub fn accepts_from(&self, id: MemberId, member: &Member) -> bool {
         !member.is_as_restored() || self.prior_run.accepts_from(id, member)
     }
 
@@ -242,7 +243,7 @@ impl RestoreCheck {
                 compact_revision: mvcc.compact_revision(),
             });
             for peer in self.peers.values_mut() {
-                peer.next_ask_ms = 0;
+                peer.next_ask_ms = Time::ZERO;
             }
         }
 
@@ -292,7 +293,7 @@ impl RestoreCheck {
     }
 
     /// The pauses between attempts grow with the time since the member has caught up.
-    fn next_attempt_ms(&self, cx: &Context<'_>) -> u64 {
+    fn next_attempt_ms(&self, cx: &Context<'_>) -> Time {
         let waited_ms = self.caught_up.map_or(0, |caught_up| cx.now_ms - caught_up.at_ms);
         let election_ms = cx.member.settings().election_ms;
         cx.now_ms + (waited_ms / 4).clamp(election_ms / 10, PAUSE_TIMEOUTS_MAX * election_ms)
@@ -356,13 +357,13 @@ impl RestoreCheck {
         }
     }
 
-    fn differing(&self) -> Vec<u64> {
+    fn differing(&self) -> Vec<MemberId> {
         self.peers.iter().filter(|(_, peer)| peer.differences >= DIFFERENCES_MIN).map(|(id, _)| *id).collect()
     }
 
     fn report(&self, member: &Member) {
         let differing = self.differing();
-        let is_unknown = |id: &u64| !differing.contains(id) && !self.peers[id].agrees;
+        let is_unknown = |id: &MemberId| !differing.contains(id) && !self.peers[id].agrees;
         let unknown = members::names(self.peers.keys().copied().filter(is_unknown), member);
         let action = match differing.is_empty() {
             true => "start the other members, and check that this member reaches their peer URLs",

@@ -10,6 +10,7 @@ use crate::Context;
 use backend::Slice;
 use member::{Member, reader::ReadJob};
 use state::space::{NEARLY_FULL_PERCENT, reaches};
+use units::Time;
 
 /// The share of the time that the slices of a pass may take. On a slow disk, the pass then lasts longer than planned.
 const BUSY_PERCENT_MAX: u64 = 10;
@@ -46,13 +47,13 @@ pub struct Scrub {
     config: Option<ScrubConfig>,
     step: Step,
     /// When the next pass, or the next slice of a paused pass, is due.
-    due_ms: u64,
-    started_ms: u64,
+    due_ms: Time,
+    started_ms: Time,
     /// The duration of the last slice.
     took_ms: u64,
     /// When the last pass that read the device ended, or else the time of the first tick.
-    completed_ms: Option<u64>,
-    now_ms: u64,
+    completed_ms: Option<Time>,
+    now_ms: Time,
     /// True if a slice of this pass could not bypass the kernel's cache.
     has_read_cache: bool,
     /// The number of pages without a checksum, if a defragmentation was asked for since this pass began.
@@ -70,8 +71,8 @@ impl Scrub {
     }
 
     /// Takes the result of a [`ReadJob::Scrub`].
-    pub fn on_slice(&mut self, slice: Slice, now_ms: u64) {
-        self.took_ms = now_ms.saturating_sub(self.due_ms).min(slice.bytes / BYTES_PER_MS_MIN);
+    pub fn on_slice(&mut self, slice: Slice, now_ms: Time) {
+        self.took_ms = now_ms.since(self.due_ms).min(slice.bytes / BYTES_PER_MS_MIN);
         self.step = Step::Read(slice);
     }
 

@@ -20,6 +20,7 @@ use notation::{GoDuration, hex, si_size};
 use proto::etcdserverpb::AlarmType;
 use reclaim::Reclaim;
 use std::time::Duration;
+use units::{MemberId, Time};
 use usage::UsageMonitor;
 
 /// The percentage of the quota from which a database counts as filling up. History is reclaimed from here on.
@@ -40,9 +41,9 @@ pub enum SpaceNotice {
     /// each with its bytes.
     Filling { percent: u64, usage: Usage, largest: Vec<(Vec<u8>, u64)>, action: String },
     /// This member has proposed to disarm the NOSPACE alarm of the member `id`.
-    Disarming { id: u64, is_member: bool },
+    Disarming { id: MemberId, is_member: bool },
     /// The NOSPACE alarm of the member `id` will not end by itself.
-    AlarmStays { id: u64, obstacle: Obstacle },
+    AlarmStays { id: MemberId, obstacle: Obstacle },
     /// This leader has proposed a compaction at `revision`.
     Reclaiming { revision: i64 },
     /// At most `percent` of a disk is free.
@@ -140,7 +141,7 @@ impl Space {
         self.config.disarm_after_ms.is_some()
     }
 
-    pub fn usage(&self, member: &Member, now_ms: u64) -> Usage {
+    pub fn usage(&self, member: &Member, now_ms: Time) -> Usage {
         self.usage.usage(member, now_ms)
     }
 

@@ -4,6 +4,7 @@ use crate::{Context, Outputs, Response};
 use member::Member;
 use messages::process::{Counts, Status};
 use serde::de::DeserializeOwned;
+use units::MemberId;
 
 /// The facts about this process that the member does not know.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +65,7 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         revision: state.revision(),
         compact_revision: Some(state.mvcc().compact_revision()),
         counts: counts(cx.member),
-        copied_from: Some(0),
+        copied_from: Some(MemberId::NONE),
         token_digest: process.token_digest,
         is_compacting: state.mvcc().compactions_queued() > 0,
         is_repairing: false,

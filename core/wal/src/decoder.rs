@@ -306,6 +306,7 @@ mod tests {
     use disk::{Disk, OpenMode, RealDisk};
     use proto::{etcdserverpb, raftpb};
     use std::path::Path;
+    use units::Index;
 
     #[test]
     fn frame_sizes() {
@@ -335,7 +336,7 @@ mod tests {
     fn reencoding_gives_the_same_bytes() {
         for version in ["3.4.23", "3.5.33", "3.7.1"] {
             let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("golden/live-{version}/wal"));
-            let name = SegmentName { seq: 0, index: 0 };
+            let name = SegmentName { seq: 0, index: Index::ZERO };
             let file = RealDisk.open(&dir.join(name.to_string()), OpenMode::Read).unwrap();
             let mut original = vec![0; file.len().unwrap() as usize];
             file.read_at(&mut original, 0).unwrap();

@@ -6,6 +6,7 @@
 use crate::segment::{SegmentName, parse_hex};
 use disk::{Disk, OpenMode};
 use std::{io, path::Path};
+use units::Index;
 
 /// The names of the segments in `dir`, oldest first. A missing directory has none.
 pub fn segment_names(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
@@ -19,7 +20,7 @@ pub fn segment_names(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
 pub struct SegmentSize {
     pub name: String,
     /// The entries from this index on were last written to this segment, or to a later one.
-    pub index: u64,
+    pub index: Index,
     pub bytes: u64,
 }
 

@@ -14,6 +14,7 @@ use crate::{
 use disk::{Disk, OpenMode};
 use proto::etcdserverpb::Metadata;
 use std::{io::ErrorKind, path::Path};
+use units::{Index, Term};
 
 /// How a read has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +36,7 @@ pub struct Follower {
     /// The running CRC after the last record that was read; 0 before the first.
     crc: u32,
     /// The term of the last hard state, and the first metadata. They reveal a record whose type is damaged.
-    term: u64,
+    term: Term,
     metadata: Option<Metadata>,
 }
 
@@ -52,9 +53,9 @@ impl Follower {
     ///
     /// # Errors
     /// `dir` cannot be listed, or holds no segment.
-    pub fn before(disk: &dyn Disk, dir: &Path, index: u64) -> Result<Option<Follower>> {
+    pub fn before(disk: &dyn Disk, dir: &Path, index: Index) -> Result<Option<Follower>> {
         let segment = segment::list_quietly(disk, dir)?.into_iter().rfind(|segment| segment.index <= index);
-        Ok(segment.map(|segment| Follower { segment, last: None, crc: 0, term: 0, metadata: None }))
+        Ok(segment.map(|segment| Follower { segment, last: None, crc: 0, term: Term::ZERO, metadata: None }))
     }
 
     /// Appends the next records to `records`, until they exceed `bytes_max`.
@@ -135,7 +136,7 @@ impl Follower {
             Record::Entry(entry) => check_entry_type(entry)?,
             Record::State(state) => {
                 check_state_type(state, self.term)?;
-                self.term = state.term();
+                self.term = state.raft_term();
             }
             Record::Metadata(metadata) if self.metadata.get_or_insert(*metadata) != metadata => {
                 return Err(Error::MetadataConflict);

@@ -16,6 +16,7 @@ use disk::{Disk, OpenMode};
 use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use std::path::Path;
+use units::{Index, Term};
 
 /// How often a log that another process may be writing is read again when it seems damaged.
 const READS_MAX: usize = 4;
@@ -44,13 +45,13 @@ pub(crate) struct Replayer<'a> {
     /// The encoded metadata, which later segments must repeat byte for byte.
     pub(crate) metadata: Option<Bytes>,
     /// Index of the last entry, or of a snapshot record if that is higher. The next segment's name has this index + 1.
-    pub(crate) last_index: u64,
+    pub(crate) last_index: Index,
     /// The offset of the last segment's last sync point, or 0.
     pub(crate) synced_offset: u64,
     /// Whether the snapshot record for `start` was found.
     matched: bool,
     /// Term of the entry last written at the index of `start`.
-    start_term: Option<u64>,
+    start_term: Option<Term>,
 }
 
 impl<'a> Replayer<'a> {
@@ -59,7 +60,7 @@ impl<'a> Replayer<'a> {
             start,
             replay: Replay::default(),
             metadata: None,
-            last_index: 0,
+            last_index: Index::ZERO,
             synced_offset: 0,
             matched: false,
             start_term: None,
@@ -104,7 +105,11 @@ impl<'a> Replayer<'a> {
         if self.replay.metadata.node_id() == 0 {
             return Err(Error::NoMetadata);
         }
-        if self.matched || self.start.index() == 0 { Ok(()) } else { Err(Error::SnapshotNotFound) }
+        if self.matched || self.start.raft_index() == Index::ZERO {
+            Ok(())
+        } else {
+            Err(Error::SnapshotNotFound)
+        }
     }
 
     fn record(&mut self, record: Record) -> Result<()> {
@@ -131,24 +136,24 @@ impl<'a> Replayer<'a> {
     }
 
     fn hard_state(&mut self, state: raftpb::HardState) -> Result<()> {
-        check_state_type(&state, self.replay.hard_state.term())?;
+        check_state_type(&state, self.replay.hard_state.raft_term())?;
         self.replay.hard_state = state;
         Ok(())
     }
 
     fn entry(&mut self, entry: raftpb::Entry) -> Result<()> {
         check_entry_type(&entry)?;
-        let index = entry.index();
+        let index = entry.raft_index();
         self.last_index = index;
 
-        if index <= self.start.index() {
+        if index <= self.start.raft_index() {
             // This entry overwrites all entries from its index on.
             self.replay.entries.clear();
-            self.start_term = (index == self.start.index()).then(|| entry.term());
+            self.start_term = (index == self.start.raft_index()).then(|| entry.raft_term());
             return Ok(());
         }
 
-        let slot = index - self.start.index() - 1;
+        let slot = index - self.start.raft_index() - 1;
         if slot > self.replay.entries.len() as u64 {
             return Err(Error::SliceOutOfRange);
         }
@@ -158,17 +163,17 @@ impl<'a> Replayer<'a> {
     }
 
     fn snapshot(&mut self, snapshot: &walpb::Snapshot) -> Result<()> {
-        self.last_index = self.last_index.max(snapshot.index());
+        self.last_index = self.last_index.max(snapshot.raft_index());
 
-        if snapshot.index() == self.start.index() {
-            if snapshot.term() != self.start.term() {
+        if snapshot.raft_index() == self.start.raft_index() {
+            if snapshot.raft_term() != self.start.raft_term() {
                 return Err(Error::SnapshotMismatch);
             }
             self.matched = true;
 
             // If the log has no entry with the snapshot's index and term, the snapshot came from a leader, and replaced
             // the entries read so far.
-            if self.start_term != Some(self.start.term()) {
+            if self.start_term != Some(self.start.raft_term()) {
                 self.replay.entries.clear();
             }
         }
@@ -178,9 +183,9 @@ impl<'a> Replayer<'a> {
 
 /// No CRC covers a record's type, and one bit tells an entry from a hard state. An entry that is read as a hard state has
 /// its type, 0 or 1, in place of the term.
-pub(crate) fn check_state_type(state: &raftpb::HardState, term_before: u64) -> Result<()> {
-    if state.term() < term_before {
-        return Err(Error::Corrupt(format!("the term falls from {term_before} to {}", state.term())));
+pub(crate) fn check_state_type(state: &raftpb::HardState, term_before: Term) -> Result<()> {
+    if state.raft_term() < term_before {
+        return Err(Error::Corrupt(format!("the term falls from {term_before} to {}", state.raft_term())));
     }
     Ok(())
 }
@@ -219,7 +224,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> R
 }
 
 fn read_once(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
-    let names = segment::select(segment::list(disk, dir)?, snapshot.index())?;
+    let names = segment::select(segment::list(disk, dir)?, snapshot.raft_index())?;
     let mut replayer = Replayer::new(snapshot);
     replayer.read(&open_for_reading(disk, dir, names)?)?;
 
@@ -234,8 +239,8 @@ fn read_once(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<
 /// Returns the snapshot records whose index is at most the commit index of the last hard state, oldest first.
 pub(crate) fn valid_snapshots(disk: &dyn Disk, dir: &Path) -> Result<Vec<walpb::Snapshot>> {
     let (mut snapshots, state) = markers(&all_segments(disk, dir)?)?;
-    let commit = state.unwrap_or_default().commit();
-    snapshots.retain(|snapshot| snapshot.index() <= commit);
+    let commit = state.unwrap_or_default().commit_index();
+    snapshots.retain(|snapshot| snapshot.raft_index() <= commit);
     Ok(snapshots)
 }
 
@@ -246,16 +251,16 @@ pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<Option<walp
     for segment in all_segments(disk, dir)?.into_iter().rev() {
         let (snapshots, state) = markers(&[segment])?;
         // The segments come newest first, so the first hard state found is the log's last.
-        commit = commit.or(state.map(|state| state.commit()));
+        commit = commit.or(state.map(|state| state.commit_index()));
         later.splice(0..0, snapshots);
-        if let Some(at) = later.iter().rposition(|snapshot| Some(snapshot.index()) <= commit) {
+        if let Some(at) = later.iter().rposition(|snapshot| Some(snapshot.raft_index()) <= commit) {
             return Ok(Some(later.swap_remove(at)));
         }
     }
 
     // A log without a hard state has commit index 0.
-    let commit = commit.unwrap_or(0);
-    Ok(later.into_iter().rfind(|snapshot| snapshot.index() <= commit))
+    let commit = commit.unwrap_or(Index::ZERO);
+    Ok(later.into_iter().rfind(|snapshot| snapshot.raft_index() <= commit))
 }
 
 fn all_segments(disk: &dyn Disk, dir: &Path) -> Result<Vec<Segment>> {

@@ -3,6 +3,7 @@
 use crate::{Error, Result};
 use disk::{Disk, File};
 use std::{fmt, io, path::Path};
+use units::Index;
 
 /// The size in bytes to which a segment is preallocated. Once a segment holds this much, the log starts a new one.
 pub const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
@@ -22,7 +23,7 @@ pub(crate) struct SegmentName {
     /// The segment's sequence number. Segments are numbered consecutively from 0.
     pub(crate) seq: u64,
     /// The log's last index + 1 at the time the segment was created; 0 for the first segment.
-    pub(crate) index: u64,
+    pub(crate) index: Index,
 }
 
 impl fmt::Display for SegmentName {
@@ -34,7 +35,7 @@ impl fmt::Display for SegmentName {
 impl SegmentName {
     pub(crate) fn parse(name: &str) -> Option<SegmentName> {
         let (seq, index) = name.strip_suffix(SUFFIX)?.split_once('-')?;
-        Some(SegmentName { seq: parse_hex(seq)?, index: parse_hex(index)? })
+        Some(SegmentName { seq: parse_hex(seq)?, index: Index(parse_hex(index)?) })
     }
 }
 
@@ -81,7 +82,7 @@ fn list_with(disk: &dyn Disk, dir: &Path, on_foreign: fn(&str)) -> Result<Vec<Se
 ///
 /// # Errors
 /// [`Error::Corrupt`] when no segment reaches back that far, or a segment is missing.
-pub(crate) fn select(mut segments: Vec<SegmentName>, index: u64) -> Result<Vec<SegmentName>> {
+pub(crate) fn select(mut segments: Vec<SegmentName>, index: Index) -> Result<Vec<SegmentName>> {
     let Some(first) = segments.iter().rposition(|segment| segment.index <= index) else {
         return Err(Error::Corrupt(format!("file not found which matches the snapshot index '{index}'")));
     };
@@ -133,28 +134,28 @@ mod tests {
             ("0.tmp", None),
         ];
         for (name, expected) in cases {
-            let parsed = SegmentName::parse(name).map(|segment| (segment.seq, segment.index));
+            let parsed = SegmentName::parse(name).map(|segment| (segment.seq, segment.index.0));
             assert_eq!(parsed, expected, "{name}");
         }
-        let name = SegmentName { seq: 16, index: 0xabc }.to_string();
+        let name = SegmentName { seq: 16, index: Index(0xabc) }.to_string();
         assert_eq!(name, "0000000000000010-0000000000000abc.wal");
     }
 
     #[test]
     fn selection_starts_at_or_below_the_snapshot() {
         let segments = |list: &[(u64, u64)]| -> Vec<SegmentName> {
-            list.iter().map(|&(seq, index)| SegmentName { seq, index }).collect()
+            list.iter().map(|&(seq, index)| SegmentName { seq, index: Index(index) }).collect()
         };
         let log = [(3, 10), (4, 20), (5, 20), (6, 31)];
         let cases: [(u64, Option<u64>); 6] =
             [(9, None), (10, Some(3)), (19, Some(3)), (20, Some(5)), (30, Some(5)), (31, Some(6))];
         for (index, first) in cases {
-            let selected = select(segments(&log), index).ok().map(|chosen| chosen[0].seq);
+            let selected = select(segments(&log), Index(index)).ok().map(|chosen| chosen[0].seq);
             assert_eq!(selected, first, "snapshot at {index}");
         }
-        assert!(matches!(select(segments(&[(0, 0), (2, 5)]), 3), Err(Error::Corrupt(_))));
+        assert!(matches!(select(segments(&[(0, 0), (2, 5)]), Index(3)), Err(Error::Corrupt(_))));
         assert!(
-            select(segments(&[(0, 0), (2, 5)]), 5).is_ok(),
+            select(segments(&[(0, 0), (2, 5)]), Index(5)).is_ok(),
             "a hole before the first needed segment is none"
         );
     }

@@ -8,10 +8,11 @@ use disk::{Disk, OpenMode};
 use prost::Message;
 use proto::{raftpb, snappb, walpb};
 use std::{io, path::Path};
+use units::{Index, Term};
 
 const SUFFIX: &str = "snap";
 
-fn file_name(term: u64, index: u64) -> String {
+fn file_name(term: Term, index: Index) -> String {
     format!("{term:016x}-{index:016x}.{SUFFIX}")
 }
 
@@ -32,7 +33,7 @@ pub fn encode(snapshot: &raftpb::Snapshot) -> Vec<u8> {
 /// Like [`save`], with the `content` that [`encode`] has made.
 pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, content: &[u8]) -> Result<()> {
     let (term, index) = position(snapshot);
-    if index == 0 {
+    if index == Index::ZERO {
         return Ok(());
     }
 
@@ -73,7 +74,11 @@ pub fn load_newest(
         let decoded = match read_file(disk, &path) {
             Ok(bytes) => decode(bytes),
             // The file may be intact, as when the error is transient, or when the file belongs to another user.
-            Err(error) if records.iter().any(|record| file_name(record.term(), record.index()) == *name) => {
+            Err(error)
+                if records
+                    .iter()
+                    .any(|record| file_name(record.raft_term(), record.raft_index()) == *name) =>
+            {
                 return Err(error.into());
             }
             Err(_) => continue,
@@ -82,7 +87,7 @@ pub fn load_newest(
         match decoded {
             Ok(snapshot) => {
                 let (term, index) = position(&snapshot);
-                if records.iter().any(|record| record.term() == term && record.index() == index) {
+                if records.iter().any(|record| record.raft_term() == term && record.raft_index() == index) {
                     return Ok(Some(snapshot));
                 }
             }
@@ -140,9 +145,9 @@ fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the snapshot's (term, index).
-fn position(snapshot: &raftpb::Snapshot) -> (u64, u64) {
+fn position(snapshot: &raftpb::Snapshot) -> (Term, Index) {
     match &snapshot.metadata {
-        Some(metadata) => (metadata.term(), metadata.index()),
-        None => (0, 0),
+        Some(metadata) => (metadata.raft_term(), metadata.raft_index()),
+        None => (Term::ZERO, Index::ZERO),
     }
 }

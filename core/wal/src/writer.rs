@@ -22,6 +22,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use units::Index;
 use zeroing::{PAGE_BYTES, Zeroing};
 
 /// The names that Go etcd gives a segment until its first records are durable. Only the first is used here.
@@ -38,7 +39,7 @@ pub struct Wal {
     /// The last hard state appended; repeated in every new segment.
     state: raftpb::HardState,
     /// Index of the last entry appended, or of a snapshot record if that is higher.
-    last_index: u64,
+    last_index: Index,
     encoder: Encoder,
     /// The segments whose file locks are held, oldest first. Never empty; records are appended to the last.
     segments: Vec<Segment>,
@@ -95,7 +96,7 @@ impl Wal {
         segment_bytes: u64,
         accept: impl FnOnce(&Replay) -> Result<(), E>,
     ) -> Result<(Wal, Replay), E> {
-        let names = segment::select(segment::list(&*disk, dir)?, snapshot.index())?;
+        let names = segment::select(segment::list(&*disk, dir)?, snapshot.raft_index())?;
         let mut segments = Vec::with_capacity(names.len());
         for name in names {
             segments.push(lock(&*disk, &dir.join(name.to_string()), name)?);
@@ -186,7 +187,7 @@ impl Wal {
     /// Encodes an entry into the pending buffer.
     pub fn append_entry(&mut self, entry: &raftpb::Entry) {
         self.encoder.message(Kind::Entry, entry);
-        self.last_index = entry.index();
+        self.last_index = entry.raft_index();
         self.spill();
     }
 
@@ -204,14 +205,18 @@ impl Wal {
     /// Encodes a snapshot record into the pending buffer. Its `.snap` file must be durable already.
     pub fn append_snapshot(&mut self, snapshot: &walpb::Snapshot) {
         self.encoder.message(Kind::Snapshot, snapshot);
-        self.last_index = self.last_index.max(snapshot.index());
+        self.last_index = self.last_index.max(snapshot.raft_index());
         self.spill();
 
         // A restart ignores snapshot records above the logged commit index. The snapshot covers only committed entries,
         // but raft may not have emitted a hard state with that commit index yet, so log such a state here.
         let state = self.state;
-        if !state.is_empty() && state.commit() < snapshot.index() {
-            self.append_state(&raftpb::HardState::new(state.term(), state.vote(), snapshot.index()));
+        if !state.is_empty() && state.commit_index() < snapshot.raft_index() {
+            self.append_state(&raftpb::HardState::new(
+                state.raft_term(),
+                state.voted_for(),
+                snapshot.raft_index(),
+            ));
         }
     }
 
@@ -236,7 +241,7 @@ impl Wal {
     ///
     /// # Errors
     /// None at present; the signature allows for a disk on which unlocking can fail.
-    pub fn release_to(&mut self, index: u64) -> Result<()> {
+    pub fn release_to(&mut self, index: Index) -> Result<()> {
         let at_or_above = self.segments.iter().position(|segment| segment.name.index >= index);
         let keep = at_or_above.unwrap_or(self.segments.len()).saturating_sub(1);
         self.segments.drain(..keep);

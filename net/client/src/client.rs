@@ -215,7 +215,7 @@ impl Client {
 
     /// Sleeps for [`RETRY_PAUSE`] if a round of retries has just ended. `attempt` is the number of attempts so far.
     pub(crate) async fn pause_before(&self, attempt: u32, call: CallOptions) -> Result<(), Error> {
-        let quorum = self.endpoints().len() / 2 + 1;
+        let quorum = units::quorum(self.endpoints().len());
         if (attempt as usize).is_multiple_of(quorum) {
             call.bound(tokio::time::sleep(RETRY_PAUSE)).await?;
         }

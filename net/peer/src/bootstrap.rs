@@ -195,6 +195,7 @@ fn get_with_body(
 mod tests {
     use super::*;
     use std::{io::Read, net::TcpListener, thread};
+    use units::MemberId;
 
     /// Starts a server for one request. Returns its URL and a thread that yields the request line.
     fn serve(response: &'static str) -> (String, thread::JoinHandle<String>) {
@@ -233,7 +234,7 @@ mod tests {
         let cluster = members(&[refused, wrong, right], &dialer(), TIMEOUT, true).unwrap();
         assert_eq!(cluster.id, 0xcdf8_1819_4e3a_8c32);
         assert_eq!(cluster.members[0].peer_urls, ["http://a:1"]);
-        assert_eq!((cluster.members[0].name.as_str(), cluster.members[1].id), ("m", 10));
+        assert_eq!((cluster.members[0].name.as_str(), cluster.members[1].id), ("m", MemberId(10)));
         assert!(cluster.members[1].is_learner && !cluster.members[0].is_learner);
         for thread in [first, second] {
             assert_eq!(thread.join().unwrap(), "GET /members HTTP/1.1");

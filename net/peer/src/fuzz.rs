@@ -3,11 +3,12 @@
 use crate::wire::{Decoder, StreamKind};
 use bytes::BytesMut;
 use std::fmt::Write;
+use units::MemberId;
 
 /// Decodes a stream that arrives in the given chunks. Returns the frames and the final error, if any, as text.
 pub fn stream<'a>(appends: bool, chunks: impl IntoIterator<Item = &'a [u8]>) -> String {
     let kind = if appends { StreamKind::Append } else { StreamKind::Message };
-    let mut decoder = Decoder::new(kind, 2, 1);
+    let mut decoder = Decoder::new(kind, MemberId(2), MemberId(1));
     let mut input = BytesMut::new();
     let mut read = String::new();
 

@@ -8,6 +8,7 @@ use crate::{
 };
 use link::http1::find;
 use std::fmt;
+use units::MemberId;
 
 /// The oldest cluster version that this member can join. It is the same for every etcd release since 3.0.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
@@ -17,7 +18,7 @@ pub(crate) const TOKEN: &str = "X-Quorate-Token";
 const VERSION_WITHOUT_HEADER: &str = "2.0.0";
 
 /// Formats a member or cluster ID for headers, paths and log lines.
-pub(crate) fn hex(id: u64) -> String {
+pub(crate) fn hex(id: impl fmt::LowerHex) -> String {
     format!("{id:x}")
 }
 
@@ -25,6 +26,10 @@ pub(crate) fn parse_id(text: &str) -> Option<u64> {
     // `from_str_radix` alone would accept a leading `+`.
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if digits { u64::from_str_radix(text, 16).ok() } else { None }
+}
+
+pub(crate) fn parse_member_id(text: &str) -> Option<MemberId> {
+    parse_id(text).map(MemberId)
 }
 
 /// The first two numbers of a version `X.Y.Z`, which may have a pre-release or build suffix.
@@ -69,7 +74,7 @@ impl fmt::Display for Incompatible {
 
 #[derive(Debug)]
 pub(crate) struct Identity {
-    pub(crate) member_id: u64,
+    pub(crate) member_id: MemberId,
     /// Formatted by [`hex`], because etcd compares cluster IDs as strings.
     pub(crate) cluster_id: String,
     pub(crate) version: String,
@@ -112,7 +117,7 @@ impl Identity {
     pub(crate) fn check(&self, headers: &[(String, String)]) -> Result<(), Incompatible> {
         let header = |name| find(headers, name);
         let name = header("X-Server-From").unwrap_or_default();
-        let sender = parse_id(name).unwrap_or_default();
+        let sender = parse_member_id(name).unwrap_or_default();
         let version = header("X-Server-Version").unwrap_or(VERSION_WITHOUT_HEADER);
         let minimum = header("X-Min-Cluster-Version").unwrap_or(VERSION_WITHOUT_HEADER);
 
@@ -194,7 +199,7 @@ mod tests {
 
     fn identity() -> Identity {
         Identity::new(&Config {
-            member_id: 0xab,
+            member_id: MemberId(0xab),
             cluster_id: 0xcd,
             server_version: "3.7.1".into(),
             peer_urls: vec!["http://a:1".into(), "http://b:2".into()],

@@ -50,11 +50,12 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use units::MemberId;
 
 /// The local member's identity and the transport's settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub cluster_id: u64,
     pub mode: Mode,
     /// A digest of the cluster's token, under `auto`. A member with another one is heard only at its registered URLs.
@@ -122,12 +123,12 @@ pub enum Event {
     Messages(Batch),
     /// Messages to the member with this ID were dropped. Reported at most once per member and iteration of the peer
     /// thread.
-    Unreachable(u64),
+    Unreachable(MemberId),
     /// Both streams from the member with this ID have closed, and it has refused a new connection. So its process has
     /// most likely ended. Reported once until a stream is open again.
-    Refused(u64),
+    Refused(MemberId),
     /// The result of [`Transport::send_snapshot`]. Reported exactly once for each call.
-    SnapshotSent { to: u64, delivered: bool, took: Duration },
+    SnapshotSent { to: MemberId, delivered: bool, took: Duration },
     /// A snapshot's message has arrived. Its database is read only if the caller sends 204 with [`Transport::respond`]. Any
     /// other response goes to the sender.
     SnapshotAnnounced { message: Box<Message>, request_id: RequestId },
@@ -135,22 +136,22 @@ pub enum Event {
     /// an error with [`Transport::respond`].
     SnapshotReceived { message: Box<Message>, checked: CheckResult, request_id: RequestId },
     /// A received snapshot was acknowledged with 204. `took` is measured from the start of its request.
-    SnapshotAccepted { from: u64, took: Duration },
+    SnapshotAccepted { from: MemberId, took: Duration },
     /// A periodic report of the smoothed round-trip time to the member `id`; zero until a probe succeeds. As in etcd,
     /// each peer has two probers, and each of them reports separately.
-    RoundTrip { id: u64, smoothed: Duration },
+    RoundTrip { id: MemberId, smoothed: Duration },
     /// A peer reports that the local member was permanently removed from the cluster. Reported once.
     Removed,
     /// A caller with the local cluster ID has asked for a stream, but is no member. `urls` are the peer URLs that it
     /// claims. At most a few calls per second are reported.
-    Stranger { id: u64, urls: Vec<String> },
+    Stranger { id: MemberId, urls: Vec<String> },
     /// The peer with this ID has become active: a stream, POST request or snapshot transfer to it succeeded.
-    Active(u64),
+    Active(MemberId),
     /// The peer `id` is no longer active: a stream, POST request or snapshot transfer to it failed, or it was removed.
-    Inactive { id: u64, reason: String },
+    Inactive { id: MemberId, reason: String },
     /// The peer `id` has shown whether it honors the term tag of a proposal. A tagged proposal never reaches the raft of
     /// a process that does not.
-    TermTags { id: u64, honored: bool },
+    TermTags { id: MemberId, honored: bool },
     /// A request on the peer port for a path other than raft's. Its body has at most [`BODY_BYTES_MAX`] bytes.
     Http { id: RequestId, request: HttpRequest },
     /// The result of a [`Request`].

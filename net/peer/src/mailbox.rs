@@ -18,6 +18,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+use units::MemberId;
 
 /// Limit on queued raft messages. The peer thread empties the queue in every iteration.
 const MESSAGES_MAX: usize = 16 << 10;
@@ -26,11 +27,11 @@ const MESSAGES_MAX: usize = 16 << 10;
 pub(crate) enum Command {
     Send(Vec<Message>),
     SendSnapshot(Message, Image),
-    AddPeer(u64, Vec<String>),
-    AddRemote(u64, Vec<String>),
-    UpdatePeer(u64, Vec<String>),
-    RemovePeer(u64),
-    Removed(Vec<u64>),
+    AddPeer(MemberId, Vec<String>),
+    AddRemote(MemberId, Vec<String>),
+    UpdatePeer(MemberId, Vec<String>),
+    RemovePeer(MemberId),
+    Removed(Vec<MemberId>),
     Request(Request),
     Respond(RequestId, HttpResponse),
     /// The result of a DNS lookup.
@@ -55,7 +56,7 @@ pub(crate) enum Command {
     /// A thread that received a snapshot has ended. `took` is set if the snapshot was accepted.
     SnapshotReceiverEnded {
         thread: u64,
-        from: u64,
+        from: MemberId,
         took: Option<Duration>,
     },
     Stop,
@@ -65,7 +66,7 @@ pub(crate) enum Command {
 pub(crate) struct Inbox {
     pub(crate) commands: Vec<Command>,
     /// The recipients of dropped messages.
-    pub(crate) dropped: BTreeSet<u64>,
+    pub(crate) dropped: BTreeSet<MemberId>,
     /// The number of raft messages in `commands`.
     messages: usize,
 }
@@ -92,7 +93,7 @@ impl Mailbox {
         let idle = inbox.is_empty();
         if let Command::Send(messages) = &command {
             if inbox.messages + messages.len() > MESSAGES_MAX {
-                inbox.dropped.extend(messages.iter().map(Message::to));
+                inbox.dropped.extend(messages.iter().map(Message::receiver));
             } else {
                 inbox.messages += messages.len();
                 inbox.commands.push(command);
@@ -140,10 +141,10 @@ mod tests {
         mailbox.post(messages(1, MESSAGES_MAX));
         mailbox.post(messages(2, 1));
         mailbox.post(messages(3, 2));
-        mailbox.post(Command::RemovePeer(9));
+        mailbox.post(Command::RemovePeer(MemberId(9)));
         let inbox = mailbox.take().unwrap();
         assert_eq!(inbox.commands.len(), 2);
-        assert_eq!(Vec::from_iter(inbox.dropped), [2, 3]);
+        assert_eq!(Vec::from_iter(inbox.dropped), [MemberId(2), MemberId(3)]);
         mailbox.post(messages(2, 1));
         let inbox = mailbox.take().unwrap();
         assert_eq!((inbox.commands.len(), inbox.dropped.len()), (1, 0));

@@ -61,6 +61,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tls::secret::Standing;
+use units::MemberId;
 use writer::Writers;
 
 /// Limit on readiness events returned by one poll.
@@ -278,14 +279,14 @@ impl Node {
         }
     }
 
-    fn add_peer(&mut self, id: u64, urls: &[String]) {
+    fn add_peer(&mut self, id: MemberId, urls: &[String]) {
         if self.cx.peers.add(id, urls) {
             self.readers.add(&mut self.cx, id);
             self.probes.reset(id, self.cx.now);
         }
     }
 
-    fn remove_peer(&mut self, id: u64) {
+    fn remove_peer(&mut self, id: MemberId) {
         self.snapshots.cancel(id);
         self.dials.cancel(id);
         self.readers.remove(id);
@@ -298,10 +299,10 @@ impl Node {
 
     /// Queues a message on a suitable open stream, or else on the pipeline, which sends it as a POST request.
     fn send(&mut self, message: Message) {
-        let to = message.to();
-        let from = message.from();
+        let to = message.receiver();
+        let from = message.sender();
         let kind = message.r#type();
-        if to == 0 {
+        if to == MemberId::NONE {
             return;
         }
 

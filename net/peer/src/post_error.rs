@@ -8,6 +8,7 @@ use crate::{
 };
 use link::http1::reason;
 use std::fmt;
+use units::MemberId;
 
 /// etcd's error for a member that learns of its own removal.
 pub(crate) const REMOVED: &str = "the member has been permanently removed from the cluster";
@@ -40,7 +41,7 @@ impl PostError {
         response: &ReceivedResponse,
         endpoint: &Endpoint,
         path: &str,
-        to: u64,
+        to: MemberId,
         identity: &Identity,
     ) -> Result<(), PostError> {
         let text = String::from_utf8_lossy(&response.body);
@@ -60,7 +61,12 @@ impl PostError {
     }
 }
 
-fn precondition_error(text: &str, response: &ReceivedResponse, to: u64, identity: &Identity) -> PostError {
+fn precondition_error(
+    text: &str,
+    response: &ReceivedResponse,
+    to: MemberId,
+    identity: &Identity,
+) -> PostError {
     let line = text.strip_suffix('\n').unwrap_or(text);
     if line == Incompatible::Version.to_string() {
         throttled!(

@@ -5,6 +5,7 @@ use std::{
     sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 /// The minimum time before the same message is logged again for the same member. Repeating the message keeps a lasting
 /// problem visible at the end of a long log.
@@ -15,11 +16,11 @@ const MEMBERS_MAX: usize = 32;
 
 /// When each message was last logged for each remote member.
 #[derive(Debug, Default)]
-pub(crate) struct Throttle(Mutex<HashMap<&'static str, Vec<(u64, Instant)>>>);
+pub(crate) struct Throttle(Mutex<HashMap<&'static str, Vec<(MemberId, Instant)>>>);
 
 impl Throttle {
     /// Returns true if `message` is to be logged for `member` now.
-    pub(crate) fn allows(&self, message: &'static str, member: u64, now: Instant) -> bool {
+    pub(crate) fn allows(&self, message: &'static str, member: MemberId, now: Instant) -> bool {
         let mut messages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = messages.entry(message).or_default();
         recent.retain(|(_, logged_at)| now < *logged_at + INTERVAL);
@@ -51,16 +52,16 @@ mod tests {
     fn a_message_is_logged_once_per_member_and_interval() {
         let throttle = Throttle::default();
         let now = Instant::now();
-        assert!(throttle.allows("a", 1, now) && throttle.allows("a", 2, now));
-        assert!(!throttle.allows("a", 1, now + INTERVAL / 2));
-        assert!(throttle.allows("a", 1, now + INTERVAL));
+        assert!(throttle.allows("a", MemberId(1), now) && throttle.allows("a", MemberId(2), now));
+        assert!(!throttle.allows("a", MemberId(1), now + INTERVAL / 2));
+        assert!(throttle.allows("a", MemberId(1), now + INTERVAL));
     }
 
     #[test]
     fn invented_members_neither_flood_the_log_nor_hide_other_messages() {
         let throttle = Throttle::default();
         let now = Instant::now();
-        assert_eq!((0..1000).filter(|id| throttle.allows("a", *id, now)).count(), MEMBERS_MAX);
-        assert!(throttle.allows("b", 1, now));
+        assert_eq!((0..1000).filter(|id| throttle.allows("a", MemberId(*id), now)).count(), MEMBERS_MAX);
+        assert!(throttle.allows("b", MemberId(1), now));
     }
 }

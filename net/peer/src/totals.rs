@@ -10,6 +10,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+use units::MemberId;
 
 /// Limit on the addresses for which malformed requests are counted. Requests from further addresses are not counted.
 const ADDRESSES_MAX: usize = 256;
@@ -18,15 +19,15 @@ const ADDRESSES_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Keyed by member ID. ID 0 counts received link heartbeats, and snapshots whose message could not be read.
-    pub peers: BTreeMap<u64, PeerTotals>,
+    pub peers: BTreeMap<MemberId, PeerTotals>,
     /// Requests that could not be read or decoded, keyed by the sender's `ip:port`, or `@` for a Unix socket.
     pub malformed_requests: BTreeMap<String, u64>,
     /// Requests with another cluster's ID, while the local member had no peers.
     pub foreign_calls: u64,
     /// The members whose last stream could not be opened.
-    pub dial_faults: BTreeMap<u64, DialFault>,
+    pub dial_faults: BTreeMap<MemberId, DialFault>,
     /// The peer URLs that each member has claimed in its last request for a stream.
-    pub claimed_urls: BTreeMap<u64, String>,
+    pub claimed_urls: BTreeMap<MemberId, String>,
     /// Snapshots refused before their sender was known.
     pub snapshot_receive_failures_unknown: u64,
 }
@@ -75,11 +76,11 @@ impl Counts {
         self.lock().clone()
     }
 
-    pub(crate) fn peer(&self, id: u64, change: impl FnOnce(&mut PeerTotals)) {
+    pub(crate) fn peer(&self, id: MemberId, change: impl FnOnce(&mut PeerTotals)) {
         change(self.lock().peers.entry(id).or_default());
     }
 
-    pub(crate) fn dialled(&self, id: u64, fault: Option<DialFault>) {
+    pub(crate) fn dialled(&self, id: MemberId, fault: Option<DialFault>) {
         match fault {
             Some(fault) => self.lock().dial_faults.insert(id, fault),
             None => self.lock().dial_faults.remove(&id),
@@ -90,7 +91,7 @@ impl Counts {
         self.lock().foreign_calls += 1;
     }
 
-    pub(crate) fn claimed(&self, id: u64, urls: &str) {
+    pub(crate) fn claimed(&self, id: MemberId, urls: &str) {
         self.lock().claimed_urls.insert(id, label(urls));
     }
 

@@ -15,6 +15,7 @@ use std::{
     sync::Arc,
     thread::{self, JoinHandle},
 };
+use units::MemberId;
 
 /// A handle to the peer thread. Dropping it stops the thread.
 pub struct Transport {
@@ -83,27 +84,27 @@ impl Transport {
     }
 
     /// Adds a cluster member, dials its streams and serves its stream requests. Does nothing if it was added before.
-    pub fn add_peer(&self, id: u64, urls: Vec<String>) {
+    pub fn add_peer(&self, id: MemberId, urls: Vec<String>) {
         self.mailbox.post(Command::AddPeer(id, urls));
     }
 
     /// Adds a member that the local state does not list yet. It is reached only through POST requests (the pipeline),
     /// without streams.
-    pub fn add_remote(&self, id: u64, urls: Vec<String>) {
+    pub fn add_remote(&self, id: MemberId, urls: Vec<String>) {
         self.mailbox.post(Command::AddRemote(id, urls));
     }
 
-    pub fn update_peer(&self, id: u64, urls: Vec<String>) {
+    pub fn update_peer(&self, id: MemberId, urls: Vec<String>) {
         self.mailbox.post(Command::UpdatePeer(id, urls));
     }
 
     /// Closes a member's streams. Its later stream requests get status 410, and its POST requests 403.
-    pub fn remove_peer(&self, id: u64) {
+    pub fn remove_peer(&self, id: MemberId) {
         self.mailbox.post(Command::RemovePeer(id));
     }
 
     /// Records the members that were removed before the transport started.
-    pub fn mark_removed(&self, ids: Vec<u64>) {
+    pub fn mark_removed(&self, ids: Vec<MemberId>) {
         self.mailbox.post(Command::Removed(ids));
     }
 

@@ -11,6 +11,7 @@ use append::{AppendDecoder, AppendEncoder};
 use bytes::BytesMut;
 use proto::raftpb::{self, MessageType};
 use std::fmt;
+use units::MemberId;
 
 /// Largest frame, in bytes; etcd's bound for `message` frames.
 pub(crate) const FRAME_BYTES_MAX: u64 = 512 << 20;
@@ -113,7 +114,7 @@ pub(crate) enum Decoder {
 
 impl Decoder {
     /// `local` and `remote` are the member IDs for `to` and `from`, which consecutive appends omit.
-    pub(crate) fn new(kind: StreamKind, local: u64, remote: u64) -> Decoder {
+    pub(crate) fn new(kind: StreamKind, local: MemberId, remote: MemberId) -> Decoder {
         match kind {
             StreamKind::Append => Decoder::Append(AppendDecoder::new(local, remote)),
             StreamKind::Message => Decoder::Message,

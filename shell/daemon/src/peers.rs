@@ -28,6 +28,7 @@ use std::{
     time::Duration,
 };
 use telemetry::metrics::Metrics;
+use units::MemberId;
 
 pub struct Peers {
     transport: Transport,
@@ -41,11 +42,11 @@ pub struct Peers {
     /// Events that [`Peers::messages`] has set aside.
     deferred: Vec<Event>,
     /// The local member's ID.
-    own: u64,
+    own: MemberId,
     /// True if a secret guards the peer port.
     is_guarded: bool,
     /// The peers and their URLs, as the transport knows them.
-    known: BTreeMap<u64, Vec<String>>,
+    known: BTreeMap<MemberId, Vec<String>>,
 }
 
 /// Binds the peer URLs; connections wait until the transport starts.
@@ -69,7 +70,12 @@ fn introducers(config: &Config) -> Vec<String> {
     members.map(|members| members.urls_without(&config.member.name)).unwrap_or_default()
 }
 
-pub fn transport_config(config: &Config, member_id: u64, cluster_id: u64, dialer: Dialer) -> peer::Config {
+pub fn transport_config(
+    config: &Config,
+    member_id: MemberId,
+    cluster_id: u64,
+    dialer: Dialer,
+) -> peer::Config {
     peer::Config {
         member_id,
         cluster_id,
@@ -204,7 +210,7 @@ impl Peers {
     }
 
     /// Dials a member at other URLs than the local state lists.
-    pub fn redirect(&self, id: u64, urls: Vec<String>) {
+    pub fn redirect(&self, id: MemberId, urls: Vec<String>) {
         self.transport.update_peer(id, urls);
     }
 
@@ -268,7 +274,8 @@ impl Peers {
 
     /// Updates the transport's peers to match the membership.
     pub fn set_members(&mut self, members: &Membership) {
-        let gone: Vec<u64> = self.known.keys().copied().filter(|id| members.get(*id).is_none()).collect();
+        let gone: Vec<MemberId> =
+            self.known.keys().copied().filter(|id| members.get(*id).is_none()).collect();
         for id in gone {
             self.known.remove(&id);
             self.transport.remove_peer(id);

@@ -16,6 +16,7 @@ use member::{Member, raft::Role};
 use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
 use telemetry::metrics::Metrics;
+use units::MemberId;
 
 /// The tag that marks requests from a metrics listener. Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;
@@ -126,7 +127,7 @@ fn with_member_status<R>(
     act(&MemberStatus {
         versions: ::server::versions(member),
         alarms: &state.alarms().list(AlarmType::None as i32),
-        has_leader: raft.leader != 0,
+        has_leader: raft.leader != MemberId::NONE,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
         is_outvoted,
         raft: RaftStatus {
@@ -146,7 +147,7 @@ fn with_member_status<R>(
                 .into_iter()
                 .map(|p| Progress { id: p.id, matched: p.matched, next: p.next, state: p.state })
                 .collect(),
-            lead_transferee: member.consensus().node().transferee().unwrap_or(0),
+            lead_transferee: member.consensus().node().transferee().unwrap_or(MemberId::NONE),
         },
         arguments,
     })

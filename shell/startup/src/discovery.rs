@@ -15,6 +15,7 @@ pub use service::RegistryError;
 
 use config::{Config, Discovery, PeerSource, PlainPeer};
 use initial_cluster::InitialMembers;
+use units::MemberId;
 
 /// Why discovery gives no initial cluster.
 #[derive(Debug, thiserror::Error)]
@@ -99,7 +100,7 @@ fn find_initial(config: &mut Config, initialized: bool) -> Result<(), Error> {
 
 /// Registers with the discovery service, if one is configured, and returns all initial members. Fails if the cluster is
 /// full or the token is unknown.
-pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers>, Error> {
+pub(super) fn register(config: &Config, id: MemberId) -> Result<Option<InitialMembers>, Error> {
     let Discovery::Service(service) = &config.cluster.discovery else { return Ok(None) };
     log::info!("Bootstrapping cluster using v3 discovery.");
     let members = service::join(service, id, &own(config)).map_err(|error| {

@@ -7,6 +7,7 @@ use member::Fault;
 use notation::os_error;
 use rpc::Address;
 use std::{io, path::PathBuf};
+use units::MemberId;
 use upkeep::repair::StartError;
 
 #[derive(Debug, thiserror::Error)]
@@ -83,5 +84,5 @@ pub enum Error {
     #[error("{0:?}")]
     HashRefused(state::Reject),
     #[error("{member_id:x} found data inconsistency with peers")]
-    HashDiffers { member_id: u64 },
+    HashDiffers { member_id: MemberId },
 }

@@ -97,7 +97,7 @@ impl DroppedMembers {
                 Some(Change::Add(member)) => {
                     names.entry(member.id).or_insert(member.attributes.name);
                 }
-                Some(Change::Remove(id)) if entry.index() > last_kept => {
+                Some(Change::Remove(id)) if entry.raft_index() > last_kept => {
                     let name = names.remove(&id).filter(|name| !name.is_empty());
                     dropped.push(name.unwrap_or_else(|| notation::hex(id)));
                 }

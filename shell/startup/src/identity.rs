@@ -3,6 +3,7 @@
 use super::joining::same;
 use config::Config;
 use initial_cluster::resolver;
+use member::restart::damaged::Ids;
 use peer::{Dialer, bootstrap};
 use std::{thread, time::Duration};
 use upkeep::repair::Obstacle;
@@ -13,7 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const ROUNDS: usize = 10;
 
 /// Returns the IDs of the member at the advertised peer URLs, and of its cluster.
-pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(u64, u64), Obstacle> {
+pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<Ids, Obstacle> {
     let ask_once = |round| {
         let cluster = bootstrap::members(urls, dialer, INTERVAL, false);
         if let Err(error) = &cluster {
@@ -34,5 +35,6 @@ pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(
     let advertised = &config.advertise.peer_urls;
     let resolve = resolver();
     let own = cluster.members.iter().find(|member| same(&member.peer_urls, advertised, &resolve).is_ok());
-    own.map(|member| (member.id, cluster.id)).ok_or(Obstacle::Unidentified { cluster_id: cluster.id })
+    own.map(|member| Ids { member_id: member.id, cluster_id: cluster.id })
+        .ok_or(Obstacle::Unidentified { cluster_id: cluster.id })
 }

@@ -15,6 +15,7 @@ use peer::{
 };
 use state::{Version, version::UNDECIDED};
 use std::{collections::BTreeSet, io, net::SocketAddr, ops::RangeInclusive, time::Duration};
+use units::MemberId;
 
 /// Timeout for fetching the member list from each peer.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +23,7 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Another member of the running cluster that this member joins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remote {
-    pub id: u64,
+    pub id: MemberId,
     pub peer_urls: Vec<String>,
 }
 
@@ -31,7 +32,7 @@ pub struct Remote {
 struct MatchedMember<'a> {
     name: &'a str,
     urls: &'a [Url],
-    id: u64,
+    id: MemberId,
 }
 
 /// Returns the local member's and the cluster's IDs, and the other members. Error texts match etcd's.
@@ -54,7 +55,8 @@ pub(super) fn join(
             difference: difference.into(),
         })?;
 
-    let member_id = known.iter().find(|member| member.name == name).map_or(0, |member| member.id);
+    let member_id =
+        known.iter().find(|member| member.name == name).map_or(MemberId::NONE, |member| member.id);
     let others: Vec<&MatchedMember<'_>> = known.iter().filter(|member| member.name != name).collect();
     if !is_compatible(&others, dialer, config.cluster.release, config.timing.request_timeout()) {
         return Err(Refusal::Incompatible);
@@ -110,7 +112,7 @@ fn advise_on_members(config: &Config, cluster: &Cluster) {
 
 /// Formats the members as `--initial-cluster`; `own` is the local member's ID and name. The flag needs distinct names,
 /// so a member whose name is empty or already taken is listed under its ID.
-fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
+fn initial_cluster(cluster: &Cluster, own: Option<(MemberId, &str)>) -> String {
     let mut taken = BTreeSet::from(["", own.map_or("", |(_, name)| name)]);
     let mut pairs = Vec::new();
     for member in &cluster.members {
@@ -138,7 +140,7 @@ fn find_all<'a>(
     }
 
     let mut known: Vec<MatchedMember<'a>> =
-        members.0.iter().map(|(name, urls)| MatchedMember { name, urls, id: 0 }).collect();
+        members.0.iter().map(|(name, urls)| MatchedMember { name, urls, id: MemberId::NONE }).collect();
     for running in &cluster.members {
         let mut last = None;
         let found = known.iter_mut().find(|known| match same(&running.peer_urls, known.urls, &resolve) {
@@ -178,7 +180,7 @@ fn is_compatible(
     release: Version,
     timeout: Duration,
 ) -> bool {
-    let versions: Vec<(u64, Versions)> =
+    let versions: Vec<(MemberId, Versions)> =
         others.iter().filter_map(|member| Some((member.id, version_of(member, dialer, timeout)?))).collect();
     let downgrade = others.iter().find_map(|member| downgrade_by(member, dialer, timeout)).unwrap_or(false);
     accepts(&versions, allowed(release, downgrade))
@@ -196,7 +198,7 @@ fn allowed(release: Version, downgrade: bool) -> RangeInclusive<Version> {
     }
 }
 
-fn accepts(versions: &[(u64, Versions)], allowed: RangeInclusive<Version>) -> bool {
+fn accepts(versions: &[(MemberId, Versions)], allowed: RangeInclusive<Version>) -> bool {
     let (lowest, highest) = allowed.into_inner();
 
     let mut fits = false;
@@ -278,7 +280,7 @@ mod tests {
 
     fn cluster(members: &[(u64, &[&str])]) -> Cluster {
         let members = members.iter().map(|(id, urls)| bootstrap::Member {
-            id: *id,
+            id: MemberId(*id),
             name: format!("m{id}"),
             peer_urls: urls.iter().map(|url| (*url).to_owned()).collect(),
             ..Default::default()
@@ -297,7 +299,10 @@ mod tests {
         let flags = "a=http://127.0.0.1:40,a=http://127.0.0.1:41,b=http://127.0.0.1:3";
         let flags = InitialMembers::parse(flags).expect("valid");
         let found = find_all(&running, &flags, no_dns).expect("all are there");
-        assert_eq!(found.iter().map(|k| (k.name, k.id)).collect::<Vec<_>>(), [("a", 4), ("b", 3)]);
+        assert_eq!(
+            found.iter().map(|k| (k.name, k.id)).collect::<Vec<_>>(),
+            [("a", MemberId(4)), ("b", MemberId(3))]
+        );
     }
 
     #[test]
@@ -326,7 +331,7 @@ mod tests {
         let mut running =
             cluster(&[(1, &["http://a:1", "http://a:2"]), (2, &["http://b:1"]), (3, &["http://c:1"])]);
         running.members[1].name.clear();
-        let flag = initial_cluster(&running, Some((3, "m1")));
+        let flag = initial_cluster(&running, Some((MemberId(3), "m1")));
         assert_eq!(flag, "1=http://a:1,1=http://a:2,2=http://b:1,m1=http://c:1");
         assert!(find_all(&running, &InitialMembers::parse(&flag).expect("valid"), no_dns).is_ok());
     }
@@ -356,7 +361,9 @@ mod tests {
         ] {
             let answers: Vec<_> = (1..)
                 .zip(clusters.split_whitespace())
-                .map(|(id, cluster)| (id, Versions { cluster: cluster.to_owned(), ..Default::default() }))
+                .map(|(id, cluster)| {
+                    (MemberId(id), Versions { cluster: cluster.to_owned(), ..Default::default() })
+                })
                 .collect();
             let release = Version::parse(release).expect("a version");
             assert_eq!(accepts(&answers, allowed(release, downgrade)), expected, "{release} {clusters}");

@@ -2,14 +2,15 @@
 //! ID, because it has forgotten its vote and the entries that it acknowledged.
 
 use peer::bootstrap::Cluster;
+use units::MemberId;
 
 /// True if the member has published its client URLs, which proves that it has run before.
-pub(super) fn has_published(cluster: &Cluster, id: u64) -> bool {
+pub(super) fn has_published(cluster: &Cluster, id: MemberId) -> bool {
     cluster.members.iter().any(|member| member.id == id && !member.client_urls.is_empty())
 }
 
 /// Logs the `etcdctl` command that replaces the member.
-pub(super) fn log_replace_command(cluster: &Cluster, id: u64) {
+pub(super) fn log_replace_command(cluster: &Cluster, id: MemberId) {
     let endpoints =
         cluster.members.iter().filter(|member| member.id != id).flat_map(|member| &member.client_urls);
     let endpoints: Vec<&str> = endpoints.map(String::as_str).collect();
@@ -34,8 +35,8 @@ mod tests {
             let client_urls = client_urls.iter().map(|url| (*url).to_owned()).collect();
             Cluster { id: 1, members: vec![Member { id, client_urls, ..Member::default() }] }
         };
-        assert!(has_published(&listed(7, &["http://a:1"]), 7));
-        assert!(!has_published(&listed(7, &[]), 7), "it has not started yet");
-        assert!(!has_published(&listed(8, &["http://a:1"]), 7));
+        assert!(has_published(&listed(MemberId(7), &["http://a:1"]), MemberId(7)));
+        assert!(!has_published(&listed(MemberId(7), &[]), MemberId(7)), "it has not started yet");
+        assert!(!has_published(&listed(MemberId(8), &["http://a:1"]), MemberId(7)));
     }
 }

@@ -5,6 +5,7 @@ use initial_cluster::Mismatch;
 use member::restart;
 use peer::bootstrap::Cluster;
 use state::space::QuotaTooLow;
+use units::MemberId;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
@@ -19,7 +20,7 @@ pub(crate) enum Refusal {
     #[error("the WAL has disappeared during the start")]
     WalGone,
     #[error("member {0:x} has already been bootstrapped")]
-    Bootstrapped(u64),
+    Bootstrapped(MemberId),
     /// With the message of `net/peer`.
     #[error("cannot fetch cluster info from peer urls: {0}")]
     NoAnswer(String),
@@ -27,7 +28,7 @@ pub(crate) enum Refusal {
     OtherMembers { cluster: Cluster, difference: Box<Difference> },
     /// The member gets its log back by a repair.
     #[error("member {0:x} has been started before, and its data is gone")]
-    DataGone(u64),
+    DataGone(MemberId),
     #[error("incompatible with current running cluster")]
     Incompatible,
     #[error(transparent)]
@@ -44,7 +45,7 @@ pub(crate) enum Difference {
         .urls.join(" "),
         .last.as_ref().map(ToString::to_string).unwrap_or_default()
     )]
-    Unmatched { id: u64, urls: Vec<String>, last: Option<Mismatch> },
+    Unmatched { id: MemberId, urls: Vec<String>, last: Option<Mismatch> },
 }
 
 /// Formats the cluster as Go prints its struct.

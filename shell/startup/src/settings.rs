@@ -14,6 +14,7 @@ use member::{
 use peer::Dialer;
 use rpc::Limits;
 use std::{path::Path, sync::Arc, time::Duration};
+use units::MemberId;
 use upkeep::repair::{self, Files, Findings, Obstacle, StartError, StartOptions};
 
 /// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
@@ -129,7 +130,8 @@ pub fn open(
 
 pub fn server_config(
     config: &Config,
-    (member_id, cluster_id): (u64, u64),
+    member_id: MemberId,
+    cluster_id: u64,
     api: api::Config,
     autopilot: auto::Config,
     budget: Budget,
@@ -158,7 +160,7 @@ pub fn server_config(
             id: member_id,
             election_ticks: config.timing.election_ticks as usize,
             pre_vote: config.timing.pre_vote,
-            seed: api.unix_origin_ms ^ member_id.rotate_left(17),
+            seed: api.unix_origin_ms ^ member_id.0.rotate_left(17),
         },
         api,
         auto_compaction: match config.compaction.auto()? {
@@ -185,7 +187,7 @@ fn random_number() -> Result<u64, Error> {
 
 /// Lets members under `auto` compare their tokens without telling them to every caller.
 pub fn token_digest(config: &Config) -> Option<u64> {
-    config.cluster.auto().map(|_| state::member::member_id(&[], &config.cluster.token, None))
+    config.cluster.auto().map(|_| state::member::member_id(&[], &config.cluster.token, None).0)
 }
 
 fn process(config: &Config) -> Result<upkeep::Process, Error> {
@@ -242,7 +244,7 @@ fn connection_workers(given: i64) -> usize {
     }
 }
 
-fn member_settings(config: &Config, member_id: u64, cluster_id: u64) -> Settings {
+fn member_settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settings {
     let sizes = Sizes::of(config);
     Settings {
         member_id,

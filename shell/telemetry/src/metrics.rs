@@ -18,6 +18,7 @@ pub use value::{Counter, Gauge, Histogram};
 use config::{flags::gates::Gates, version};
 use family::{Render, counter, gauge, histogram, labelled, labelled_histogram};
 use std::sync::LazyLock;
+use units::MemberId;
 use value::exponential;
 
 /// The content type of [`Metrics::render`].
@@ -227,7 +228,7 @@ impl Metrics {
     }
 
     /// Creates a member's metrics. `extensive` adds a duration histogram for every gRPC method.
-    pub fn new(member_id: u64, gates: &Gates, extensive: bool) -> Metrics {
+    pub fn new(member_id: MemberId, gates: &Gates, extensive: bool) -> Metrics {
         let metrics = Metrics::of_process(extensive);
         metrics.id.with([&format!("{member_id:x}")]).set(1);
         for (gate, on) in gates.states() {
@@ -245,8 +246,8 @@ impl Metrics {
     }
 
     /// Drops the series of removed members. A cluster that replaces its hosts would otherwise gather them without end.
-    pub fn forget_peers(&self, is_removed: impl Fn(u64) -> bool) {
-        let is_gone = |id: &str| u64::from_str_radix(id, 16).is_ok_and(&is_removed);
+    pub fn forget_peers(&self, is_removed: impl Fn(MemberId) -> bool) {
+        let is_gone = |id: &str| u64::from_str_radix(id, 16).map(MemberId).is_ok_and(&is_removed);
 
         for family in [&self.active_peers, &self.known_peers] {
             family.remove(|[_, id]| is_gone(id));

@@ -17,6 +17,7 @@ use server::{
 };
 use state::State;
 use std::{path::Path, sync::Arc};
+use units::{MemberId, Time};
 
 /// Simulated milliseconds per turn (one iteration of the server's main loop): a tenth of a heartbeat interval.
 const TURN_MS: u64 = 10;
@@ -39,7 +40,7 @@ const PATHS: [&str; 6] = [
 pub(crate) fn calls(input: &[u8]) {
     let methods = api::table();
     let mut harness = Harness::new(single_member_log());
-    while harness.server.member().consensus().status().leader == 0 {
+    while harness.server.member().consensus().status().leader == MemberId::NONE {
         harness.turn().expect("a new member works");
     }
     for (number, part) in (1..).zip(parts(input)) {
@@ -62,8 +63,10 @@ pub(crate) fn calls(input: &[u8]) {
 
 /// Delivers each of the input's [`parts`] as a raft message to the first member of a three-member cluster.
 pub(crate) fn messages(input: &[u8]) {
-    let mut harness =
-        Harness::new(NodeLog { conf_state: ConfState::simple(vec![1, 2, 3], vec![]), ..NodeLog::default() });
+    let mut harness = Harness::new(NodeLog {
+        conf_state: ConfState::simple(vec![MemberId(1), MemberId(2), MemberId(3)], vec![]),
+        ..NodeLog::default()
+    });
     for part in parts(input) {
         // Decode and deliver the message as the peer transport does with the body of a POST.
         let Ok(message) = raftpb::Message::decode(Bytes::copy_from_slice(part)) else { continue };
@@ -89,13 +92,16 @@ impl Harness {
         let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
         let committer = Committer::open(Arc::new(SimDisk::new()), Path::new("db"), options)?;
         let state = State::open(committer.reader(), state::Options::default())?;
-        let mut config = Config::for_tests(1, 1);
+        let mut config = Config::for_tests(MemberId(1), 1);
         // With small limits, even a short input triggers snapshots and the code for entries that touch many keys.
         config.member.snapshot_entries = 10;
         config.member.entry_keys_max = 2;
         config.member.catchup_entries = 5;
         config.member.trim_entries = 5;
-        Ok(Harness { server: Server::new(config, log, state, 1)?, driver: InlineDriver::new(committer, 1) })
+        Ok(Harness {
+            server: Server::new(config, log, state, Time(1))?,
+            driver: InlineDriver::new(committer, Time(1)),
+        })
     }
 
     fn event(&mut self, event: Event) {

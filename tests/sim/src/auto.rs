@@ -126,10 +126,6 @@ pub fn run(seed: u64, scenario: Option<Scenario>, bug: Option<Bug>, trace: Trace
     world.env.finish()
 }
 
-fn quorum(voters: usize) -> usize {
-    voters / 2 + 1
-}
-
 impl AutoWorld {
     fn new(plan: Plan, bug: Option<Bug>, draw: Rng, mut trace: Trace) -> AutoWorld {
         trace.step(0, &[], || format!("{plan:?} {bug:?}"));

@@ -5,10 +5,11 @@ use crate::{plan::Limits, users};
 use api::auth::tokens::Kind;
 use member::{
     auto_compaction::Policy,
-    restart::{Bootstrap, Layout},
+    restart::{Bootstrap, Layout, damaged::Ids},
 };
 use server::Config;
 use std::{path::PathBuf, sync::Arc};
+use units::MemberId;
 use upkeep::Intervals;
 
 /// Limit on the bytes that a stream's client has not read yet. A few watch events reach it.
@@ -45,7 +46,7 @@ pub struct Boot {
     /// The advertised peer URLs without `auto`.
     pub peer_urls: Vec<String>,
     /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
-    pub ids: (u64, u64),
+    pub ids: Ids,
     pub seeds: Vec<Vec<String>>,
     pub autopilot: auto::Config,
     pub limits: Limits,
@@ -71,7 +72,7 @@ impl Boot {
         }
     }
 
-    pub fn config(&self, member_id: u64, cluster_id: u64, seed: u64) -> Config {
+    pub fn config(&self, member_id: MemberId, cluster_id: u64, seed: u64) -> Config {
         let defaults = Config::for_tests(member_id, cluster_id);
         Config {
             member: member::Settings {
@@ -98,11 +99,11 @@ impl Boot {
                 backlog_bytes_max: BACKLOG_BYTES_MAX,
                 progress_interval_ms: 700,
                 // Test both values of this setting, on different members. Neither value may let a lease expire early.
-                renews_before_apply: member_id.is_multiple_of(2),
+                renews_before_apply: member_id.0.is_multiple_of(2),
                 tokens: self.features.tokens.map_or(Kind::None, |tokens| match tokens {
                     Tokens::Simple => Kind::Simple { ttl_ms: 1000 * users::TOKEN_TTL_S },
                     Tokens::Signed => {
-                        Kind::Signed(Arc::new(users::PlainTokens { is_slow: !member_id.is_multiple_of(3) }))
+                        Kind::Signed(Arc::new(users::PlainTokens { is_slow: !member_id.0.is_multiple_of(3) }))
                     }
                 }),
                 ..defaults.api
@@ -128,7 +129,7 @@ impl Boot {
                 },
                 corruption_checks: self.corruption_checks,
                 findings: Default::default(),
-                avoids_leading: self.features.some_avoid_leading && (member_id >> 8).is_multiple_of(2),
+                avoids_leading: self.features.some_avoid_leading && (member_id.0 >> 8).is_multiple_of(2),
                 space: self.features.space,
             },
             autopilot: self.autopilot.clone(),

@@ -14,6 +14,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use units::Index;
 
 const SECTOR_BYTES: usize = 512;
 const PAGE_BYTES: usize = 4096;
@@ -123,7 +124,7 @@ fn last_write(segment: &[u8]) -> usize {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Content {
     hash: Option<u32>,
-    index: Option<u64>,
+    index: Option<Index>,
     /// The hash of all buckets but that of the keys.
     metadata: Option<u64>,
     is_well_formed: bool,
@@ -136,7 +137,7 @@ fn database_content(disk: &SimDisk) -> Option<Content> {
     let read_tx = bolt::Store::open(copy, &boot::layout().backend(), boot::bolt_options()).ok()?.reader();
     Some(Content {
         hash: backend::hash(&read_tx, HashScope::Comparable).ok(),
-        index: backend::meta::number(&read_tx, backend::meta::CONSISTENT_INDEX).ok(),
+        index: backend::meta::number(&read_tx, backend::meta::CONSISTENT_INDEX).ok().map(Index),
         metadata: hash_metadata(&read_tx).ok(),
         is_well_formed: read_tx.check().is_ok_and(|problems| problems.is_empty()),
         has_unchecked_pages: read_tx.unchecked_pages() > 0,

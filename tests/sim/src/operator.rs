@@ -9,6 +9,7 @@ use crate::{
 };
 use proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
+use units::MemberId;
 
 /// Maximum number of machines in a run, including removed ones.
 const MACHINES_MAX: usize = 7;
@@ -94,7 +95,7 @@ impl Operator {
 
     fn reconfigure(&mut self, slot: usize, scene: &mut Scene<'_>) {
         if let Some(learner) = scene.slots.iter().find(|seen| seen.up && seen.learner) {
-            let request = pb::MemberPromoteRequest { id: learner.member_id };
+            let request = pb::MemberPromoteRequest { id: learner.member_id.0 };
             self.send(slot, PendingCall::Change, Request::MemberPromote(request), scene);
         } else if scene.slots.len() < MACHINES_MAX && scene.draw.percent(60) {
             // Usually add a learner, as etcd advises. Its machine starts once any member has applied the addition.
@@ -115,19 +116,19 @@ impl Operator {
             return;
         }
         let up = scene.slots.iter().filter(|seen| seen.up);
-        let ids: Vec<u64> = up.map(|seen| seen.member_id).collect();
+        let ids: Vec<MemberId> = up.map(|seen| seen.member_id).collect();
         if let Some(id) = scene.draw.try_pick(&ids).copied() {
-            let request = pb::MemberRemoveRequest { id };
+            let request = pb::MemberRemoveRequest { id: id.0 };
             self.send(slot, PendingCall::Change, Request::MemberRemove(request), scene);
         }
     }
 
     fn transfer(&mut self, scene: &mut Scene<'_>) {
         let Some(from) = scene.leader() else { return };
-        let voters: Vec<u64> =
+        let voters: Vec<MemberId> =
             scene.slots.iter().filter(|seen| seen.up && !seen.learner).map(|seen| seen.member_id).collect();
         if let Some(target_id) = scene.draw.try_pick(&voters).copied() {
-            let request = pb::MoveLeaderRequest { target_id };
+            let request = pb::MoveLeaderRequest { target_id: target_id.0 };
             self.send(from, PendingCall::Other, Request::MoveLeader(request), scene);
         }
     }

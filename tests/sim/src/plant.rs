@@ -9,6 +9,7 @@ use disk::{OpenMode, small_file};
 use member::{Fault, Member, Part, log_writer::LogJob, restart::Opened};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
 use server::{Exit, Server};
+use units::{Index, Term, Time};
 use upkeep::repair::Files;
 use wal::Wal;
 
@@ -91,9 +92,9 @@ pub struct Plant {
     /// The last ReadIndex context that this member sent in a heartbeat.
     context: Option<bytes::Bytes>,
     /// Lease IDs and deadlines, saved while this member was the leader.
-    deadlines: Vec<(i64, u64)>,
+    deadlines: Vec<(i64, Time)>,
     /// The last durable entry, and the time since which the log has been waiting to store a later one.
-    log_wait: (u64, u64),
+    log_wait: (Index, Time),
     /// True if the bug has begun the current hand-over.
     hands_over: bool,
     /// True if the member lacked its database at the start of the turn.
@@ -134,7 +135,7 @@ impl Plant {
         }
         if self.bug == Some(Bug::ForgottenCommit) && opened.restarted {
             let logged = &mut opened.log.hard_state;
-            logged.commit = Some(logged.commit().min(opened.state.consistent_index()));
+            logged.commit = Some(logged.commit_index().min(opened.state.consistent_index()).0);
         }
     }
 
@@ -204,7 +205,7 @@ impl Plant {
             && !self.hands_over
     }
 
-    fn hand_over_by_log_alone(&mut self, member: &mut Member, now_ms: u64) {
+    fn hand_over_by_log_alone(&mut self, member: &mut Member, now_ms: Time) {
         member.node_mut().set_reluctance(member::raft::Reluctance::None);
         let node = member.consensus().node();
         let settings = member.settings();
@@ -261,9 +262,9 @@ impl Plant {
         self.bug == Some(Bug::HastyProgress) && WatchResponse::decode(&message[..]).is_ok_and(is_progress)
     }
 
-    pub fn before_turn(&mut self, member: &mut Member, now_ms: u64) {
-        if self.bug == Some(Bug::DamagedMemberVotes) && member.consensus().status().term > 0 {
-            member.node_mut().set_vote_floor((0, 0));
+    pub fn before_turn(&mut self, member: &mut Member, now_ms: Time) {
+        if self.bug == Some(Bug::DamagedMemberVotes) && member.consensus().status().term > Term::ZERO {
+            member.node_mut().set_vote_floor(Default::default());
         }
         self.lacks_database = member.lacks_database();
         if self.bug == Some(Bug::HandoverByLogAlone) {

@@ -24,6 +24,7 @@ use proto::raftpb;
 use seeded::Rng;
 use server::{Exit, JobResult, PeerEvent, Server};
 use std::{collections::VecDeque, sync::Arc};
+use units::Time;
 use upkeep::repair::{self, Files, StartError, StartOptions, Step};
 
 /// The Unix time at which a simulation starts, in milliseconds.
@@ -104,23 +105,23 @@ struct Clock {
     /// How much faster than simulated time the clock runs, in parts per million.
     fast_ppm: i64,
     /// The clock's reading at the simulated time `started`.
-    origin_ms: u64,
+    origin_ms: Time,
     /// How far the wall clock is ahead. A step of the wall clock changes this, and not the monotonic reading.
     wall_error_ms: i64,
 }
 
 impl Clock {
-    fn ms(&self, now: Micros) -> u64 {
+    fn ms(&self, now: Micros) -> Time {
         self.origin_ms + (now - self.started) * self.rate_ppm() / 1_000_000_000
     }
 
     fn unix_ms(&self, now: Micros) -> u64 {
-        (EPOCH_MS + self.ms(now)).saturating_add_signed(self.wall_error_ms)
+        (EPOCH_MS + self.ms(now).0).saturating_add_signed(self.wall_error_ms)
     }
 
     /// Returns the first simulated time at which the clock reads `ms`.
-    fn when(&self, ms: u64) -> Micros {
-        self.started + (ms.saturating_sub(self.origin_ms) * 1_000_000_000).div_ceil(self.rate_ppm())
+    fn when(&self, ms: Time) -> Micros {
+        self.started + (ms.since(self.origin_ms) * 1_000_000_000).div_ceil(self.rate_ppm())
     }
 
     fn rate_ppm(&self) -> u64 {
@@ -165,7 +166,7 @@ impl Process {
     ) -> Result<Process, StartError> {
         let layout = boot::layout();
         let beginning = || match boot.has_lost_data {
-            true => Err(member::restart::Error::DataGone(boot.ids.0)),
+            true => Err(member::restart::Error::DataGone(boot.ids.member_id)),
             false => Ok(boot.beginning.clone()),
         };
         let files = Files { disk: disk.clone(), layout: layout.clone() };
@@ -173,7 +174,7 @@ impl Process {
         let clock = Clock {
             started: cx.now,
             fast_ppm: cx.draw.between(0, 2 * drift) as i64 - drift as i64,
-            origin_ms: cx.now / MS + 1,
+            origin_ms: Time(cx.now / MS + 1),
             wall_error_ms,
         };
         let options = StartOptions {
@@ -190,7 +191,7 @@ impl Process {
         let promise = Promise::of_log(&opened.log);
         let mut config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
         config.upkeep.findings = findings;
-        config.api.unix_origin_ms = clock.unix_ms(cx.now) - clock.ms(cx.now);
+        config.api.unix_origin_ms = clock.unix_ms(cx.now) - clock.ms(cx.now).0;
         // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
         // The simulation has no dialling, so it queues that event here.
         let removed = opened.state.members().is_removed(opened.member_id).then_some(PeerEvent::Removed);

@@ -2,21 +2,22 @@
 
 use member::{log_writer::LogJob, raft::NodeLog};
 use messages::log::EntryId;
+use units::Term;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Promise {
     pub last: EntryId,
-    pub term: u64,
+    pub term: Term,
     pub has_voted: bool,
 }
 
 impl Promise {
     pub fn of_log(log: &NodeLog) -> Promise {
         let (term, index) =
-            log.entries.last().map_or((log.term, log.index), |entry| (entry.term(), entry.index()));
+            log.entries.last().map_or((log.term, log.index), |entry| (entry.raft_term(), entry.raft_index()));
         Promise {
             last: EntryId { term, index },
-            term: log.hard_state.term(),
+            term: log.hard_state.raft_term(),
             has_voted: log.hard_state.vote() != 0,
         }
     }
@@ -28,17 +29,17 @@ impl Promise {
         for job in jobs {
             let LogJob::Persist(job) = job else { continue };
             if let Some(metadata) = job.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()) {
-                after.last = EntryId { term: metadata.term(), index: metadata.index() };
+                after.last = EntryId { term: metadata.raft_term(), index: metadata.raft_index() };
             }
             // A write that replaces entries may be torn after its first one.
-            if job.entries.first().is_some_and(|first| first.index() <= self.last.index) {
+            if job.entries.first().is_some_and(|first| first.raft_index() <= self.last.index) {
                 during.last = EntryId::default();
             }
             if let Some(entry) = job.entries.last() {
-                after.last = EntryId { term: entry.term(), index: entry.index() };
+                after.last = EntryId { term: entry.raft_term(), index: entry.raft_index() };
             }
             if let Some(state) = job.hard_state {
-                after.term = state.term();
+                after.term = state.raft_term();
                 after.has_voted = state.vote() != 0;
             }
         }

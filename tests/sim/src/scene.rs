@@ -9,6 +9,7 @@ use crate::{
     schedule::Micros,
 };
 use seeded::Rng;
+use units::MemberId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Actor {
@@ -24,7 +25,7 @@ pub enum Actor {
 /// A machine as seen from outside.
 #[derive(Clone, Debug)]
 pub struct MachineView {
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// True if the process is running and finds itself in its own member list.
     pub up: bool,
     /// True if the member considers itself the leader.

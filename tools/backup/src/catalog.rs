@@ -10,6 +10,7 @@ use std::{
 };
 
 use jiff::{SignedDuration, Timestamp};
+use units::Index;
 
 pub use branch::{Flaw, LogBranch, MARK_GAP_MAX, Span, spans};
 pub use choice::{Target, choose, is_only_newest};
@@ -98,7 +99,7 @@ impl Chain {
     }
 
     pub fn end(&self) -> End {
-        let index = self.logs().map(|log| log.range().last.index).max().unwrap_or(0);
+        let index = self.logs().map(|log| log.range().last.index).max().unwrap_or(Index::ZERO);
         End { time: self.until().max(self.name.started), index }
     }
 

@@ -4,6 +4,7 @@ use crate::{
     candidate::Candidate,
     store::{self, Cause},
 };
+use units::{Index, MemberId};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -29,12 +30,12 @@ pub enum Error {
     #[error(
         "DIFFERENT: after entry {index} the replay is at revision {found}, but the cluster was at {recorded}, as {object} records"
     )]
-    OtherRevision { object: String, index: u64, recorded: i64, found: i64 },
+    OtherRevision { object: String, index: Index, recorded: i64, found: i64 },
     #[error(
         "DIFFERENT: the base of {chain} is from member {member_id:x}, whose data differed from other members'; choose another \
          --chain from `quorate backup list`, or restore that member's data with --skip-hash-check"
     )]
-    BaseDiffers { chain: String, member_id: u64 },
+    BaseDiffers { chain: String, member_id: MemberId },
     #[error(
         "this member's data differs from other members', or the alarm CORRUPT names it; see `quorate doctor \
          --compare`, and run a writer beside another member"

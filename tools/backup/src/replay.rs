@@ -73,10 +73,10 @@ impl Replay<'_> {
                     break;
                 }
 
-                if entry.index() != replica.index() + 1 {
+                if entry.raft_index() != replica.index() + 1 {
                     return Err(damaged(
                         object,
-                        format!("entry {} follows entry {}", entry.index(), replica.index()),
+                        format!("entry {} follows entry {}", entry.raft_index(), replica.index()),
                     ));
                 }
                 replica.apply_unless_v2(entry, header.apply_checks)?;

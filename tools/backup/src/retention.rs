@@ -155,6 +155,7 @@ fn relinking_notes(chains: &[Chain], to_delete: ChainName) -> Vec<(ChainName, No
 #[cfg(test)]
 mod tests {
     use follow::Position;
+    use units::{Index, MemberId, Term};
 
     use super::*;
     use crate::format::name::{Digest, LogRange, Object};
@@ -165,7 +166,7 @@ mod tests {
 
     fn chain((random, letter): (u32, char)) -> Chain {
         let time = day(random);
-        let last = Position { index: random.into(), term: 1, request: 1 };
+        let last = Position { index: Index(random.into()), term: Term(1), request: 1 };
         let mut chain = Chain::empty(ChainName { started: time, cluster_id: 1, key: None, random });
         let kinds = [
             (letter != 'x').then_some(Kind::Base { part: 1, parts: 1 }),
@@ -174,7 +175,7 @@ mod tests {
                 until: time,
                 revision: 1,
                 last,
-                writer: 1,
+                writer: MemberId(1),
                 previous: Digest::NONE,
             })),
             Some(Kind::Note(Note::Follows(0))),

@@ -20,6 +20,7 @@ use futures_util::future::{join_all, select_ok};
 use messages::members::MemberNote;
 use proto::etcdserverpb as pb;
 use tokio::time::Instant;
+use units::MemberId;
 
 use crate::survey::{Answer, CallError, Member, Silence, Survey};
 pub use observer::{Depth, Observer};
@@ -291,7 +292,7 @@ fn witness<'a>(survey: &Survey, answered: &'a [(Probe, Instant)]) -> Option<&'a 
 
 pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
     for MemberNote { id, name, note, is_replaceable, .. } in notes {
-        match survey.members.iter_mut().find(|member| id == Some(member.id)) {
+        match survey.members.iter_mut().find(|member| id == Some(MemberId(member.id))) {
             Some(member) => {
                 member.note = Some(note);
                 member.is_replaceable = is_replaceable;

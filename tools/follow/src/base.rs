@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use member::restart::recover::LABEL_KEY;
 use sha2::{Digest as _, Sha256};
 use terminal::Progress;
+use units::{Index, Term};
 
 use crate::{Error, Log, Member, Position, Probe, Scratch, Tail, held::Held};
 
@@ -58,7 +59,7 @@ impl Base {
         let database = bolt::Store::read(&RealDisk, &snapshot.path(), CACHE_BYTES).map_err(unusable)?;
         let (position, revision) = place(&database).map_err(unusable)?;
         let label = database.get(Bucket::Meta.name(), LABEL_KEY).map_err(unusable)?.map(|row| row.to_vec());
-        if position.term == 0 {
+        if position.term == Term::ZERO {
             return Err(Error::Snapshot("it records no term; this needs etcd 3.5 or newer".into()));
         }
 
@@ -118,8 +119,8 @@ fn download(
 
 /// Reads a database's last entry and its revision, without building the key index.
 fn place(database: &ReadTx) -> bolt::Result<(Position, i64)> {
-    let index = meta::number(database, meta::CONSISTENT_INDEX)?;
-    let position = Position { index, term: meta::number(database, meta::TERM)?, request: 0 };
+    let index = meta::number(database, meta::CONSISTENT_INDEX).map(Index)?;
+    let position = Position { index, term: meta::number(database, meta::TERM).map(Term)?, request: 0 };
 
     let mut rows = database.cursor(Bucket::Key.name())?;
     rows.seek_last()?;

@@ -4,6 +4,7 @@ use std::{io, path::PathBuf};
 
 use member::committed::Gap;
 use notation::{os_error, si_size};
+use units::Index;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -46,15 +47,15 @@ pub enum Error {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Lost {
     #[error("the member's log was purged or replaced after entry {0}")]
-    Purged(u64),
+    Purged(Index),
     #[error("the member has received a snapshot in place of the entries after {0}")]
-    Skipped(u64),
+    Skipped(Index),
     #[error(
         "the member's log does not hold entry {0} as it was; the cluster was restored, recovered or emptied"
     )]
-    Diverged(u64),
+    Diverged(Index),
     #[error("the member's log has not reached entry {0}, which is committed; check --data-dir and --wal-dir")]
-    Behind(u64),
+    Behind(Index),
 }
 
 impl From<Gap> for Lost {

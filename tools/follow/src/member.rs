@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use messages::log::EntryId;
 use serde::{Deserialize, Serialize};
 use state::ApplyChecks;
+use units::{Index, MemberId};
 
 use crate::Error;
 
@@ -36,7 +37,7 @@ pub trait Member: Send + Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Witness {
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The start of the process, in milliseconds since 1970. It only identifies the process, so its clock may be wrong.
     pub started_ms: u64,
 }
@@ -45,11 +46,11 @@ pub struct Witness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// All entries up to `commit` were committed before this time.
     pub time: Timestamp,
     /// At least the index of any entry that was committed before the probe began.
-    pub commit: u64,
+    pub commit: Index,
     /// At most the revision at `commit`.
     pub revision: i64,
     /// The index and the term of the last applied entry, if the member applied none during the probe. Otherwise the two

@@ -21,6 +21,7 @@ use messages::log::{EntryId, Survivor};
 use proto::etcdserverpb as pb;
 use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
+use units::{Index, MemberId, Term};
 
 use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained, read_password};
 use peers::Sighting;
@@ -82,7 +83,7 @@ impl Remote {
             return Ok(client);
         }
 
-        let id = self.log.metadata().map(|metadata| metadata.node_id());
+        let id = self.log.metadata().map(|metadata| metadata.member_id());
         let mut reasons =
             vec![id.as_ref().map_or_else(ToString::to_string, |id| format!("the log is of member {id:x}"))];
         let mut answers = 0;
@@ -112,18 +113,20 @@ impl Remote {
     }
 
     /// Returns a client of `endpoint`, and the ID of the member there.
-    async fn connect(&self, endpoint: &str, login: Login) -> Result<(Client, u64), client::Error> {
+    async fn connect(&self, endpoint: &str, login: Login) -> Result<(Client, MemberId), client::Error> {
         let config = Config { login, logger: ctl::SILENT_LOGGER, ..self.session.config_for(endpoint) };
         let call = CallOptions::with_timeout(config.dial_timeout);
         let client = Client::connect(config).await?;
         let status = client.call(&method::STATUS, call, pb::StatusRequest {}).await?;
-        Ok((client, status.header.unwrap_or_default().member_id))
+        Ok((client, MemberId(status.header.unwrap_or_default().member_id)))
     }
 
     async fn status(&self, client: &Client) -> Result<pb::StatusResponse, Error> {
-        let id = self.log.metadata().inspect_err(|_| self.remember(None))?.node_id();
+        let id = self.log.metadata().inspect_err(|_| self.remember(None))?.member_id();
         let reasons = match client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await {
-            Ok(status) if status.header.is_some_and(|header| header.member_id == id) => return Ok(status),
+            Ok(status) if status.header.is_some_and(|header| MemberId(header.member_id) == id) => {
+                return Ok(status);
+            }
             Ok(_) => "another member has its address now".to_owned(),
             Err(error) => explained(&error),
         };
@@ -135,7 +138,7 @@ impl Remote {
     /// Returns the IDs of the other voters, and the peers that share the local member's log.
     ///
     /// A peer counts if its commit index lies between two of the local member's. A copy of a cluster lists the original's URLs.
-    fn find_peers(&self) -> Result<(Vec<u64>, Vec<Sighting>), Error> {
+    fn find_peers(&self) -> Result<(Vec<MemberId>, Vec<Sighting>), Error> {
         let before = self.probe()?;
         let (mut sightings, members) = self.runtime.block_on(async {
             let client = self.client().await?;
@@ -148,8 +151,9 @@ impl Remote {
         let after = self.probe()?;
         sightings.retain(|it| it.witness.cluster_id == after.cluster_id && it.commit <= after.commit);
 
-        let voters = members.iter().filter(|member| !member.is_learner && member.id != after.member_id);
-        Ok((voters.map(|voter| voter.id).collect(), sightings))
+        let voters =
+            members.iter().filter(|member| !member.is_learner && MemberId(member.id) != after.member_id);
+        Ok((voters.map(|voter| MemberId(voter.id)).collect(), sightings))
     }
 
     async fn peer_hash(&self, peer: &Sighting, revision: i64) -> Option<Hash> {
@@ -207,15 +211,15 @@ impl Member for Remote {
 
             let after = self.status(&client).await?;
             let applied = |status: &pb::StatusResponse| EntryId {
-                index: status.raft_applied_index,
-                term: status.raft_term,
+                index: Index(status.raft_applied_index),
+                term: Term(status.raft_term),
             };
             let header = after.header.unwrap_or_default();
             Ok(Probe {
                 cluster_id: header.cluster_id,
-                member_id: header.member_id,
+                member_id: MemberId(header.member_id),
                 time: now(),
-                commit: after.raft_index,
+                commit: Index(after.raft_index),
                 revision,
                 applied: Some(applied(&after)).filter(|after| *after == applied(&before)),
                 apply_checks: self.apply_checks(&client, &after).await,

@@ -9,6 +9,7 @@ use proto::raftpb::{Entry, EntryType};
 use sha2::{Digest as _, Sha256};
 use state::{ApplyChecks, Context, Effect, Options, Reply, State, Unreadable};
 use terminal::Progress;
+use units::Index;
 
 use crate::{CHECKSUM_BYTES, Error, Hash, Scratch};
 
@@ -86,7 +87,7 @@ impl Replica {
         &self.state
     }
 
-    pub fn index(&self) -> u64 {
+    pub fn index(&self) -> Index {
         self.state.consistent_index()
     }
 
@@ -236,7 +237,7 @@ fn load(scratch: &Scratch) -> Result<(Committer, State), state::Error> {
         })?;
 
     // Any `replay_from` but 0 keeps the member rows of etcd 3.5. The limit on learners is the members' own affair.
-    let options = Options { replay_from: 1, learners_max: usize::MAX, ..Options::default() };
+    let options = Options { replay_from: Index(1), learners_max: usize::MAX, ..Options::default() };
     let mut state = State::open_with(committer.reader(), rows, options)?;
     compact(&mut state, &mut committer)?;
     Ok((committer, state))

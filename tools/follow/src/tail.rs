@@ -10,6 +10,7 @@ use std::{path::PathBuf, sync::Arc};
 use disk::Disk;
 use member::committed::{CommittedEntries, Position};
 use proto::{etcdserverpb::Metadata, raftpb::Entry};
+use units::Index;
 use wal::{Followed, Follower, Record};
 
 use crate::{Error, Lost, Probe, held::Held};
@@ -27,19 +28,20 @@ pub struct Log {
 impl Log {
     /// Reads the IDs of the member and its cluster.
     pub fn metadata(&self) -> Result<Metadata, Error> {
-        self.follower(u64::MAX)?;
+        self.follower(Index::MAX)?;
         wal::find_metadata(&*self.disk, &self.dir).ok_or_else(|| self.failed(wal::Error::NoMetadata))
     }
 
     /// Reads to the end of the log.
     pub fn end(&self) -> Result<LogEnd, Error> {
-        let follower = self.follower(u64::MAX)?.ok_or_else(|| self.failed(wal::Error::FileNotFound))?;
-        let mut end = LogEnd { log: self.clone(), follower, metadata: Metadata::default(), commit: 0 };
+        let follower = self.follower(Index::MAX)?.ok_or_else(|| self.failed(wal::Error::FileNotFound))?;
+        let mut end =
+            LogEnd { log: self.clone(), follower, metadata: Metadata::default(), commit: Index::ZERO };
         end.advance()?;
         Ok(end)
     }
 
-    fn follower(&self, index: u64) -> Result<Option<Follower>, Error> {
+    fn follower(&self, index: Index) -> Result<Option<Follower>, Error> {
         Follower::before(&*self.disk, &self.dir, index).map_err(|error| self.failed(error))
     }
 
@@ -58,7 +60,7 @@ pub struct LogEnd {
     log: Log,
     follower: Follower,
     metadata: Metadata,
-    commit: u64,
+    commit: Index,
 }
 
 impl LogEnd {
@@ -73,7 +75,7 @@ impl LogEnd {
             for record in records.drain(..) {
                 match record {
                     Record::Metadata(metadata) => self.metadata = metadata,
-                    Record::State(state) => self.commit = state.commit(),
+                    Record::State(state) => self.commit = state.commit_index(),
                     _ => {}
                 }
             }
@@ -89,7 +91,7 @@ impl LogEnd {
     /// Checks that the member of a later probe writes this log. A directory that was moved aside before a restore has
     /// the same IDs, but is usually ahead.
     pub fn check(&self, probe: &Probe) -> Result<(), Error> {
-        let ids = (self.metadata.cluster_id(), self.metadata.node_id());
+        let ids = (self.metadata.cluster_id(), self.metadata.member_id());
         let is_same = ids == (probe.cluster_id, probe.member_id) && self.commit <= probe.commit;
         if is_same { Ok(()) } else { Err(Error::OtherLog(self.log.dir.clone())) }
     }
@@ -135,7 +137,7 @@ impl Tail {
     }
 
     /// The index of the last entry that is known to be committed.
-    pub fn committed(&self) -> u64 {
+    pub fn committed(&self) -> Index {
         self.entries.committed()
     }
 
@@ -168,12 +170,12 @@ impl Tail {
     }
 
     /// Returns the highest index of the entries that the log has replaced since the last call.
-    pub fn take_overwritten(&mut self) -> Option<u64> {
+    pub fn take_overwritten(&mut self) -> Option<Index> {
         self.entries.take_overwritten()
     }
 
     /// Takes the next committed entry, if it is ready and its index is at most `index_max`.
-    pub fn take(&mut self, index_max: u64) -> Option<Entry> {
+    pub fn take(&mut self, index_max: Index) -> Option<Entry> {
         self.entries.take(index_max)
     }
 

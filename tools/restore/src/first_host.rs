@@ -14,6 +14,7 @@ use follow::Interrupt;
 use messages::log::Survivor;
 use terminal::argument;
 use tokio::runtime::Handle;
+use units::MemberId;
 
 use crate::{
     options::Options,
@@ -115,7 +116,7 @@ fn named(host: &Host, sources: &[Source], name: &str) -> Option<usize> {
 fn check_needed_here(plan: &Plan, options: &Options<'_>) -> Outcome {
     let chosen = plan.chosen();
     let is_own_enough = matches!(chosen.kind, Kind::Own | Kind::Running) && options.chosen_source.is_none();
-    let survivors: Vec<u64> =
+    let survivors: Vec<MemberId> =
         running::in_place(&plan.sources, is_own_enough).map(|it| it.facts.member_id).collect();
     running::check_minority(
         plan.data(),

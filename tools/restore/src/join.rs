@@ -27,6 +27,7 @@ use messages::log::{self, Survivor};
 use proto::etcdserverpb as pb;
 use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
+use units::{MemberId, Term};
 
 use crate::{
     options::Options,
@@ -51,8 +52,9 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
 
     let cluster = Cluster { session, client: Handle::current().block_on(session.client())?, options };
     let (cluster_id, members) = cluster.members()?;
-    let old_ids = host.directory.log_ids();
-    let joined = members.iter().find(|member| old_ids == Some((member.id, cluster_id)));
+    let old_id =
+        host.directory.log_ids().filter(|ids| ids.cluster_id() == cluster_id).map(|ids| ids.member_id());
+    let joined = members.iter().find(|member| old_id == Some(MemberId(member.id)));
     let has_moved = |member: &pb::Member| !host.peer_urls.is_empty() && member.peer_ur_ls != host.peer_urls;
 
     let id = match joined {
@@ -72,9 +74,9 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
         }
         Some(member) => {
             if has_moved(member) {
-                cluster.move_learner(member.id, &host)?;
+                cluster.move_learner(MemberId(member.id), &host)?;
             }
-            member.id
+            MemberId(member.id)
         }
         None => {
             let own = Source::of_host(&host.directory)?;
@@ -97,7 +99,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
     };
 
     write_line(&format!("Start {} now, as usual. Waiting for it, to give it its vote ...", host.label()))?;
-    Handle::current().block_on(cluster.changes(&host).promote_when_ready(id))
+    Handle::current().block_on(cluster.changes(&host).promote_when_ready(id.0))
 }
 
 /// Only a learner that has never run can be given new data. Any other member would forget what it has acknowledged.
@@ -115,7 +117,7 @@ fn check_peer_urls_free(host: &Host, members: &[pb::Member]) -> Outcome {
 }
 
 fn check_not_corrupt(facts: &Survivor) -> Outcome {
-    if facts.suspects.iter().all(|id| *id != 0 && facts.peer(*id).is_none()) {
+    if facts.suspects.iter().all(|id| *id != MemberId::NONE && facts.peer(*id).is_none()) {
         return Ok(());
     }
     Err(refused(
@@ -149,8 +151,8 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    fn move_learner(&self, id: u64, host: &Host) -> Outcome {
-        let request = pb::MemberUpdateRequest { id, peer_ur_ls: host.peer_urls.clone() };
+    fn move_learner(&self, id: MemberId, host: &Host) -> Outcome {
+        let request = pb::MemberUpdateRequest { id: id.0, peer_ur_ls: host.peer_urls.clone() };
         let call = self.client.call(&method::MEMBER_UPDATE, self.session.call(), request);
         Handle::current().block_on(call).map(drop).map_err(refused)
     }
@@ -205,7 +207,7 @@ impl Cluster<'_> {
     }
 
     /// Adds the learner, and writes its data. Returns its ID.
-    fn add_and_seed(&self, host: &Host, cluster_id: u64) -> Result<u64, Failure> {
+    fn add_and_seed(&self, host: &Host, cluster_id: u64) -> Result<MemberId, Failure> {
         let id = self.add_learner(host)?;
         let unfinished = |_: &Failure| {
             complain!("The learner {id:x} stays in the cluster. Run this command again to go on.")
@@ -222,14 +224,14 @@ impl Cluster<'_> {
     }
 
     /// A cluster takes one learner at a time, so hosts that join together wait for each other.
-    fn add_learner(&self, host: &Host) -> Result<u64, Failure> {
+    fn add_learner(&self, host: &Host) -> Result<MemberId, Failure> {
         let mut awaited = None;
         let mut refusal = None;
         loop {
             let (_, members) = self.members()?;
             check_peer_urls_free(host, &members)?;
             if let Some(own) = members.iter().find(|member| member.peer_ur_ls == host.peer_urls) {
-                return Ok(own.id);
+                return Ok(MemberId(own.id));
             }
 
             match (members.iter().find(|member| member.is_learner), refusal.take()) {
@@ -257,7 +259,9 @@ impl Cluster<'_> {
         let mut source = stored::file(&copy.path().display().to_string(), &dir)?;
 
         match source.data.take() {
-            Some(data) if data.facts.last.term > 0 => check_not_corrupt(&data.facts).map(|()| (data, source)),
+            Some(data) if data.facts.last.term > Term::ZERO => {
+                check_not_corrupt(&data.facts).map(|()| (data, source))
+            }
             Some(_) => {
                 Err(refused("a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/members.md)"))
             }

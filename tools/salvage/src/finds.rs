@@ -7,6 +7,7 @@ use bolt::loose::{BucketRoot, BucketValue, Page, Pages};
 use bytes::Bytes;
 use mvcc::KeyValueRef;
 use terminal::Progress;
+use units::Index;
 
 /// A deeper tree of etcd would fit on no disk, so the pages form a loop.
 pub const DEPTH_MAX: usize = 12;
@@ -29,7 +30,7 @@ pub struct Root {
     page: Page,
     /// True if it is the very page for which the meta page was written.
     is_of_meta: bool,
-    index: u64,
+    index: Index,
     pub compactions: Compactions,
 }
 
@@ -102,7 +103,7 @@ impl Root {
             id,
             page: page.clone(),
             is_of_meta: pages.meta.is_some_and(is_of_meta),
-            index: u64::from_be_bytes(get(&rows, meta::CONSISTENT_INDEX)?[..].try_into().ok()?),
+            index: Index(u64::from_be_bytes(get(&rows, meta::CONSISTENT_INDEX)?[..].try_into().ok()?)),
             compactions: Compactions {
                 scheduled: mark(meta::SCHEDULED_COMPACT),
                 finished: mark(meta::FINISHED_COMPACT),

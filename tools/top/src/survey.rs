@@ -29,8 +29,10 @@ pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load
         }
     }
 
-    let missing: Vec<&Member> =
-        members.iter().filter(|member| reports.iter().all(|report| report.member_id != member.id)).collect();
+    let missing: Vec<&Member> = members
+        .iter()
+        .filter(|member| reports.iter().all(|report| report.member_id.0 != member.id))
+        .collect();
     let answers = join_all(missing.iter().map(|member| fetch_member(client, config, member, call()))).await;
 
     // The members explain more than the endpoints, unless none has answered.
@@ -48,7 +50,10 @@ pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load
         }
     }
 
-    Load::sum(reports.into_iter().map(|report| (label(&members, report.member_id), report)).collect(), unseen)
+    Load::sum(
+        reports.into_iter().map(|report| (label(&members, report.member_id.0), report)).collect(),
+        unseen,
+    )
 }
 
 fn label(members: &[Member], id: u64) -> String {
@@ -69,7 +74,7 @@ async fn fetch_member(
             fetch(client, url, call).await
         };
         match answer.await {
-            Ok(report) if report.member_id == member.id => return Ok(report),
+            Ok(report) if report.member_id.0 == member.id => return Ok(report),
             Ok(_) => reason = format!("{url} leads to another member; add this one to --endpoints"),
             Err(error) => reason = error,
         }

@@ -121,6 +121,7 @@ fn distance(from: i64, to: i64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use units::Index;
 
     const END: u64 = 60;
 
@@ -209,9 +210,9 @@ mod tests {
             difference: Some(crate::verdict::Difference {
                 what: "w".into(),
                 revision: 9,
-                entry: Some(11),
+                entry: Some(Index(11)),
                 kind: Some("put"),
-                since_entry: Some(10),
+                since_entry: Some(Index(10)),
             }),
         };
 

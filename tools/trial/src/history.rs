@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use follow::Kind;
+use units::Index;
 
 /// Limits the memory to about 50 MB on a cluster that never compacts.
 const REVISIONS_MAX: usize = 2_000_000;
@@ -16,12 +17,12 @@ pub struct History {
 /// A snapshot's revision has the snapshot's index, and no kind.
 #[derive(Clone, Copy)]
 struct Maker {
-    index: u64,
+    index: Index,
     kind: Option<Kind>,
 }
 
 impl History {
-    pub fn new(revision: i64, index: u64) -> History {
+    pub fn new(revision: i64, index: Index) -> History {
         History { first_revision: revision, makers: [Maker { index, kind: None }].into() }
     }
 
@@ -30,7 +31,7 @@ impl History {
     }
 
     /// Notes an applied entry, and the revision after it.
-    pub fn record(&mut self, index: u64, kind: Kind, revision: i64) {
+    pub fn record(&mut self, index: Index, kind: Kind, revision: i64) {
         if revision == self.first_revision + self.makers.len() as i64 {
             self.makers.push_back(Maker { index, kind: Some(kind) });
             self.forget_before(revision - REVISIONS_MAX as i64);
@@ -44,12 +45,12 @@ impl History {
     }
 
     /// Returns the entry that made `revision`.
-    pub fn maker(&self, revision: i64) -> Option<(u64, Kind)> {
+    pub fn maker(&self, revision: i64) -> Option<(Index, Kind)> {
         self.at(revision).and_then(|maker| Some((maker.index, maker.kind?)))
     }
 
     /// Returns the index of the first entry after the one that made `revision`.
-    pub fn entry_after(&self, revision: i64) -> Option<u64> {
+    pub fn entry_after(&self, revision: i64) -> Option<Index> {
         self.at(revision).map(|maker| maker.index + 1)
     }
 
@@ -60,25 +61,25 @@ impl History {
 
 #[cfg(test)]
 mod tests {
-    use super::History;
+    use super::*;
 
     #[test]
     fn a_revision_leads_to_its_entry_until_it_is_compacted() {
-        let mut history = History::new(10, 50);
+        let mut history = History::new(10, Index(50));
         for (index, kind, revision) in
             [(51, "LeaseGrant", 10), (52, "Put", 11), (53, "Txn", 11), (54, "Txn", 12)]
         {
-            history.record(index, kind, revision);
+            history.record(Index(index), kind, revision);
         }
         assert_eq!(
             [10, 11, 12, 13].map(|at| history.maker(at)),
-            [None, Some((52, "Put")), Some((54, "Txn")), None]
+            [None, Some((Index(52), "Put")), Some((Index(54), "Txn")), None]
         );
-        assert_eq!([9, 10, 11].map(|at| history.entry_after(at)), [None, Some(51), Some(53)]);
+        assert_eq!([9, 10, 11].map(|at| history.entry_after(at)), [None, Some(Index(51)), Some(Index(53))]);
         history.forget_before(12);
         assert_eq!(
             (history.first_revision(), history.maker(11), history.maker(12)),
-            (12, None, Some((54, "Txn")))
+            (12, None, Some((Index(54), "Txn")))
         );
     }
 }

@@ -94,7 +94,7 @@ impl Trial {
                 match self.replica.apply(&entry, probe.apply_checks) {
                     Ok(kind) => {
                         verdict.on_entry(kind, self.replica.revision() > before);
-                        self.history.record(entry.index(), kind, self.replica.revision());
+                        self.history.record(entry.raft_index(), kind, self.replica.revision());
                     }
                     Err(Error::Unapplied(source)) => {
                         let revision = self.replica.revision() + 1;
@@ -102,7 +102,7 @@ impl Trial {
                         verdict.difference = Some(Difference {
                             what,
                             revision,
-                            entry: Some(entry.index()),
+                            entry: Some(entry.raft_index()),
                             kind: None,
                             since_entry: None,
                         });

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use follow::Kind;
 use serde::Serialize;
+use units::Index;
 
 use crate::coverage::Coverage;
 
@@ -34,10 +35,10 @@ pub struct Difference {
     /// The first revision that is known to differ.
     pub revision: i64,
     /// The entry that made this revision in Quorate, and its kind.
-    pub entry: Option<u64>,
+    pub entry: Option<Index>,
     pub kind: Option<Kind>,
     /// The first entry after the last equal revision; `None` if no revision was found to be equal.
-    pub since_entry: Option<u64>,
+    pub since_entry: Option<Index>,
 }
 
 impl Verdict {

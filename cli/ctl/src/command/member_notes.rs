@@ -55,6 +55,7 @@ mod tests {
     use super::*;
     use crate::print::Printable;
     use proto::etcdserverpb as pb;
+    use units::MemberId;
 
     #[test]
     fn only_notes_that_apply_change_the_table() {
@@ -68,9 +69,9 @@ mod tests {
             is_replaceable: false,
         };
         let mut table = plain.clone();
-        annotate(&mut table, &[note(Some(12))]);
+        annotate(&mut table, &[note(Some(MemberId(12)))]);
         assert_eq!(table, plain);
-        annotate(&mut table, &[note(None), note(Some(11))]);
+        annotate(&mut table, &[note(None), note(Some(MemberId(11)))]);
         let rows: Vec<_> = table.rows.iter().map(|row| row.join("|")).collect();
         assert_eq!(rows, ["a|unstarted||||false|", "b|unstarted||||false|text", "|waiting|x y|url|||text"]);
     }

@@ -81,7 +81,7 @@ fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option
         }
     };
 
-    let needed = voters.len() / 2 + 1;
+    let needed = units::quorum(voters.len());
     let left = alive_of(&voters);
     (left < needed && voters.len() > 1).then(|| {
         format!(

@@ -7,11 +7,12 @@ use std::cmp::Reverse;
 
 use member::restart::recover::{Fate, Likeness, RecoveryPoint, Remains};
 use messages::log::EntryId;
+use units::{Index, MemberId, Term};
 
 use super::source::{Candidate, Data, Kind, Source, candidates};
 
 /// The last entry of the point with which a point-in-time restore gives up all later entries of the old cluster.
-pub(super) const ANY_END: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
+pub(super) const ANY_END: EntryId = EntryId { term: Term::MAX, index: Index::MAX };
 
 /// Why the operator must name a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,10 +109,11 @@ pub fn newest(sources: &[Source], among: Among) -> Result<usize, ChoiceError> {
 pub fn is_suspect(Data { facts, .. }: &Data, sources: &[Source]) -> bool {
     match facts.member_id {
         // A database file does not record its member's ID, so any alarm may apply to it.
-        0 => !facts.suspects.is_empty(),
+        MemberId::NONE => !facts.suspects.is_empty(),
         // An alarm for the ID 0 applies to all members.
         id => {
-            facts.suspects.contains(&0) || candidates(sources).any(|it| it.data.facts.suspects.contains(&id))
+            facts.suspects.contains(&MemberId::NONE)
+                || candidates(sources).any(|it| it.data.facts.suspects.contains(&id))
         }
     }
 }
@@ -199,7 +201,7 @@ pub(super) fn is_same_cluster(end: &RecoveryPoint, later: &RecoveryPoint) -> boo
     let ids_agree = end.cluster_id == 0 || later.cluster_id == 0 || end.cluster_id == later.cluster_id;
     // All members may have been replaced since a snapshot was saved.
     let has_removed_member =
-        end.member_id == 0 && end.member_ids.iter().any(|id| later.removed_ids.contains(id));
+        end.member_id == MemberId::NONE && end.member_ids.iter().any(|id| later.removed_ids.contains(id));
     ids_agree && (later.knows(&end.member_ids) || has_removed_member)
 }
 
@@ -209,7 +211,7 @@ fn is_in_log_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
     // A database of etcd 3.4 has no term.
     is_same_cluster(end, later)
         && index <= later.last.index
-        && (term <= later.last.term || later.last.term == 0)
+        && (term <= later.last.term || later.last.term == Term::ZERO)
 }
 
 /// Returns `None` unless `newer` holds the history of `older`.

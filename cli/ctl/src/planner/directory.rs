@@ -3,6 +3,7 @@
 use disk::{Disk, RealDisk, error::failed};
 use member::restart::Layout;
 use member::restart::recover::{self, Error, Prepared, Recovered};
+use proto::etcdserverpb::Metadata;
 use std::os::unix::fs::{MetadataExt, chown, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -44,8 +45,8 @@ impl Directory {
 
     /// The IDs of the member and of its cluster, if the WAL's metadata can be read.
     #[must_use]
-    pub fn log_ids(&self) -> Option<(u64, u64)> {
-        wal::find_metadata(&RealDisk, &self.layout().wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()))
+    pub fn log_ids(&self) -> Option<Metadata> {
+        wal::find_metadata(&RealDisk, &self.layout().wal_dir)
     }
 
     /// The file whose owner gets the new data: the old database, or else the data directory. If root has just made or

@@ -42,7 +42,7 @@ impl Host {
     /// Completes the settings from the old member that has this host's name, URLs, data or host name.
     pub fn identify(&mut self, members: &[Peer]) -> Outcome {
         let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let old_id = self.directory.log_ids().map(|(member_id, _)| member_id);
+        let old_id = self.directory.log_ids().map(|ids| ids.member_id());
         let old = if self.name.is_empty() {
             let by_urls =
                 members.iter().find(|peer| !self.peer_urls.is_empty() && peer.peer_urls == self.peer_urls);

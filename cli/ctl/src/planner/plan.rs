@@ -4,6 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use cobra::exit::Failure;
 use member::restart::recover::{self, Fate, Founder, Origin, Recovered, RecoveryPoint};
+use units::MemberId;
 
 use super::{
     Host,
@@ -69,8 +70,13 @@ impl Plan {
         if self.is_copy {
             // The original must not take a copy for its successor, so the point has no IDs. It serves only a later
             // command that corrects this one.
-            let point =
-                RecoveryPoint { cluster_id: 0, member_id: 0, member_ids: Vec::new(), revision, ..point };
+            let point = RecoveryPoint {
+                cluster_id: 0,
+                member_id: MemberId::NONE,
+                member_ids: Vec::new(),
+                revision,
+                ..point
+            };
             return Origin { point, ..Origin::default() };
         }
 
@@ -164,11 +170,16 @@ mod tests {
     use super::*;
     use crate::planner::report;
     use messages::log::{EntryId, Peer, Survivor};
+    use units::{Index, Term};
 
     fn source(cluster_id: u64, revision: i64) -> Source {
-        let members =
-            vec![Peer { id: cluster_id, name: String::new(), peer_urls: Vec::new(), is_voter: true }];
-        let last = EntryId { term: 2, index: revision.unsigned_abs() };
+        let members = vec![Peer {
+            id: MemberId(cluster_id),
+            name: String::new(),
+            peer_urls: Vec::new(),
+            is_voter: true,
+        }];
+        let last = EntryId { term: Term(2), index: Index(revision.unsigned_abs()) };
         Source::running(
             "source",
             Survivor { cluster_id, last, commit: last.index, revision, members, ..Survivor::default() },
@@ -204,7 +215,7 @@ mod tests {
         assert!(report::losses(&plan).is_empty());
 
         let members = &mut plan.sources[0].data.as_mut().unwrap().facts.members;
-        members.push(Peer { id: 2, ..members[0].clone() });
+        members.push(Peer { id: MemberId(2), ..members[0].clone() });
         assert!(report::losses(&plan).concat().contains("volume snapshot"));
     }
 

@@ -16,6 +16,7 @@ use member::restart::recover::EMPTY_HOST;
 use messages::log::{self, EntryId, Peer, Survivor};
 use terminal::name;
 use tokio::task::JoinSet;
+use units::{Index, MemberId, Term};
 
 use super::{
     refused,
@@ -27,7 +28,7 @@ const STOP_AND_COMPARE: &str = "Stop that member, and run this command again. If
 
 /// A peer URL of member `id` that accepts connections.
 pub struct Listener {
-    pub id: u64,
+    pub id: MemberId,
     pub url: String,
     pub occupant: Occupant,
 }
@@ -58,11 +59,11 @@ pub async fn listeners(session: &Session, members: &[Peer]) -> Vec<Listener> {
 
 /// Like [`listeners`], for URLs of unknown members. Returns the first.
 pub async fn find_occupied(session: &Session, peer_urls: Vec<String>) -> Option<String> {
-    let unknown = Peer { id: 0, name: String::new(), peer_urls, is_voter: false };
+    let unknown = Peer { id: MemberId::NONE, name: String::new(), peer_urls, is_voter: false };
     listeners(session, &[unknown]).await.into_iter().next().map(|it| it.url)
 }
 
-async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
+async fn listener(session: Session, id: MemberId, url: String) -> Option<Listener> {
     // A zero timeout would make every member look dead.
     let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
     if tokio::time::timeout(timeout, probe::is_listening(&url)).await != Ok(true) {
@@ -76,7 +77,7 @@ async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
 
     let members: Vec<serde_json::Value> =
         page.and_then(|page| serde_json::from_str(&page.body).ok()).unwrap_or_default();
-    let occupant = if members.iter().any(|member| member["id"] == id) {
+    let occupant = if members.iter().any(|member| member["id"] == id.0) {
         Occupant::Member
     } else if members.is_empty() {
         Occupant::Unidentified
@@ -132,7 +133,7 @@ const COPY: &str = "For a rehearsal or a copy, leave the cluster running:\n  \
 
 /// True if the survivor is a voter with a leader. A learner never campaigns, so it remembers a dead leader.
 pub fn has_leader(survivor: &Survivor) -> bool {
-    survivor.leader != 0 && survivor.peer(survivor.member_id).is_some_and(|own| own.is_voter)
+    survivor.leader != MemberId::NONE && survivor.peer(survivor.member_id).is_some_and(|own| own.is_voter)
 }
 
 fn running_members(sources: &[Source]) -> impl Iterator<Item = &Peer> {
@@ -260,7 +261,7 @@ pub fn in_place(sources: &[Source], is_own_enough: bool) -> impl Iterator<Item =
 }
 
 /// Fails if the members with the IDs `survivors` are a majority of `cluster`.
-pub fn check_minority(cluster: &Data, survivors: &[u64], advice: &str) -> Outcome {
+pub fn check_minority(cluster: &Data, survivors: &[MemberId], advice: &str) -> Outcome {
     let count = cluster.voters().filter(|peer| survivors.contains(&peer.id)).count();
     let voters = cluster.voters().count();
     if 2 * count <= voters {
@@ -278,7 +279,7 @@ pub fn parse_survivors(values: &[String]) -> Result<Vec<(&str, EntryId)>, Failur
     fn parse(text: &str) -> Option<(&str, EntryId)> {
         let (name, last) = text.rsplit_once('=')?;
         let (term, index) = last.split_once(':')?;
-        Some((name, EntryId { term: term.parse().ok()?, index: index.parse().ok()? }))
+        Some((name, EntryId { term: Term(term.parse().ok()?), index: Index(index.parse().ok()?) }))
     }
 
     let invalid =

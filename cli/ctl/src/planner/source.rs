@@ -10,6 +10,7 @@ use member::restart::{
 };
 use messages::log::{EntryId, Peer, Survivor};
 use terminal::{argument, line};
+use units::{Index, MemberId};
 
 use super::{Directory, refused};
 
@@ -60,7 +61,7 @@ pub struct Damage {
     /// The cause and the remedy, escaped.
     pub text: String,
     /// The index of the last entry that the source should have, if that is known.
-    pub end: Option<u64>,
+    pub end: Option<Index>,
 }
 
 /// The facts that only a continuous backup has. A file has no reliable age, since it may have been downloaded.
@@ -131,7 +132,7 @@ impl Data {
 
     /// False for a backup, and for a database without its log.
     pub fn is_member(&self) -> bool {
-        self.facts.member_id != 0
+        self.facts.member_id != MemberId::NONE
     }
 
     /// True for the result of a restore that has got neither a write nor a second voter.
@@ -238,7 +239,7 @@ impl Source {
 
         if let Some(Data { facts, is_from_etcdutl, .. }) = &mut source.data {
             let snapshots = wal::Wal::valid_snapshots(&RealDisk, &layout.wal_dir).unwrap_or_default();
-            *is_from_etcdutl = snapshots.iter().any(|snapshot| snapshot.term() == EntryId::FIRST.term);
+            *is_from_etcdutl = snapshots.iter().any(|snapshot| snapshot.raft_term() == EntryId::FIRST.term);
 
             facts.data_dir = Some(directory.data.clone());
             facts.wal_dir.clone_from(&directory.wal);
@@ -254,11 +255,11 @@ fn database_alone(directory: &Directory) -> Result<Data, recover::Error> {
     let mut remains = recover::read_file(&RealDisk, &directory.layout().backend())?;
 
     // The log may be that of another cluster.
-    if let Some((member_id, cluster_id)) = directory.log_ids()
-        && remains.survivor.peer(member_id).is_some()
+    if let Some(ids) = directory.log_ids()
+        && remains.survivor.peer(ids.member_id()).is_some()
     {
-        remains.survivor.member_id = member_id;
-        remains.survivor.cluster_id = cluster_id;
+        remains.survivor.member_id = ids.member_id();
+        remains.survivor.cluster_id = ids.cluster_id();
     }
     Data::of_files(remains)
 }

@@ -11,6 +11,7 @@ use member::restart::{self, InitialMember, Layout, NewCluster, Opened};
 use proto::Message as _;
 use proto::mvccpb::KeyValue;
 use sha2::{Digest, Sha256};
+use units::Index;
 
 use super::*;
 
@@ -80,7 +81,10 @@ fn assert_restored(opened: &Opened, revision: i64) {
     let names: Vec<&str> = opened.state.members().iter().map(|m| m.attributes.name.as_str()).collect();
     assert_eq!(names.len(), 3);
     assert_eq!(opened.state.revision(), revision);
-    assert_eq!((opened.state.consistent_index(), opened.log.index, opened.log.entries.len()), (3, 3, 0));
+    assert_eq!(
+        (opened.state.consistent_index(), opened.log.index, opened.log.entries.len()),
+        (Index(3), Index(3), 0)
+    );
     let this = opened.state.members().get(opened.member_id).unwrap();
     assert_eq!(this.attributes.name, "b");
 }

@@ -10,6 +10,7 @@ use call::{HttpRequest, Metadata, Origin};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use state::auth::{Auth, Caller, Refusal};
 use std::sync::Arc;
+use units::Time;
 
 /// A call's proof of identity, if it has one. Boxed to keep waiting calls small while authentication is off.
 #[derive(Clone, Debug, Default)]
@@ -44,7 +45,7 @@ impl Credentials {
     }
 
     /// Returns the anonymous caller if there is no proof or authentication is off. Only an invalid token is an error.
-    pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now_ms: u64) -> Result<Caller, Refusal> {
+    pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now_ms: Time) -> Result<Caller, Refusal> {
         if !auth.is_enabled() {
             return Ok(Caller::default());
         }

@@ -7,6 +7,7 @@
 use crate::waits::Ticket;
 use call::{Budget, CallId, Charge, Event, Metadata};
 use std::collections::{BTreeMap, BTreeSet};
+use units::{Index, Time};
 
 /// Maximum number of events queued for one deferred call; the call fails if more arrive. A client may send all its
 /// watches or renewals as soon as it has opened a stream.
@@ -19,7 +20,7 @@ const FIRST_CALL: CallId = CallId { connection: 0, stream: 0 };
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Awaited {
     /// The entry with this index, which is the login that issued a simple token, must be applied.
-    Login(u64),
+    Login(Index),
     /// The job with this ticket must verify a signed token.
     Verification(Ticket),
 }
@@ -27,7 +28,7 @@ pub enum Awaited {
 #[derive(Debug)]
 struct DeferredCall {
     awaited: Awaited,
-    until_ms: u64,
+    until_ms: Time,
     events: Vec<Event>,
 }
 
@@ -35,7 +36,7 @@ struct DeferredCall {
 pub struct DeferredCalls {
     calls: BTreeMap<CallId, DeferredCall>,
     by_awaited: BTreeSet<(Awaited, CallId)>,
-    by_time: BTreeSet<(u64, CallId)>,
+    by_time: BTreeSet<(Time, CallId)>,
     /// The memory of all queued events.
     charge: Option<Charge>,
     has_more: bool,
@@ -63,7 +64,7 @@ impl DeferredCalls {
         &mut self,
         id: CallId,
         awaited: Awaited,
-        until_ms: u64,
+        until_ms: Time,
         event: Event,
         budget: &Budget,
     ) -> Intercepted {
@@ -116,7 +117,7 @@ impl DeferredCalls {
     }
 
     /// Removes a slice of the calls whose wait has ended, and returns their queued events.
-    pub fn release(&mut self, applied: u64, now_ms: u64) -> Vec<Event> {
+    pub fn release(&mut self, applied: Index, now_ms: Time) -> Vec<Event> {
         let mut events = Vec::new();
         while !self.is_empty() && events.len() < EVENTS_PER_SLICE {
             // Every `Login` sorts before every `Verification`, so this selects only applied logins.
@@ -150,7 +151,7 @@ impl DeferredCall {
         &mut self,
         id: CallId,
         expires: impl Fn(&Metadata) -> bool,
-        by_time: &mut BTreeSet<(u64, CallId)>,
+        by_time: &mut BTreeSet<(Time, CallId)>,
     ) {
         let (Event::Call { metadata, .. } | Event::Open { metadata, .. }) = &self.events[0] else { return };
         if !expires(metadata) {
@@ -159,8 +160,8 @@ impl DeferredCall {
 
         // The time 0 has always passed, so `DeferredCalls::release` takes the call.
         by_time.remove(&(self.until_ms, id));
-        self.until_ms = 0;
-        by_time.insert((0, id));
+        self.until_ms = Time::ZERO;
+        by_time.insert((Time::ZERO, id));
     }
 }
 
@@ -189,7 +190,7 @@ mod tests {
 
     fn defer(deferred: &mut DeferredCalls, stream: u32, awaited: Awaited, budget: &Budget) {
         let open = Event::Open { id: id(stream), method: 0, metadata: Metadata::default() };
-        let queued = deferred.defer(id(stream), awaited, 100, open, budget);
+        let queued = deferred.defer(id(stream), awaited, Time(100), open, budget);
         assert!(matches!(queued, Intercepted::Queued));
     }
 
@@ -198,12 +199,15 @@ mod tests {
         let message = |stream| Event::Message { id: id(stream), body: "x".into() };
         let mut deferred = DeferredCalls::default();
         let budget = &Budget::new(1 << 30);
-        defer(&mut deferred, 1, Awaited::Login(7), budget);
-        defer(&mut deferred, 2, Awaited::Login(9), budget);
+        defer(&mut deferred, 1, Awaited::Login(Index(7)), budget);
+        defer(&mut deferred, 2, Awaited::Login(Index(9)), budget);
         assert!(matches!(deferred.intercept(message(1), budget), Intercepted::Queued));
         assert!(matches!(deferred.intercept(message(3), budget), Intercepted::NotDeferred(_)));
-        assert!(deferred.release(6, 99).is_empty());
-        assert!(matches!(deferred.release(7, 0)[..], [Event::Open { .. }, Event::Message { .. }]));
+        assert!(deferred.release(Index(6), Time(99)).is_empty());
+        assert!(matches!(
+            deferred.release(Index(7), Time::ZERO)[..],
+            [Event::Open { .. }, Event::Message { .. }]
+        ));
         assert!(
             matches!(deferred.intercept(message(1), budget), Intercepted::NotDeferred(_)),
             "it waits no more"
@@ -212,8 +216,8 @@ mod tests {
             assert!(matches!(deferred.intercept(message(2), budget), Intercepted::Queued));
         }
         assert!(matches!(deferred.intercept(message(2), budget), Intercepted::Overflow(_)));
-        defer(&mut deferred, 4, Awaited::Login(9), budget);
-        assert_eq!(deferred.release(0, 100).len(), 1, "its time is up");
+        defer(&mut deferred, 4, Awaited::Login(Index(9)), budget);
+        assert_eq!(deferred.release(Index::ZERO, Time(100)).len(), 1, "its time is up");
         assert!(deferred.is_empty());
         assert_eq!(budget.used(), 0);
     }
@@ -225,10 +229,10 @@ mod tests {
         for stream in 0..3 * (EVENTS_PER_SLICE as u32 + 1) {
             defer(&mut deferred, stream, Awaited::Verification(u64::from(stream % 3)), budget);
         }
-        assert!(deferred.release(u64::MAX, 1).is_empty());
+        assert!(deferred.release(Index::MAX, Time(1)).is_empty());
         deferred.end_wait(Awaited::Verification(1), |_| true);
         for (count, has_more) in [(EVENTS_PER_SLICE, true), (1, false)] {
-            let events = deferred.release(0, 1);
+            let events = deferred.release(Index::ZERO, Time(1));
             assert!(events.iter().all(|event| matches!(event, Event::Open { id, .. } if id.stream % 3 == 1)));
             assert_eq!((events.len(), deferred.has_more()), (count, has_more));
         }
@@ -242,7 +246,10 @@ mod tests {
         let is_queued = [1, 2, 3].map(|stream| {
             let call =
                 Event::Call { id: id(stream), method: 0, metadata: Metadata::default(), body: body.clone() };
-            matches!(deferred.defer(id(stream), Awaited::Login(7), 100, call, budget), Intercepted::Queued)
+            matches!(
+                deferred.defer(id(stream), Awaited::Login(Index(7)), Time(100), call, budget),
+                Intercepted::Queued
+            )
         });
         assert_eq!(is_queued, [true, true, false]);
         assert!(budget.used() > 8 << 20);
@@ -261,9 +268,18 @@ mod tests {
         for (stream, headers) in [(1, vec![("hasleader".into(), "true".into())]), (2, Vec::new())] {
             let id = id(stream);
             let metadata = Metadata { headers: headers.into(), ..Metadata::default() };
-            deferred.defer(id, Awaited::Login(7), 100, Event::Open { id, method: 0, metadata }, budget);
+            deferred.defer(
+                id,
+                Awaited::Login(Index(7)),
+                Time(100),
+                Event::Open { id, method: 0, metadata },
+                budget,
+            );
         }
         deferred.expire_if(crate::metadata::requires_leader);
-        assert!(matches!(deferred.release(0, 1)[..], [Event::Open { id: CallId { stream: 1, .. }, .. }]));
+        assert!(matches!(
+            deferred.release(Index::ZERO, Time(1))[..],
+            [Event::Open { id: CallId { stream: 1, .. }, .. }]
+        ));
     }
 }

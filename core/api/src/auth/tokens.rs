@@ -20,6 +20,7 @@ use std::{
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
+use units::{Index, Time};
 
 /// Maximum number of simple tokens that one tick examines for expiry, about a millisecond of work.
 const EXAMINED_PER_TICK: usize = 2048;
@@ -53,8 +54,8 @@ struct LoggedIn {
 }
 
 impl Login {
-    fn until_ms(&self) -> u64 {
-        self.until_ms.load(Relaxed)
+    fn until_ms(&self) -> Time {
+        Time(self.until_ms.load(Relaxed))
     }
 }
 
@@ -74,7 +75,7 @@ pub struct Tokens {
     /// The simple tokens. Members draw them at random, so clients cannot cause collisions.
     logins: FxHashMap<Arc<str>, Arc<Login>>,
     /// One item for each simple token, with a time at or before its expiry.
-    expiries: BinaryHeap<Reverse<(u64, Arc<str>)>>,
+    expiries: BinaryHeap<Reverse<(Time, Arc<str>)>>,
     /// The users that have logged in since their last logout.
     users: BTreeMap<Arc<str>, Arc<LoggedIn>>,
     /// `None` unless tokens are signed.
@@ -106,16 +107,16 @@ impl Tokens {
     }
 
     /// Updates the simple tokens after an applied entry.
-    pub fn observe(&mut self, event: Event, now_ms: u64) {
+    pub fn observe(&mut self, event: Event, now_ms: Time) {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
                 let token = Arc::<str>::from(token);
-                let until_ms = now_ms + ttl_ms;
+                let until_ms = now_ms + *ttl_ms;
                 let user = self
                     .users
                     .entry(user.into())
                     .or_insert_with_key(|name| Arc::new(LoggedIn { name: name.clone() }));
-                let login = Login { user: Arc::downgrade(user), until_ms: until_ms.into() };
+                let login = Login { user: Arc::downgrade(user), until_ms: until_ms.0.into() };
 
                 self.logins.insert(token.clone(), Arc::new(login));
                 self.expiries.push(Reverse((until_ms, token)));
@@ -128,14 +129,14 @@ impl Tokens {
     }
 
     /// Returns the log index that must be applied before an unknown simple token can be refused.
-    pub fn required_index(&self, token: &str, cluster: Option<Version>) -> Option<u64> {
+    pub fn required_index(&self, token: &str, cluster: Option<Version>) -> Option<Index> {
         if !matches!(self.kind, Kind::Simple { .. }) {
             return None;
         }
 
         // The number is the index of the login in etcd 3.4, and may be that of the entry before it in later releases.
         let (_, number) = split(token)?;
-        number.checked_add(u64::from(cluster != Some(V3_4)))
+        number.checked_add(u64::from(cluster != Some(V3_4))).map(Index)
     }
 
     /// Finds a simple token. Its number is the index of its login up to etcd 3.5.2, and that of the entry before in later
@@ -165,7 +166,7 @@ impl Tokens {
     }
 
     /// Returns the user of a valid token. `revision` is the current auth revision.
-    pub fn owner(&mut self, token: &str, revision: u64, now_ms: u64) -> Option<Caller> {
+    pub fn owner(&mut self, token: &str, revision: u64, now_ms: Time) -> Option<Caller> {
         let session = match &mut self.signed {
             Some(signed) => Session::Signed(signed.verify_now(token)?),
             None => self.session(token)?,
@@ -174,29 +175,29 @@ impl Tokens {
     }
 
     /// Returns the user of a session that is valid at this time. `revision` is the current auth revision.
-    pub fn holder(&self, session: &Session, revision: u64, now_ms: u64) -> Option<Caller> {
+    pub fn holder(&self, session: &Session, revision: u64, now_ms: Time) -> Option<Caller> {
         match (session, &self.kind) {
             (Session::Simple(login), Kind::Simple { ttl_ms }) if now_ms <= login.until_ms() => {
                 let name = String::from(&*login.user.upgrade()?.name);
-                login.until_ms.store(now_ms + ttl_ms, Relaxed);
+                login.until_ms.store(now_ms.0 + ttl_ms, Relaxed);
                 Some(Caller { name, revision })
             }
             (Session::Simple(_), _) => None,
             (Session::Signed(claims), _) => {
-                let unix_s = (self.unix_origin_ms + now_ms) / 1000;
+                let unix_s = (self.unix_origin_ms + now_ms.0) / 1000;
                 claims.valid_s.contains(&unix_s).then(|| claims.caller.clone())
             }
         }
     }
 
-    pub fn tick(&mut self, now_ms: u64) {
+    pub fn tick(&mut self, now_ms: Time) {
         self.remove_expired(EXAMINED_PER_TICK, now_ms);
         if let Some(signed) = &mut self.signed {
             signed.tick();
         }
     }
 
-    fn remove_expired(&mut self, examined_max: usize, now_ms: u64) {
+    fn remove_expired(&mut self, examined_max: usize, now_ms: Time) {
         for _ in 0..examined_max {
             let Some(mut first) = self.expiries.peek_mut() else { return };
             let Reverse((at_ms, token)) = &*first;
@@ -234,59 +235,59 @@ mod tests {
         Tokens::new(kind, 0, &Budget::new(1 << 20))
     }
 
-    fn log_in(tokens: &mut Tokens, user: &str, token: &str, now_ms: u64) {
+    fn log_in(tokens: &mut Tokens, user: &str, token: &str, now_ms: Time) {
         tokens.observe(Event::LoggedIn { user: user.into(), token: token.into() }, now_ms);
     }
 
-    fn name(tokens: &mut Tokens, token: &str, now_ms: u64) -> Option<String> {
+    fn name(tokens: &mut Tokens, token: &str, now_ms: Time) -> Option<String> {
         tokens.owner(token, 5, now_ms).map(|caller| caller.name)
     }
 
     #[test]
     fn a_token_lives_while_it_is_used() {
         let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
-        log_in(&mut tokens, "alice", "abc.7", 0);
-        assert_eq!(tokens.owner("abc.7", 5, 90), Some(Caller { name: "alice".into(), revision: 5 }));
-        assert_eq!(name(&mut tokens, "abc.7", 190), Some("alice".into()), "its time began anew");
-        assert_eq!(name(&mut tokens, "abc.7", 291), None);
-        tokens.tick(291);
+        log_in(&mut tokens, "alice", "abc.7", Time::ZERO);
+        assert_eq!(tokens.owner("abc.7", 5, Time(90)), Some(Caller { name: "alice".into(), revision: 5 }));
+        assert_eq!(name(&mut tokens, "abc.7", Time(190)), Some("alice".into()), "its time began anew");
+        assert_eq!(name(&mut tokens, "abc.7", Time(291)), None);
+        tokens.tick(Time(291));
         assert!(tokens.logins.is_empty());
     }
 
     #[test]
     fn a_session_lives_and_ends_with_its_token() {
         let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
-        log_in(&mut tokens, "alice", "a.1", 0);
-        log_in(&mut tokens, "bob", "b.2", 0);
+        log_in(&mut tokens, "alice", "a.1", Time::ZERO);
+        log_in(&mut tokens, "bob", "b.2", Time::ZERO);
         let [alice, bob] = ["a.1", "b.2"].map(|token| tokens.session(token).expect("logged in"));
-        tokens.observe(Event::LoggedOut { user: "bob".into() }, 0);
-        assert_eq!(tokens.holder(&bob, 5, 0), None);
-        assert_eq!(tokens.holder(&alice, 6, 90), Some(Caller { name: "alice".into(), revision: 6 }));
-        tokens.tick(190);
-        assert!(name(&mut tokens, "a.1", 190).is_some(), "using the session extends the token");
-        assert!(tokens.holder(&alice, 6, 290).is_some(), "using the token extends the session");
-        assert_eq!(tokens.holder(&alice, 6, 391), None);
+        tokens.observe(Event::LoggedOut { user: "bob".into() }, Time::ZERO);
+        assert_eq!(tokens.holder(&bob, 5, Time::ZERO), None);
+        assert_eq!(tokens.holder(&alice, 6, Time(90)), Some(Caller { name: "alice".into(), revision: 6 }));
+        tokens.tick(Time(190));
+        assert!(name(&mut tokens, "a.1", Time(190)).is_some(), "using the session extends the token");
+        assert!(tokens.holder(&alice, 6, Time(290)).is_some(), "using the token extends the session");
+        assert_eq!(tokens.holder(&alice, 6, Time(391)), None);
     }
 
     #[test]
     fn a_name_that_is_kept_keeps_no_token_alive() {
         for end in [Event::LoggedOut { user: "alice".into() }, Event::AllLoggedOut] {
             let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
-            log_in(&mut tokens, "alice", "a.1", 0);
+            log_in(&mut tokens, "alice", "a.1", Time::ZERO);
             let kept = tokens.user_name("a.1");
-            tokens.observe(end, 0);
-            assert_eq!((name(&mut tokens, "a.1", 0), kept.as_deref()), (None, Some("alice")));
+            tokens.observe(end, Time::ZERO);
+            assert_eq!((name(&mut tokens, "a.1", Time::ZERO), kept.as_deref()), (None, Some("alice")));
         }
     }
 
     #[test]
     fn tokens_expire_in_slices_and_a_used_one_stays() {
         let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
-        (0..2 * EXAMINED_PER_TICK).for_each(|n| log_in(&mut tokens, "alice", &format!("a.{n}"), 0));
-        assert!(name(&mut tokens, "a.0", 50).is_some());
+        (0..2 * EXAMINED_PER_TICK).for_each(|n| log_in(&mut tokens, "alice", &format!("a.{n}"), Time::ZERO));
+        assert!(name(&mut tokens, "a.0", Time(50)).is_some());
         for (now_ms, left) in [(100, 2 * EXAMINED_PER_TICK), (101, EXAMINED_PER_TICK + 1), (150, 1), (151, 0)]
         {
-            tokens.tick(now_ms);
+            tokens.tick(Time(now_ms));
             assert_eq!((tokens.logins.len(), tokens.expiries.len()), (left, left), "{now_ms}");
         }
     }
@@ -295,14 +296,16 @@ mod tests {
     fn a_logout_invalidates_all_tokens_of_the_user() {
         let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
         for (user, token) in [("alice", "a.1"), ("bob", "b.2"), ("alice", "c.3")] {
-            log_in(&mut tokens, user, token, 0);
+            log_in(&mut tokens, user, token, Time::ZERO);
         }
-        tokens.observe(Event::LoggedOut { user: "alice".into() }, 0);
-        let known = |tokens: &mut Tokens| ["a.1", "b.2", "c.3"].map(|token| name(tokens, token, 0).is_some());
+        tokens.observe(Event::LoggedOut { user: "alice".into() }, Time::ZERO);
+        let known = |tokens: &mut Tokens| {
+            ["a.1", "b.2", "c.3"].map(|token| name(tokens, token, Time::ZERO).is_some())
+        };
         assert_eq!(known(&mut tokens), [false, true, false]);
-        log_in(&mut tokens, "alice", "d.4", 0);
+        log_in(&mut tokens, "alice", "d.4", Time::ZERO);
         assert_eq!(known(&mut tokens), [false, true, false], "a new login revives no token");
-        tokens.observe(Event::AllLoggedOut, 0);
+        tokens.observe(Event::AllLoggedOut, Time::ZERO);
         assert_eq!(known(&mut tokens), [false; 3]);
     }
 
@@ -317,18 +320,18 @@ mod tests {
             ("a.+1", None),
             ("a.", None),
         ] {
-            assert_eq!(tokens.required_index(token, None), from, "{token}");
+            assert_eq!(tokens.required_index(token, None), from.map(Index), "{token}");
         }
-        assert_eq!(tokens.required_index("abc.12", Some(V3_4)), Some(12));
+        assert_eq!(tokens.required_index("abc.12", Some(V3_4)), Some(Index(12)));
         assert_eq!(self::tokens(Kind::None).required_index("abc.12", None), None);
     }
 
     #[test]
     fn a_token_is_known_by_the_number_of_any_release() {
         let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
-        log_in(&mut tokens, "alice", "abc.7", 0);
+        log_in(&mut tokens, "alice", "abc.7", Time::ZERO);
         let known = ["abc.5", "abc.6", "abc.8", "abc.9", "abd.7", "abc"]
-            .map(|token| name(&mut tokens, token, 0).is_some());
+            .map(|token| name(&mut tokens, token, Time::ZERO).is_some());
         assert_eq!(known, [false, true, true, false, false, false]);
     }
 }

@@ -1,11 +1,12 @@
 //! Refuses membership changes that would cost the cluster its quorum. Most checks run only with
 //! `--strict-reconfig-check`.
 
-use crate::{connected::quorum, env::Env, status};
+use crate::{env::Env, status};
 use call::Status;
 use member::Member;
 use notation::hex;
 use state::{Reject, member as membership};
+use units::{Index, MemberId, quorum};
 
 /// The percentage of the leader's log that a learner needs in order to be promoted, as in etcd.
 const READY_PERCENT: u64 = 90;
@@ -42,7 +43,7 @@ pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
 
 /// Checks that a quorum remains after removing member `id`. A learner may always be removed. For a disconnected peer,
 /// the check of connections is skipped, because its removal does not reduce the number of connected voters.
-pub fn remove(id: u64, env: &Env<'_>) -> Result<(), Status> {
+pub fn remove(id: MemberId, env: &Env<'_>) -> Result<(), Status> {
     let members = env.member.state().members();
     // Removing the last voter is refused even without `--strict-reconfig-check`, because a cluster without voters can
     // never start again.
@@ -77,9 +78,9 @@ pub fn remove(id: u64, env: &Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-pub fn promote(id: u64, env: &Env<'_>) -> Result<(), Status> {
+pub fn promote(id: MemberId, env: &Env<'_>) -> Result<(), Status> {
     let progress = env.member.consensus().node().progress();
-    let matched = |id: u64| progress.iter().find(|p| p.id == id).map(|p| p.matched);
+    let matched = |id: MemberId| progress.iter().find(|p| p.id == id).map(|p| p.matched - Index::ZERO);
     let learner = matched(id).ok_or_else(|| status::of_reject(&Reject::MemberNotFound))?;
     let leader = matched(env.member.settings().member_id).unwrap_or_default();
     if learner.saturating_mul(100) < leader.saturating_mul(READY_PERCENT) {
@@ -103,12 +104,12 @@ pub fn promote(id: u64, env: &Env<'_>) -> Result<(), Status> {
 }
 
 /// Counts the members that have been connected for `healthy_after_ms`, including the local one.
-fn count_healthy(ids: &[u64], env: &Env<'_>) -> usize {
+fn count_healthy(ids: &[MemberId], env: &Env<'_>) -> usize {
     let since_ms = env.now_ms.saturating_sub(env.config.healthy_after_ms);
     env.connected.connected_since(env.member.settings().member_id, ids, since_ms)
 }
 
-fn voters(member: &Member) -> Vec<u64> {
+fn voters(member: &Member) -> Vec<MemberId> {
     member.state().members().voters().map(|voter| voter.id).collect()
 }
 

@@ -8,6 +8,7 @@ use member::{
 };
 use proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
+use units::Time;
 
 /// Limit on the reader jobs in flight, whose results no charge covers. It keeps both threads for long reads busy.
 const JOBS_MAX: usize = 4;
@@ -25,7 +26,7 @@ pub struct Backups {
     waiting: StreamQueue<Backup>,
     jobs: Vec<Ticket>,
     /// The start of each backup, also while a reader job has its image.
-    started_ms: BTreeMap<CallId, u64>,
+    started_ms: BTreeMap<CallId, Time>,
 }
 
 impl Backups {

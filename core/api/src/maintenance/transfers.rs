@@ -11,16 +11,18 @@ use call::Status;
 use notation::{GoDuration, hex};
 use proto::etcdserverpb as pb;
 use std::{collections::BTreeSet, time::Duration};
+use units::MemberId;
 
 #[derive(Debug, Default)]
 pub struct Transfers {
     /// The waiting calls, by the ID of their target.
-    pending: BTreeSet<(u64, Ticket)>,
+    pending: BTreeSet<(MemberId, Ticket)>,
 }
 
 impl Transfers {
     pub fn start(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
-        let pb::MoveLeaderRequest { target_id } = call.decode()?;
+        let request: pb::MoveLeaderRequest = call.decode()?;
+        let target_id = MemberId(request.target_id);
         let local_id = env.member.settings().member_id;
         if env.leader_id() != local_id {
             return Err(status::not_leader());

@@ -9,6 +9,7 @@ use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Work};
 use member::reader::ReadJob;
 use state::{ChunkedResponse, KvReply};
 use std::collections::BTreeMap;
+use units::Time;
 
 /// Limit on the chunks that reader threads are asked for at a time, which no charge covers. It keeps both threads busy.
 const JOBS_MAX: usize = 4;
@@ -34,8 +35,8 @@ pub struct ChunkedResponses {
 struct Response {
     /// `None` while a reader thread encodes the next chunk.
     rest: Option<Box<ChunkedResponse>>,
-    started_ms: u64,
-    last_chunk_ms: u64,
+    started_ms: Time,
+    last_chunk_ms: Time,
     /// The share of the memory budget that covers the list of rows still to send.
     charge: Charge,
 }

@@ -9,6 +9,7 @@ use call::{CallId, Charge, Purpose};
 use member::reader::{Interest, ReadDone, ReadJob};
 use mvcc::watch::StreamId;
 use std::{collections::BTreeMap, sync::Arc};
+use units::Time;
 
 /// Limit on a lane's reader jobs in flight, whose results no charge covers. It leaves threads for other short reads.
 const JOBS_MAX: usize = 2;
@@ -37,7 +38,7 @@ impl Lane {
 #[derive(Debug, Default)]
 pub struct Loading {
     /// The streams that hold responses, each with the time at which its views were last current.
-    holding: BTreeMap<StreamId, u64>,
+    holding: BTreeMap<StreamId, Time>,
     /// One lane for long jobs and one for short ones, so that a single event never waits for large revisions.
     lanes: [Lane; 2],
     /// Covers the held responses as of the last tick.

@@ -10,18 +10,19 @@ use super::{
 };
 use crate::{protocol::MemberReport, round::Answer, round::Round};
 use state::Membership;
+use units::{Index, MemberId};
 
 /// A report counts only if its member has at most this many entries left to apply. The leader reads all of them.
 const LAG_ENTRIES_MAX: u64 = 5000;
 
-pub(super) fn auto_members(members: &Membership) -> Vec<u64> {
+pub(super) fn auto_members(members: &Membership) -> Vec<MemberId> {
     members.iter().filter(|member| member.attributes.is_auto).map(|member| member.id).collect()
 }
 
 #[derive(Debug, Default)]
 pub(super) struct AttributeSync {
     /// The members under `auto` according to the last inspection in which all members agreed.
-    agreed: Option<Vec<u64>>,
+    agreed: Option<Vec<MemberId>>,
 }
 
 impl AttributeSync {
@@ -35,7 +36,7 @@ impl AttributeSync {
     }
 
     /// Returns the step that repeats an attribute which only some members know. `commit` is the index at the round's start.
-    pub fn next_step(&mut self, round: &Round, commit: u64, cx: &Context<'_>) -> Option<Step> {
+    pub fn next_step(&mut self, round: &Round, commit: Index, cx: &Context<'_>) -> Option<Step> {
         let members = cx.member.state().members();
         let settings = cx.member.settings();
         let own = auto_members(members);
@@ -44,9 +45,7 @@ impl AttributeSync {
         let mut is_complete = true;
         for peer in members.iter().filter(|peer| peer.id != settings.member_id) {
             match round.member(settings.cluster_id, peer.id) {
-                Some(report) if commit.saturating_sub(report.applied_index) <= LAG_ENTRIES_MAX => {
-                    reports.push(report)
-                }
+                Some(report) if commit.since(report.applied_index) <= LAG_ENTRIES_MAX => reports.push(report),
                 // A peer that cannot report, such as Go etcd, is not waited for.
                 _ => is_complete &= matches!(round.answers.get(&peer.peer_urls), Some(Answer::Legacy)),
             }
@@ -60,8 +59,8 @@ impl AttributeSync {
 
         // A difference means nothing if a newer entry explains it.
         let oldest =
-            reports.iter().map(|report| report.applied_index).fold(cx.member.applied_index(), u64::min);
-        let is_forgotten = |id: u64| {
+            reports.iter().map(|report| report.applied_index).fold(cx.member.applied_index(), Index::min);
+        let is_forgotten = |id: MemberId| {
             let lists_member = |report: &&MemberReport| report.members.iter().any(|member| member.id == id);
             lists().any(|list| list.contains(&id))
                 && lists().any(|list| !list.contains(&id))

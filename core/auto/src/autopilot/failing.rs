@@ -6,6 +6,7 @@
 
 use member::Member;
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// A disk is slow while a write has waited for this many election timeouts.
 const SLOW_TIMEOUTS: u64 = 2;
@@ -27,17 +28,17 @@ pub(super) fn disk_wait_ms(member: &Member) -> u64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Losses {
     count: u32,
-    first_ms: u64,
-    pub last_ms: u64,
-    connected_ms: Option<u64>,
+    first_ms: Time,
+    pub last_ms: Time,
+    connected_ms: Option<Time>,
 }
 
 impl Losses {
-    pub fn on_connected(&mut self, now_ms: u64) {
+    pub fn on_connected(&mut self, now_ms: Time) {
         self.connected_ms.get_or_insert(now_ms);
     }
 
-    pub fn on_disconnected(&mut self, now_ms: u64) {
+    pub fn on_disconnected(&mut self, now_ms: Time) {
         if self.connected_ms.take().is_some() {
             if self.count == 0 {
                 self.first_ms = now_ms;
@@ -47,7 +48,7 @@ impl Losses {
         }
     }
 
-    pub fn tick(&mut self, now_ms: u64, election_ms: u64) {
+    pub fn tick(&mut self, now_ms: Time, election_ms: u64) {
         if self.connected_ms.is_some_and(|since_ms| now_ms >= since_ms + STEADY_TIMEOUTS * election_ms) {
             self.count = 0;
         }
@@ -63,14 +64,14 @@ impl Losses {
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     /// When each member last reported a slow disk, or else when it first reported.
-    fast_since_ms: BTreeMap<u64, u64>,
+    fast_since_ms: BTreeMap<MemberId, Time>,
     /// True if a disk was slow in the last inspection.
     pub has_slow: bool,
 }
 
 impl Disks {
     /// Takes the waits that members have reported in one inspection, and forgets the other members.
-    pub fn record(&mut self, waits_ms: &BTreeMap<u64, u64>, now_ms: u64, election_ms: u64) {
+    pub fn record(&mut self, waits_ms: &BTreeMap<MemberId, u64>, now_ms: Time, election_ms: u64) {
         self.fast_since_ms.retain(|id, _| waits_ms.contains_key(id));
 
         self.has_slow = false;
@@ -83,8 +84,8 @@ impl Disks {
         }
     }
 
-    pub fn fast_ms(&self, id: u64, now_ms: u64) -> u64 {
-        self.fast_since_ms.get(&id).map_or(0, |since_ms| now_ms - since_ms)
+    pub fn fast_ms(&self, id: MemberId, now_ms: Time) -> u64 {
+        self.fast_since_ms.get(&id).map_or(0, |since_ms| now_ms - *since_ms)
     }
 }
 
@@ -98,12 +99,12 @@ mod tests {
         let mut now_ms = 0;
         // Seconds for which the peer is up, and then down.
         let spans = [(900, 1), (5, 1), (5, 300), (59, 1), (60, 1)].map(|(up, down)| {
-            losses.on_connected(now_ms);
+            losses.on_connected(Time(now_ms));
             now_ms += up * 1000;
-            losses.tick(now_ms, 1000);
-            losses.on_disconnected(now_ms);
+            losses.tick(Time(now_ms), 1000);
+            losses.on_disconnected(Time(now_ms));
             now_ms += down * 1000;
-            losses.on_disconnected(now_ms);
+            losses.on_disconnected(Time(now_ms));
             losses.span_ms() / 1000
         });
         assert_eq!(spans, [0, 0, 12, 371, 0]);

@@ -17,11 +17,11 @@ use super::{
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Lineage, Urls,
     protocol::{MemberReport, Plan, Query},
-    quorum,
     round::{Answer, Round},
 };
 use member::Member;
 use std::collections::BTreeSet;
+use units::{MemberId, Term, Time, quorum};
 
 /// A founding has failed once this many rounds in a row say so. Until then, the other founders may still follow.
 const FAILED_FOUNDING_ROUNDS: u32 = 4;
@@ -46,7 +46,7 @@ enum Search {
     /// The round in flight includes the listed hosts.
     Asking,
     Done {
-        at_ms: u64,
+        at_ms: Time,
     },
 }
 
@@ -56,13 +56,13 @@ pub(super) struct HostPoller {
     search: Search,
     addresses: Vec<Urls>,
     is_looking_up: bool,
-    next_lookup_ms: u64,
+    next_lookup_ms: Time,
     round: Option<Round>,
-    next_round_ms: u64,
+    next_round_ms: Time,
     failed_founding_rounds: u32,
-    next_split_error_ms: u64,
+    next_split_error_ms: Time,
     /// The peers that the transport dials at other URLs than their registered ones.
-    redirected: BTreeSet<u64>,
+    redirected: BTreeSet<MemberId>,
 }
 
 impl HostPoller {
@@ -72,7 +72,7 @@ impl HostPoller {
         let voters = member.state().members().voters().count();
         // The database may lack a membership that the log has. A founder's entries have term 1, and a sole voter has nobody
         // to ask.
-        if voters > 1 || voters == 0 && node.term_of(node.last_index()) > Some(1) {
+        if voters > 1 || voters == 0 && node.term_of(node.last_index()) > Some(Term(1)) {
             let ticks = START_TIMEOUTS_MAX * node.election_ticks();
             member.node_mut().postpone_elections(ticks);
         }
@@ -98,7 +98,7 @@ impl HostPoller {
         if self.search == Search::Wanted {
             // A member that starts is waiting for this round.
             self.search = Search::Listed;
-            self.next_round_ms = 0;
+            self.next_round_ms = Time::ZERO;
         }
         match addresses {
             Ok(addresses) => self.addresses = addresses,
@@ -242,7 +242,7 @@ impl HostPoller {
         };
 
         let runs_another = |urls: &&Urls| match round.answers.get(*urls) {
-            Some(Answer::Member(report)) => report.leader != 0 && is_separate(report),
+            Some(Answer::Member(report)) => report.leader != MemberId::NONE && is_separate(report),
             _ => false,
         };
         let hosts: Vec<&String> = self.addresses.iter().filter(runs_another).flatten().collect();
@@ -308,8 +308,9 @@ impl HostPoller {
         }
 
         // The other hosts may have founded a cluster without this one, and have lost its fellow founders since.
-        let is_overtaken =
-            round.members().any(|report| report.cluster_id != settings.cluster_id && report.leader != 0);
+        let is_overtaken = round
+            .members()
+            .any(|report| report.cluster_id != settings.cluster_id && report.leader != MemberId::NONE);
         let has_failed = is_unused(cx.member)
             && peers().all(|report| report.is_unused)
             && (is_overtaken || !may_elect(cx.member, round));

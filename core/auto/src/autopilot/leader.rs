@@ -20,7 +20,6 @@ use super::{
 use crate::{
     Auto,
     protocol::{Host, MemberReport},
-    quorum,
     round::{Answer, Round},
 };
 use call::peer;
@@ -28,6 +27,7 @@ use notation::GoDuration;
 use proto::etcdserverpb::AlarmType;
 use state::member::Member;
 use std::{collections::BTreeMap, time::Duration};
+use units::{Index, MemberId, Term, Time, quorum};
 
 /// A member that has stored all entries still counts as behind if it has more than this many left to apply. It refuses
 /// writes from that number on.
@@ -50,33 +50,33 @@ const ROUTINE_TIMEOUTS: u64 = 5;
 #[derive(Debug)]
 struct Inspection {
     round: Round,
-    started_ms: u64,
+    started_ms: Time,
     /// The commit index and the members at the start.
-    commit: u64,
+    commit: Index,
     members: Vec<peer::Member>,
 }
 
 /// A step that is in the log, but not applied yet.
 #[derive(Debug)]
 struct PendingStep {
-    index: u64,
+    index: Index,
     step: Step,
 }
 
 /// A learner that lacks committed entries.
 #[derive(Clone, Copy, Debug)]
 struct LaggingLearner {
-    id: u64,
+    id: MemberId,
     /// The last index that it has stored.
-    matched: u64,
+    matched: Index,
     /// The time since which `matched` is unchanged.
-    since_ms: u64,
+    since_ms: Time,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Leader {
-    term: u64,
-    elected_ms: u64,
+    term: Term,
+    elected_ms: Time,
     inspection: Option<Inspection>,
     pending: Option<PendingStep>,
     pub stop_requests: StopRequests,
@@ -88,15 +88,15 @@ pub(super) struct Leader {
     disks: Disks,
     attribute_sync: AttributeSync,
     surplus: Surplus,
-    next_routine_ms: u64,
+    next_routine_ms: Time,
 }
 
 impl Leader {
-    pub fn new(term: u64, now_ms: u64) -> Leader {
+    pub fn new(term: Term, now_ms: Time) -> Leader {
         Leader { term, elected_ms: now_ms, ..Leader::default() }
     }
 
-    pub fn term(&self) -> u64 {
+    pub fn term(&self) -> Term {
         self.term
     }
 
@@ -147,7 +147,7 @@ impl Leader {
 
     fn finish(&mut self, step: Step, cx: &mut Context<'_>) {
         self.stop_requests.on_applied(&step, cx);
-        self.next_routine_ms = 0;
+        self.next_routine_ms = Time::ZERO;
 
         if step.has_taken_effect(cx.member.state().members()) {
             match step.kind {
@@ -270,7 +270,7 @@ impl Leader {
 }
 
 /// The part of a member that changes of membership set. Members may disagree on the name of one that has never started.
-fn configuration(member: &peer::Member) -> (u64, bool, &[String]) {
+fn configuration(member: &peer::Member) -> (MemberId, bool, &[String]) {
     (member.id, member.is_learner, &member.peer_urls)
 }
 
@@ -348,7 +348,7 @@ impl Inspection {
                     // The database may have outgrown the quota of a spare.
                     && (!member.is_learner || check_quota(report.quota_bytes, cx.member).is_ok())
                     && report.members.iter().map(configuration).eq(self.members.iter().map(configuration))
-                    && self.commit.saturating_sub(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
+                    && self.commit.since(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
                     && report.disk_wait_ms < HUNG_TIMEOUTS * cx.election_ms()
             }
             // Go etcd does not say what it has applied.
@@ -359,22 +359,22 @@ impl Inspection {
         has_stored && has_applied && cx.seen.heard_ms(member.id) > self.started_ms
     }
 
-    fn report(&self, id: u64, cx: &Context<'_>) -> Option<&MemberReport> {
+    fn report(&self, id: MemberId, cx: &Context<'_>) -> Option<&MemberReport> {
         self.round.member(cx.member.settings().cluster_id, id)
     }
 
-    fn unreachable_ms(&self, id: u64, cx: &Context<'_>) -> u64 {
+    fn unreachable_ms(&self, id: MemberId, cx: &Context<'_>) -> u64 {
         agreed_ms(cx.seen.silent_ms(id), |voter| self.report(voter, cx)?.silent_ms.get(&id).copied(), cx)
     }
 
-    fn disk_waits_ms(&self, cx: &Context<'_>) -> BTreeMap<u64, u64> {
+    fn disk_waits_ms(&self, cx: &Context<'_>) -> BTreeMap<MemberId, u64> {
         let reported = |peer: &peer::Member| Some((peer.id, self.report(peer.id, cx)?.disk_wait_ms));
         let own = (cx.member.settings().member_id, failing::disk_wait_ms(cx.member));
         self.members.iter().filter_map(reported).chain([own]).collect()
     }
 
     /// How long the member's disk has hung while those of the leader and a majority were fast.
-    fn hung_ms(&self, id: u64, disks: &Disks, cx: &Context<'_>) -> u64 {
+    fn hung_ms(&self, id: MemberId, disks: &Disks, cx: &Context<'_>) -> u64 {
         let fast_ms = |voter| disks.fast_ms(voter, cx.now_ms);
         let others_ms = agreed_ms(fast_ms(cx.member.settings().member_id), |voter| Some(fast_ms(voter)), cx);
         let hung_ms = self.report(id, cx).map_or(0, |report| report.disk_wait_ms.min(others_ms));
@@ -383,7 +383,7 @@ impl Inspection {
 
     /// How long a majority has lost the member again and again. It must be gone now, or have restarted at the last loss:
     /// a process that has outlived its connections has a bad network, and is not in a crash loop.
-    fn looping_ms(&self, id: u64, cx: &Context<'_>) -> u64 {
+    fn looping_ms(&self, id: MemberId, cx: &Context<'_>) -> u64 {
         let losses = cx.seen.losses(id);
         let has_crashed = match self.report(id, cx) {
             Some(report) => report.uptime_ms.is_some_and(|ms| ms <= cx.now_ms - losses.last_ms),
@@ -409,7 +409,7 @@ impl Inspection {
 }
 
 /// The longest time that the leader and a majority of the voters, including the leader, have all measured.
-fn agreed_ms(own_ms: u64, reported_ms: impl Fn(u64) -> Option<u64>, cx: &Context<'_>) -> u64 {
+fn agreed_ms(own_ms: u64, reported_ms: impl Fn(MemberId) -> Option<u64>, cx: &Context<'_>) -> u64 {
     let voters = || cx.member.state().members().voters().map(|voter| voter.id);
     let others = voters().filter(|id| *id != cx.member.settings().member_id);
     let mut times: Vec<u64> = others.filter_map(reported_ms).chain([own_ms]).collect();

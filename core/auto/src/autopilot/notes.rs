@@ -6,10 +6,12 @@ use member::Member;
 use messages::members::MemberNote;
 use notation::GoDuration;
 use std::time::Duration;
+use units::{MemberId, Time};
 
-pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms: u64) -> Vec<MemberNote> {
+pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms: Time) -> Vec<MemberNote> {
     let members = local.state().members();
-    let is_unreachable = |id: u64| seen.silent_ms(id) >= UNREACHABLE_TIMEOUTS * local.settings().election_ms;
+    let is_unreachable =
+        |id: MemberId| seen.silent_ms(id) >= UNREACHABLE_TIMEOUTS * local.settings().election_ms;
 
     let mut notes = Vec::new();
     for member in members.iter() {

@@ -7,6 +7,7 @@ use crate::protocol::Host;
 use api::connected::Connected;
 use member::Member;
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// Maximum number of applicants that a member remembers. Only one at a time is admitted.
 const APPLICANTS_MAX: usize = 16;
@@ -16,13 +17,13 @@ const APPLICATION_TIMEOUTS: u64 = 4;
 #[derive(Debug)]
 struct Peer {
     /// When the peer was last connected or heard, or else when it first appeared in the membership.
-    contact_ms: u64,
+    contact_ms: Time,
     /// When its last raft message arrived, or else when it first appeared in the membership.
-    heard_ms: u64,
+    heard_ms: Time,
     /// The number of its reservation to stop.
     reservation: u64,
     /// When that number was first seen.
-    reserved_ms: u64,
+    reserved_ms: Time,
     losses: Losses,
 }
 
@@ -31,21 +32,21 @@ struct Peer {
 struct Applicant {
     host: Host,
     /// The time of its last request.
-    asked_ms: u64,
+    asked_ms: Time,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     /// All members, including the local one.
-    peers: BTreeMap<u64, Peer>,
+    peers: BTreeMap<MemberId, Peer>,
     /// The applicants in the order of their arrival.
     applicants: Vec<Applicant>,
     /// The time of the last tick. Silence is measured up to here, so that a stall of this process does not count as one.
-    ticked_ms: u64,
+    ticked_ms: Time,
 }
 
 impl Observations {
-    pub fn tick(&mut self, member: &Member, connected: &Connected, now_ms: u64) {
+    pub fn tick(&mut self, member: &Member, connected: &Connected, now_ms: Time) {
         let settings = member.settings();
         let members = member.state().members();
         self.ticked_ms = now_ms;
@@ -75,19 +76,19 @@ impl Observations {
 
         self.applicants.retain(|Applicant { host, asked_ms }| {
             let id = host.learner_id();
-            let is_fresh = now_ms < asked_ms + APPLICATION_TIMEOUTS * settings.election_ms;
+            let is_fresh = now_ms < *asked_ms + APPLICATION_TIMEOUTS * settings.election_ms;
             is_fresh && members.get(id).is_none() && !members.is_removed(id)
         });
     }
 
-    pub fn on_heard(&mut self, id: u64, now_ms: u64) {
+    pub fn on_heard(&mut self, id: MemberId, now_ms: Time) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.contact_ms = now_ms;
             peer.heard_ms = now_ms;
         }
     }
 
-    pub fn on_connection(&mut self, id: u64, is_connected: bool, now_ms: u64) {
+    pub fn on_connection(&mut self, id: MemberId, is_connected: bool, now_ms: Time) {
         match self.peers.get_mut(&id) {
             Some(peer) if is_connected => peer.losses.on_connected(now_ms),
             Some(peer) => peer.losses.on_disconnected(now_ms),
@@ -95,12 +96,12 @@ impl Observations {
         }
     }
 
-    pub fn losses(&self, id: u64) -> Losses {
+    pub fn losses(&self, id: MemberId) -> Losses {
         self.peers.get(&id).map_or_else(Losses::default, |peer| peer.losses)
     }
 
     /// Records an application, or returns the reason for refusing it.
-    pub fn on_application(&mut self, host: Host, now_ms: u64) -> Result<(), Obstacle> {
+    pub fn on_application(&mut self, host: Host, now_ms: Time) -> Result<(), Obstacle> {
         if state::member::peer_urls(&host.peer_urls).as_ref() != Ok(&host.peer_urls) {
             return Err(Obstacle::InvalidUrls);
         }
@@ -120,13 +121,13 @@ impl Observations {
     }
 
     /// How long there has been neither a connection to the member nor a message from it.
-    pub fn silent_ms(&self, id: u64) -> u64 {
-        self.peers.get(&id).map_or(0, |peer| self.ticked_ms.saturating_sub(peer.contact_ms))
+    pub fn silent_ms(&self, id: MemberId) -> u64 {
+        self.peers.get(&id).map_or(0, |peer| self.ticked_ms.since(peer.contact_ms))
     }
 
     /// Returns the leader, if it has been heard within an election timeout. Raft's own status is not enough: a learner
     /// never campaigns, so it keeps its last leader for ever.
-    pub fn live_leader(&self, member: &Member) -> Option<u64> {
+    pub fn live_leader(&self, member: &Member) -> Option<MemberId> {
         let leader = member.consensus().status().leader;
         let election_ms = member.settings().election_ms;
         let is_heard =
@@ -134,11 +135,11 @@ impl Observations {
         (is_heard || member.consensus().is_leader()).then_some(leader)
     }
 
-    pub fn heard_ms(&self, id: u64) -> u64 {
+    pub fn heard_ms(&self, id: MemberId) -> Time {
         self.peers.get(&id).map_or(self.ticked_ms, |peer| peer.heard_ms)
     }
 
-    pub fn reservation_age_ms(&self, id: u64, now_ms: u64) -> u64 {
-        self.peers.get(&id).map_or(0, |peer| now_ms.saturating_sub(peer.reserved_ms))
+    pub fn reservation_age_ms(&self, id: MemberId, now_ms: Time) -> u64 {
+        self.peers.get(&id).map_or(0, |peer| now_ms.since(peer.reserved_ms))
     }
 }

@@ -1,6 +1,7 @@
 //! The reasons why a cluster does not admit an applicant. The applicant gets their text, and logs it.
 
 use state::space::QuotaTooLow;
+use units::MemberId;
 
 /// In the texts, "it" is the cluster and "this host" is the applicant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,15 +41,15 @@ pub(super) enum Obstacle {
     #[error("an operator has added {0}, which has not started yet")]
     Unstarted(String),
     #[error("{name} is not known to run under auto, and is therefore never replaced; {}", by_hand(*.id))]
-    NotAuto { name: String, id: u64 },
+    NotAuto { name: String, id: MemberId },
     #[error("{name} is not replaced, because --quorate-replace-after is 0; {}", by_hand(*.id))]
-    ReplacementOff { name: String, id: u64 },
+    ReplacementOff { name: String, id: MemberId },
     #[error("no majority can report {name} as unreachable, because Go members do not report; {}", by_hand(*.id))]
-    NoWitnesses { name: String, id: u64 },
+    NoWitnesses { name: String, id: MemberId },
     #[error("{0} is behind or has fallen silent; its place is free once a majority finds it unreachable")]
     NotYetUnreachable(String),
 }
 
-fn by_hand(id: u64) -> String {
+fn by_hand(id: MemberId) -> String {
     format!("if it is gone for good, run `etcdctl member remove {id:x}`")
 }

@@ -16,8 +16,9 @@ use super::{
     obstacle::Obstacle,
     step::{Step, StepKind, placeholder_urls},
 };
-use crate::{Auto, protocol::Host, quorum};
+use crate::{Auto, protocol::Host};
 use state::member::Member;
+use units::{MemberId, quorum};
 
 /// A voter counts as unreachable, and a successor may start to catch up, after this many election timeouts.
 pub(super) const UNREACHABLE_TIMEOUTS: u64 = 2;
@@ -50,7 +51,7 @@ pub(super) struct Findings<'a> {
     pub applicants: Vec<&'a Host>,
     /// True if an applicant was asked, and has not answered.
     pub has_silent_applicant: bool,
-    pub leader_id: u64,
+    pub leader_id: MemberId,
     pub learners_max: usize,
     /// True while the CORRUPT alarm is active. The damaged data may be the leader's, which a successor would copy.
     pub is_corrupt: bool,

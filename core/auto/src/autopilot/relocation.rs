@@ -22,6 +22,7 @@ use state::{
     member::{Member, peer_urls},
 };
 use std::{collections::BTreeMap, net::IpAddr};
+use units::{MemberId, Time};
 
 /// True if the URLs lead each host to itself.
 pub(super) fn are_local(urls: &[String]) -> bool {
@@ -47,9 +48,9 @@ pub(super) struct Relocation {
     /// True once the local member's registered URLs are known to be right.
     is_settled: bool,
     /// The URLs that members advertise in place of their registered ones, by member ID.
-    advertised: BTreeMap<u64, Urls>,
+    advertised: BTreeMap<MemberId, Urls>,
     round: Option<Round>,
-    next_round_ms: u64,
+    next_round_ms: Time,
     proposed: Option<Step>,
 }
 
@@ -59,7 +60,7 @@ impl Relocation {
     }
 
     /// Records the URLs that a member advertises, if they are valid and new.
-    pub fn on_advertised_urls(&mut self, id: u64, urls: Urls, members: &Membership) {
+    pub fn on_advertised_urls(&mut self, id: MemberId, urls: Urls, members: &Membership) {
         // The default of --initial-advertise-peer-urls is no address for peers.
         if members.get(id).is_some_and(|member| member.attributes.is_auto && member.peer_urls != urls)
             && urls != ["http://localhost:2380"]
@@ -95,7 +96,7 @@ impl Relocation {
 
         let Some(round) = self.round.take_if(|round| round.is_complete()) else { return };
         // `None` if the round has not asked at these URLs.
-        let answers_at = |id: u64, urls: &Urls| {
+        let answers_at = |id: MemberId, urls: &Urls| {
             Some(matches!(round.answers.get(urls)?, Answer::Member(report) if report.member_id == id))
         };
         let is_sole_voter = members.voters().map(|voter| voter.id).eq([own.id]);

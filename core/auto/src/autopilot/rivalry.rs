@@ -16,7 +16,6 @@ use super::{Rejoin, is_unused, list_members, observations::Observations};
 use crate::{
     Lineage, Urls,
     protocol::{MemberReport, Position, Query},
-    quorum,
     round::{Answer, Round},
 };
 use member::{
@@ -26,6 +25,7 @@ use member::{
 use messages::{log::EntryId, rivals::Side};
 use notation::hex;
 use std::collections::{BTreeMap, BTreeSet};
+use units::{MemberId, Time, quorum};
 
 /// Why an operator cannot keep the cluster with this ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -89,10 +89,10 @@ enum Relation {
 /// A rival that has answered lately.
 #[derive(Debug, Default)]
 struct Rival {
-    first_ms: u64,
-    last_ms: u64,
+    first_ms: Time,
+    last_ms: Time,
     /// Since when this cluster has had a leader in every round that saw the rival.
-    led_since_ms: Option<u64>,
+    led_since_ms: Option<Time>,
     is_dispute: bool,
     /// True if no lineage links the two clusters.
     is_unrelated: bool,
@@ -106,7 +106,7 @@ pub(super) struct Rivalry {
     reachable: BTreeMap<u64, Rival>,
     /// The disputes that were last logged.
     logged_disputes: Vec<u64>,
-    logged_ms: u64,
+    logged_ms: Time,
 }
 
 /// The part of the local member's report that concerns rivals.
@@ -118,7 +118,7 @@ pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) ->
         lineage: rivalry.lineage.clone(),
         disputes: rivalry.disputes(),
         position: Some(position(member)),
-        leader: seen.live_leader(member).unwrap_or(0),
+        leader: seen.live_leader(member).unwrap_or(MemberId::NONE),
         members: list_members(member),
         is_unused: is_unused(member),
         ..MemberReport::default()
@@ -195,7 +195,7 @@ impl Rivalry {
         &mut self,
         own: &MemberReport,
         round: &Round,
-        now_ms: u64,
+        now_ms: Time,
         election_ms: u64,
     ) -> Option<Rejoin> {
         assert!(round.is_complete(), "an answer that is still to come may forbid giving up the data");
@@ -213,7 +213,7 @@ impl Rivalry {
             self.record(id, reports, finding, now_ms, election_ms);
         }
 
-        assert!(!may_yield || own.leader == 0, "a member with a leader never yields by itself");
+        assert!(!may_yield || own.leader == MemberId::NONE, "a member with a leader never yields by itself");
         // If two recovered clusters answer, one may lack writes that the other has.
         (may_yield && self.disputes().is_empty()).then_some(Rejoin::Recovered)
     }
@@ -224,7 +224,7 @@ impl Rivalry {
         id: u64,
         reports: BTreeMap<Urls, MemberReport>,
         finding: RivalFinding,
-        now_ms: u64,
+        now_ms: Time,
         election_ms: u64,
     ) {
         let RivalFinding { relation, risk, reports_dispute } = finding;
@@ -235,7 +235,7 @@ impl Rivalry {
         rival.is_unrelated = relation == Relation::Unrelated;
         rival.led_since_ms = (risk == LossRisk::HasLeader).then(|| rival.led_since_ms.unwrap_or(now_ms));
 
-        let has_lasted = |since_ms: u64| now_ms >= since_ms + DISPUTE_TIMEOUTS * election_ms;
+        let has_lasted = |since_ms: Time| now_ms >= since_ms + DISPUTE_TIMEOUTS * election_ms;
         if risk == LossRisk::Certain || rival.led_since_ms.is_some_and(has_lasted) {
             self.lineage.rivals.insert(id);
         }
@@ -246,7 +246,7 @@ impl Rivalry {
     }
 
     /// Logs the disputes when they change, and once a minute.
-    pub fn log(&mut self, cluster_id: u64, now_ms: u64) {
+    pub fn log(&mut self, cluster_id: u64, now_ms: Time) {
         let disputes = self.disputes();
         let needs_reminder = !disputes.is_empty() && now_ms >= self.logged_ms + REMINDER_MS;
         if disputes == self.logged_disputes && !needs_reminder {
@@ -306,7 +306,7 @@ impl Rivalry {
         if losers.is_empty() {
             return Err(KeepRefusal::NoRival(own.cluster_id));
         }
-        if own.leader == 0 {
+        if own.leader == MemberId::NONE {
             return Err(KeepRefusal::NoLeader(own.cluster_id));
         }
 
@@ -334,7 +334,8 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     let is_related = ours.is_related(own_id, other_id, &theirs);
     let is_superseded = is_superseded(own, round, other_id);
     let reports_dispute = reports().any(|report| report.disputes.contains(&own_id));
-    let supersedes = reports_dispute && own.leader != 0 && reports().any(|it| is_isolated(it, round));
+    let supersedes =
+        reports_dispute && own.leader != MemberId::NONE && reports().any(|it| is_isolated(it, round));
     if !(is_related || is_superseded || supersedes) {
         return Judgement::Irrelevant;
     }
@@ -343,7 +344,7 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     // No report tells that cluster from a loser that returns: it can repeat the members, the log's end and the revision.
     let won = ours.decision_against(other_id);
     let lost = theirs.decision_against(own_id);
-    if lost > won && reports().any(|report| report.leader != 0) {
+    if lost > won && reports().any(|report| report.leader != MemberId::NONE) {
         return Judgement::Defeated;
     }
 
@@ -381,15 +382,18 @@ fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineag
 
 /// True if no peer keeps this member's data current. A founder without any data ends its founding instead.
 fn is_isolated(member: &MemberReport, round: &Round) -> bool {
-    let is_led =
-        round.members().chain([member]).any(|it| it.cluster_id == member.cluster_id && it.leader != 0);
+    let is_led = round
+        .members()
+        .chain([member])
+        .any(|it| it.cluster_id == member.cluster_id && it.leader != MemberId::NONE);
     !member.is_unused && (!is_led || member.members.len() == 1)
 }
 
 /// True if a newcomer with the local member's settings would join that other cluster.
 fn is_superseded(own: &MemberReport, round: &Round, other_id: u64) -> bool {
-    let serves =
-        |report: &MemberReport| report.cluster_id == other_id && report.leader != 0 && report.has_token;
+    let serves = |report: &MemberReport| {
+        report.cluster_id == other_id && report.leader != MemberId::NONE && report.has_token
+    };
     is_isolated(own, round) && round.members().any(serves)
 }
 
@@ -398,8 +402,11 @@ fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -
     let is_peer =
         |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
     let reports = || round.members().filter(is_peer).chain([own]);
-    let leader =
-        if reports().any(|report| report.leader != 0) { LossRisk::HasLeader } else { LossRisk::None };
+    let leader = if reports().any(|report| report.leader != MemberId::NONE) {
+        LossRisk::HasLeader
+    } else {
+        LossRisk::None
+    };
     // A recovery by an earlier release has recorded no point, so the logs cannot be compared.
     let Some(point) = point else { return leader };
 
@@ -409,7 +416,7 @@ fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -
     }
 
     // After `etcdutl snapshot restore` or `--force-new-cluster`, another past may have the same cluster ID and a shorter log.
-    let member_ids: Vec<u64> = own.members.iter().map(|member| member.id).collect();
+    let member_ids: Vec<MemberId> = own.members.iter().map(|member| member.id).collect();
     let has_other_members = !point.member_ids.is_empty() && !point.knows(&member_ids);
     if own.position.is_some_and(|at| at.revision > 1 && (has_other_members || !point.spans(at.revision))) {
         return LossRisk::Certain;
@@ -446,7 +453,7 @@ fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &L
     Side {
         cluster_id,
         answers: !reports.is_empty(),
-        has_leader: reports.iter().any(|report| report.leader != 0),
+        has_leader: reports.iter().any(|report| report.leader != MemberId::NONE),
         is_recovered: !lineage.ancestors.is_empty(),
         names: members().map(|member| member.name.clone()).collect(),
         client_urls: members().flat_map(|member| member.client_urls.clone()).collect(),

@@ -9,6 +9,7 @@ use state::{
     command::{self, Command},
     member::{self as membership, Attributes},
 };
+use units::{Index, MemberId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepKind {
@@ -74,21 +75,21 @@ impl StepKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     pub kind: StepKind,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The member's name, or its ID if it has none.
     pub name: String,
     pub peer_urls: Urls,
     /// For [`StepKind::Remove`], the ID of the learner that takes the member's place.
-    pub successor: Option<u64>,
+    pub successor: Option<MemberId>,
 }
 
 /// The URL of a member that has given up its address. Dialling it fails locally, without a DNS lookup.
-pub(super) fn placeholder_urls(id: u64) -> Urls {
+pub(super) fn placeholder_urls(id: MemberId) -> Urls {
     vec![format!("unix://replaced-{id:x}:0")]
 }
 
 /// True if an entry after `index` sets the member's attributes, or is no longer in the log.
-pub(super) fn may_have_attributes_after(leader: &Member, id: u64, index: u64) -> bool {
+pub(super) fn may_have_attributes_after(leader: &Member, id: MemberId, index: Index) -> bool {
     let node = leader.consensus().node();
     let sets_them = |entry: Entry| {
         if entry.r#type() != EntryType::EntryNormal {
@@ -98,7 +99,7 @@ pub(super) fn may_have_attributes_after(leader: &Member, id: u64, index: u64) ->
         matches!(request.command, Command::MemberAttributes { member, .. } if member == id)
     };
 
-    (index + 1..=node.last_index()).any(|index| node.entry(index).is_none_or(sets_them))
+    (index + 1).through(node.last_index()).any(|index| node.entry(index).is_none_or(sets_them))
 }
 
 impl Step {
@@ -137,11 +138,11 @@ impl Step {
             | StepKind::Announce => return None,
         };
 
-        Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id), context })
+        Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id.0), context })
     }
 
     /// Appends the step to the leader's log and returns its index, unless it cannot be taken now.
-    pub(super) fn append(&self, leader: &mut Member) -> Option<u64> {
+    pub(super) fn append(&self, leader: &mut Member) -> Option<Index> {
         if let Some(change) = self.conf_change() {
             return leader.append_change(change);
         }
@@ -157,7 +158,7 @@ impl Step {
         }
 
         // Members measure a reservation's age from the change of its number, so each one gets a new number.
-        let number = leader.applied_index();
+        let number = leader.applied_index().0;
         let mut append = |stop_reservation| {
             leader.append_attributes(member.id, Attributes { stop_reservation, ..member.attributes.clone() })
         };

@@ -11,26 +11,26 @@
 use super::{Context, policy::UNREACHABLE_TIMEOUTS};
 use crate::{
     protocol::{MemberReport, Verdict},
-    quorum,
     round::{Answer, Round},
 };
 use state::member::Member;
+use units::{Index, MemberId, Time, quorum};
 
 /// The member stops after this many election timeouts without a leader. An election takes up to two.
 const LEADERLESS_TIMEOUTS: u64 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct StopGuard {
-    deadline_ms: u64,
+    deadline_ms: Time,
     /// When the member last had a leader, or else when it began to wait.
-    led_ms: u64,
+    led_ms: Time,
     /// The round that asks the other voters whether they stop too.
     round: Option<Round>,
-    next_round_ms: u64,
+    next_round_ms: Time,
     /// The local applied index at the start of the last round.
-    applied_at_last_round: Option<u64>,
+    applied_at_last_round: Option<Index>,
     /// The local applied index at the start of the round before it. A voter that has applied this has caught up.
-    caught_up_index: Option<u64>,
+    caught_up_index: Option<Index>,
     /// True while the leader's verdict is awaited.
     is_asking: bool,
     /// The last refusal that was logged.
@@ -39,7 +39,7 @@ pub(super) struct StopGuard {
 }
 
 impl StopGuard {
-    pub fn new(wait_ms: u64, now_ms: u64) -> StopGuard {
+    pub fn new(wait_ms: u64, now_ms: Time) -> StopGuard {
         log::info!(
             "received a stop signal; serving until this member is safe to stop, or until a second signal"
         );
@@ -129,7 +129,7 @@ fn all_stop(round: &Round, cx: &Context<'_>) -> bool {
 }
 
 /// True if the leader makes no reports, and the other voters are a quorum, have all answered, and do not stop.
-fn all_stay_under_go(round: &Round, index: u64, cx: &Context<'_>) -> bool {
+fn all_stay_under_go(round: &Round, index: Index, cx: &Context<'_>) -> bool {
     let leader = cx.member.consensus().status().leader;
     let members = cx.member.state().members();
     let settings = cx.member.settings();
@@ -146,7 +146,7 @@ fn all_stay_under_go(round: &Round, index: u64, cx: &Context<'_>) -> bool {
 }
 
 /// True if the voter stays, hears that leader, and has applied the entry at `index`.
-fn keeps_following(report: &MemberReport, leader: u64, index: u64) -> bool {
+fn keeps_following(report: &MemberReport, leader: MemberId, index: Index) -> bool {
     !report.is_stopping && !report.is_starting && report.leader == leader && report.applied_index >= index
 }
 
@@ -156,15 +156,16 @@ mod tests {
 
     #[test]
     fn an_answer_alone_does_not_make_a_voter_count() {
-        let sound = || MemberReport { leader: 1, applied_index: 9, ..MemberReport::default() };
-        assert!(keeps_following(&sound(), 1, 9));
+        let sound =
+            || MemberReport { leader: MemberId(1), applied_index: Index(9), ..MemberReport::default() };
+        assert!(keeps_following(&sound(), MemberId(1), Index(9)));
         for report in [
-            MemberReport { applied_index: 8, ..sound() },
-            MemberReport { leader: 0, ..sound() },
+            MemberReport { applied_index: Index(8), ..sound() },
+            MemberReport { leader: MemberId::NONE, ..sound() },
             MemberReport { is_starting: true, ..sound() },
             MemberReport { is_stopping: true, ..sound() },
         ] {
-            assert!(!keeps_following(&report, 1, 9), "{report:?}");
+            assert!(!keeps_following(&report, MemberId(1), Index(9)), "{report:?}");
         }
     }
 }

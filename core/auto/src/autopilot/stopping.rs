@@ -8,18 +8,19 @@ use super::{
     policy::{Finding, Findings},
     step::{Step, StepKind},
 };
-use crate::{protocol::Verdict, quorum};
+use crate::protocol::Verdict;
 use messages::stoppable::StopAction;
 use notation::GoDuration;
 use state::member::Member;
 use std::time::Duration;
+use units::{MemberId, Time, quorum};
 
 #[derive(Debug)]
 struct StopRequest {
     requester: Requester,
     name: String,
     action: StopAction,
-    arrived_ms: u64,
+    arrived_ms: Time,
     /// Set once its step is in the log.
     is_pending: bool,
 }
@@ -38,7 +39,7 @@ impl StopRequests {
         requester: Requester,
         name: String,
         action: StopAction,
-        now_ms: u64,
+        now_ms: Time,
         out: &mut Outputs,
     ) {
         if self.0.len() >= STOP_REQUESTS_MAX {
@@ -64,7 +65,7 @@ impl StopRequests {
     pub fn decide(
         &mut self,
         findings: &Findings<'_>,
-        inspected_ms: u64,
+        inspected_ms: Time,
     ) -> (Option<Step>, Vec<(Requester, Verdict)>) {
         assert!(!self.0.iter().any(|request| request.is_pending), "a step answers only its own request");
 
@@ -148,7 +149,7 @@ fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step
 }
 
 fn find<'a>(findings: &'a Findings<'a>, name: &str) -> Result<&'a Finding<'a>, Verdict> {
-    let id = u64::from_str_radix(name, 16).ok();
+    let id = u64::from_str_radix(name, 16).ok().map(MemberId);
     let is_named = |found: &&Finding<'_>| Some(found.member.id) == id || found.member.name_or_id() == name;
     match findings.members.iter().filter(is_named).collect::<Vec<_>>()[..] {
         [] => Err(Verdict::UnknownMember(format!("the cluster has no member {name:?}"))),
@@ -179,7 +180,7 @@ enum StopRefusal {
     #[error(
         "{name} was allowed to leave and is not replaced yet; if it stays, run `quorate member stoppable --cancel {id:x}`"
     )]
-    OtherLeaving { name: String, id: u64 },
+    OtherLeaving { name: String, id: MemberId },
     #[error("{0} was allowed to stop and is not back yet")]
     OtherStopped(String),
     #[error(

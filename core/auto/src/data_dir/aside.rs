@@ -214,6 +214,7 @@ mod tests {
     };
     use member::restart::Layout;
     use std::sync::Arc;
+    use units::{Index, Term};
 
     const SEGMENTS: [&str; 2] =
         ["0000000000000000-0000000000000000.wal", "0000000000000001-0000000000000009.wal"];
@@ -298,7 +299,7 @@ mod tests {
             let mut log =
                 wal::Wal::create_sized(dir.disk.clone(), &dir.layout.wal_dir, &Default::default(), 4096)
                     .unwrap();
-            log.append_entry(&Entry::new(EntryType::EntryNormal, term, 1, Default::default()));
+            log.append_entry(&Entry::new(EntryType::EntryNormal, Term(term), Index(1), Default::default()));
             log.close().unwrap();
             assert_eq!(set_aside(&dir, Rejoin::FoundingFailed).is_err(), stays);
             assert_eq!(has_data(&dir).unwrap(), stays);

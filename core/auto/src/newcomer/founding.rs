@@ -13,9 +13,9 @@ use super::reason::{Absence, Wait};
 use crate::{
     Auto, Urls,
     protocol::{EmptyReport, Host, Plan},
-    quorum,
     round::{Answer, Round},
 };
+use units::quorum;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress {

@@ -4,10 +4,10 @@ use super::reason::{Delay, Wait};
 use crate::{
     Addresses,
     protocol::{Host, MemberReport},
-    quorum,
     round::{Answer, Round},
 };
 use state::Version;
+use units::{MemberId, quorum};
 
 /// The releases without [`MemberReport::is_full`] end their obstacle with these words instead.
 const EARLIER_FULL: &str = "this host stays ready as a spare";
@@ -31,7 +31,7 @@ pub(super) fn ignore_defeated_clusters(round: &mut Round) {
 /// list may have led to those.
 pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses) {
     let cluster_id = |urls| match round.answers.get(urls) {
-        Some(Answer::Member(report)) if report.leader != 0 => Some(report.cluster_id),
+        Some(Answer::Member(report)) if report.leader != MemberId::NONE => Some(report.cluster_id),
         _ => None,
     };
     let listed: Vec<u64> = addresses.iter().flatten().filter_map(cluster_id).collect();
@@ -44,7 +44,7 @@ pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses)
 
 /// Returns the most recent report of the one cluster that has a leader. At least one member must have answered.
 pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberReport, Wait> {
-    let with_leader = || round.members().filter(|report| report.leader != 0);
+    let with_leader = || round.members().filter(|report| report.leader != MemberId::NONE);
     let Some(report) = with_leader().max_by_key(|report| report.applied_index) else {
         return Err(no_quorum(round));
     };
@@ -66,7 +66,7 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
 
 /// Returns the ID of a learner that an operator has added for this host, as `quorate member replace` does. The leader must
 /// say that it has never started. It has then never voted either, so a new disk can take its ID.
-pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -> Option<u64> {
+pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -> Option<MemberId> {
     let leader =
         round.member(report.cluster_id, report.leader).filter(|leader| leader.leader == report.leader)?;
     let learner =
@@ -123,9 +123,9 @@ mod tests {
             ("a member is about to stop", None, false),
         ] {
             let urls = vec!["http://leader:1".to_owned()];
-            let members = vec![Member { id: 1, peer_urls: urls.clone(), ..Member::default() }];
+            let members = vec![Member { id: MemberId(1), peer_urls: urls.clone(), ..Member::default() }];
             let report = MemberReport {
-                leader: 1,
+                leader: MemberId(1),
                 members,
                 obstacle: Some(text.into()),
                 is_full,

@@ -1,8 +1,9 @@
 //! The reasons why a newcomer can neither found nor join a cluster yet. Each text says what an operator can do.
 
-use crate::{LookupError, TICKET_FILE, Urls, quorum};
+use crate::{LookupError, TICKET_FILE, Urls};
 use state::Version;
 use std::path::{Path, PathBuf};
+use units::quorum;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Wait {

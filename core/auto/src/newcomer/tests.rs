@@ -5,13 +5,14 @@ use call::peer::ReceivedResponse;
 use disk::sim::SimDisk;
 use member::restart::Layout;
 use std::sync::Arc;
+use units::Time;
 
 const OWN: &str = "http://own:1";
 const OTHER: &str = "http://other:1";
 
 struct Trial {
     newcomer: Newcomer,
-    now_ms: u64,
+    now_ms: Time,
 }
 
 impl Trial {
@@ -28,7 +29,7 @@ impl Trial {
             release: state::Options::default().release,
             quota_bytes: None,
         };
-        Trial { newcomer: Newcomer::open(dir, auto, 1).unwrap(), now_ms: 0 }
+        Trial { newcomer: Newcomer::open(dir, auto, 1).unwrap(), now_ms: Time::ZERO }
     }
 
     /// Runs for some rounds. [`OTHER`] answers `GET /version` with `version`, and everything else with 404. Returns the
@@ -117,6 +118,6 @@ fn a_database_that_arrives_late_ends_the_wait() {
     disk.create_dir_all(&layout.snap_dir).unwrap();
     disk.open(&layout.backend(), disk::OpenMode::Create).unwrap();
 
-    let error = (0..10).find_map(|second| trial.newcomer.turn(second * 1000).err()).unwrap();
+    let error = (0..10).find_map(|second| trial.newcomer.turn(Time(second * 1000)).err()).unwrap();
     assert!(error.to_string().contains("a database has appeared"), "{error}");
 }

@@ -24,11 +24,12 @@ use super::queue::{PROPOSALS_QUEUED_MAX, Proposal};
 use proto::raftpb;
 use state::command::request_id;
 use std::collections::VecDeque;
+use units::{Term, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct InFlight {
     /// The term in which all of `copies` were proposed.
-    term: u64,
+    term: Term,
     /// In ascending order of request IDs, which is the order in which they were proposed.
     copies: VecDeque<Proposal>,
     /// Total size of `copies`.
@@ -39,13 +40,13 @@ pub(super) struct InFlight {
 
 impl InFlight {
     /// True while the outcome of proposals from a term before `term` is unknown.
-    pub fn has_earlier_than(&self, term: u64) -> bool {
+    pub fn has_earlier_than(&self, term: Term) -> bool {
         self.term < term && !self.copies.is_empty()
     }
 
     /// Keeps a copy of a proposal that only the leader of `term` can append. Its data must carry its request ID. At the
     /// limits, which equal those of the queue, the oldest copies are discarded.
-    pub fn keep(&mut self, proposal: Proposal, term: u64, bytes_max: u64) {
+    pub fn keep(&mut self, proposal: Proposal, term: Term, bytes_max: u64) {
         debug_assert_eq!(request_id(&proposal.data), Some(proposal.request_id));
 
         // Request IDs can wrap around.
@@ -70,7 +71,7 @@ impl InFlight {
             if self.copies.is_empty() {
                 break;
             }
-            if entry.term() > self.term {
+            if entry.raft_term() > self.term {
                 self.bytes = 0;
                 return std::mem::take(&mut self.copies).into();
             }
@@ -96,7 +97,7 @@ impl InFlight {
     }
 
     /// Discards the copies of proposals that were first queued before `cutoff_ms`.
-    pub fn expire(&mut self, cutoff_ms: u64) {
+    pub fn expire(&mut self, cutoff_ms: Time) {
         while self.copies.front().is_some_and(|oldest| oldest.since_ms < cutoff_ms) {
             self.discard_oldest();
         }

@@ -10,6 +10,7 @@ use super::{
 use crate::raft::{Node, Output, Refused, Role};
 use proto::raftpb;
 use std::collections::BTreeSet;
+use units::MemberId;
 
 /// Maximum bytes of proposals in one message to the leader, because a large message delays the messages behind it. A
 /// single proposal above this size is sent in a message of its own.
@@ -20,7 +21,7 @@ pub(super) struct Proposals {
     pub queue: Queue,
     pub in_flight: InFlight,
     /// The peers that honored term tags when the transport last heard from them.
-    pub honoring: BTreeSet<u64>,
+    pub honoring: BTreeSet<MemberId>,
     /// The number of proposals that were passed to raft again.
     pub repeated: u64,
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use proto::raftpb;
+use units::{Term, Time};
 
 /// Maximum number of queued proposals. Further ones are dropped, as raft drops proposals that it cannot accept.
 pub const PROPOSALS_QUEUED_MAX: usize = 20_000;
@@ -11,9 +12,9 @@ pub(super) struct Proposal {
     pub request_id: u64,
     pub data: Bytes,
     /// If set, the proposal is dropped unless this member appends it as the leader of this term.
-    pub term: Option<u64>,
+    pub term: Option<Term>,
     /// The time at which the proposal was first queued.
-    pub since_ms: u64,
+    pub since_ms: Time,
     /// True if the proposal was lost in an earlier term.
     pub is_repeat: bool,
 }
@@ -21,7 +22,7 @@ pub(super) struct Proposal {
 /// A proposal that another member has forwarded to this one.
 #[derive(Debug)]
 struct Forwarded {
-    arrived_ms: u64,
+    arrived_ms: Time,
     message: raftpb::Message,
 }
 
@@ -57,7 +58,7 @@ impl Queue {
     }
 
     /// Drops the message if the queue is full.
-    pub fn push_forwarded(&mut self, message: &raftpb::Message, now_ms: u64, bytes_max: u64) {
+    pub fn push_forwarded(&mut self, message: &raftpb::Message, now_ms: Time, bytes_max: u64) {
         if self.reserve(message.entry_bytes() as u64, bytes_max) {
             self.forwarded.push(Forwarded { arrived_ms: now_ms, message: message.clone() });
         }
@@ -90,7 +91,7 @@ impl Queue {
     }
 
     /// Drops the forwarded proposals that arrived before `cutoff_ms`.
-    pub fn expire_forwarded(&mut self, cutoff_ms: u64) {
+    pub fn expire_forwarded(&mut self, cutoff_ms: Time) {
         let count = self.forwarded.partition_point(|forwarded| forwarded.arrived_ms < cutoff_ms);
         for expired in self.forwarded.drain(..count) {
             self.bytes -= expired.message.entry_bytes() as u64;

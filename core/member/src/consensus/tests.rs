@@ -5,24 +5,26 @@ use super::{
     *,
 };
 use crate::raft::{NodeConfig, NodeLog};
+use units::{Index, MemberId, Term, Time};
 
 fn stage() -> Consensus {
-    let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
-    let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1], vec![]), ..NodeLog::default() };
-    Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1))
+    let config = NodeConfig { id: MemberId(1), election_ticks: 10, pre_vote: true, seed: 5 };
+    let log =
+        NodeLog { conf_state: raftpb::ConfState::simple(vec![MemberId(1)], vec![]), ..NodeLog::default() };
+    Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(MemberId(1), 1))
 }
 
 /// Runs turns until there is no output, persisting immediately.
 fn settle(stage: &mut Consensus) -> Turn {
     let mut all = Turn::default();
     loop {
-        let turn = stage.turn(0);
+        let turn = stage.turn(Time::ZERO);
         let quiet = turn.persist.is_empty() && turn.committed.is_empty() && turn.rounds.is_empty();
         for job in &turn.persist {
             stage.persisted(job.number);
         }
         if let Some(last) = turn.committed.last() {
-            stage.node_mut().applied(last.index());
+            stage.node_mut().applied(last.raft_index());
         }
         all.committed.extend(turn.committed);
         all.rounds.extend(turn.rounds);
@@ -102,11 +104,11 @@ fn what_waits_and_what_is_not_committed_is_bounded_in_bytes() {
     stage.forget_proposals(|id| id == 1);
     assert!(stage.propose(3, half()) && stage.propose(4, half()) && !stage.propose(5, half()));
 
-    let jobs = stage.turn(0).persist;
+    let jobs = stage.turn(Time::ZERO).persist;
     assert_eq!(jobs.iter().map(|job| job.entries.len()).sum::<usize>(), 2);
     // Proposals 3 and 4 are not persisted yet, so they stay uncommitted and use up the byte limit.
     assert!(stage.propose(6, half()) && !stage.has_queued());
-    assert!(stage.turn(0).persist.is_empty());
+    assert!(stage.turn(Time::ZERO).persist.is_empty());
     assert_eq!(stage.unproposed().count(), 0, "there is a leader");
     jobs.iter().for_each(|job| stage.persisted(job.number));
     assert_eq!(settle(&mut stage).committed.len(), 3);
@@ -114,9 +116,12 @@ fn what_waits_and_what_is_not_committed_is_bounded_in_bytes() {
 
 #[test]
 fn a_follower_takes_no_more_than_it_can_apply() {
-    let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
-    let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1, 2], vec![]), ..NodeLog::default() };
-    let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1));
+    let config = NodeConfig { id: MemberId(1), election_ticks: 10, pre_vote: true, seed: 5 };
+    let log = NodeLog {
+        conf_state: raftpb::ConfState::simple(vec![MemberId(1), MemberId(2)], vec![]),
+        ..NodeLog::default()
+    };
+    let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(MemberId(1), 1));
     stage.limit_bytes(100, 100);
     let from_leader = |kind: raftpb::MessageType, commit: u64| raftpb::Message {
         r#type: Some(kind as i32),
@@ -131,7 +136,7 @@ fn a_follower_takes_no_more_than_it_can_apply() {
         let append = raftpb::Message {
             index: Some(index - 1),
             log_term: Some(u64::from(index > 1)),
-            entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, data)],
+            entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(1), Index(index), data)],
             ..from_leader(raftpb::MessageType::MsgApp, commit)
         };
         stage.step(&from_leader(raftpb::MessageType::MsgHeartbeat, commit)).unwrap();
@@ -140,11 +145,13 @@ fn a_follower_takes_no_more_than_it_can_apply() {
         settle(&mut stage);
         stage.node().last_index()
     };
-    assert_eq!([take(1, 0), take(2, 0), take(3, 0)], [1, 2, 2]);
-    assert_eq!(take(3, 2), 3, "what it had is applied");
-    assert_eq!([take(4, 2), take(5, 2)], [4, 4]);
+    assert_eq!([take(1, 0), take(2, 0), take(3, 0)], [Index(1), Index(2), Index(2)]);
+    assert_eq!(take(3, 2), Index(3), "what it had is applied");
+    assert_eq!([take(4, 2), take(5, 2)], [Index(4), Index(4)]);
 
-    let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, vec![b'x'; 60].into());
+    let entry = |index| {
+        raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(1), Index(index), vec![b'x'; 60].into())
+    };
     let resent = raftpb::Message {
         index: Some(2),
         log_term: Some(1),
@@ -152,18 +159,18 @@ fn a_follower_takes_no_more_than_it_can_apply() {
         ..from_leader(raftpb::MessageType::MsgApp, 2)
     };
     stage.step(&resent).unwrap();
-    let acknowledged = stage.turn(0).messages.last().map(|response| response.index());
+    let acknowledged = stage.turn(Time::ZERO).messages.last().map(|response| response.index());
     assert_eq!(acknowledged, Some(4), "entries that it already has are acknowledged again");
 
     let first_of_new_term = raftpb::Message {
         term: Some(2),
         index: Some(4),
         log_term: Some(1),
-        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, 5, Bytes::new())],
+        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(2), Index(5), Bytes::new())],
         ..from_leader(raftpb::MessageType::MsgApp, 2)
     };
     stage.step(&first_of_new_term).unwrap();
-    assert_eq!(stage.node().last_index(), 5, "nothing is committed without this entry");
+    assert_eq!(stage.node().last_index(), Index(5), "nothing is committed without this entry");
 }
 
 /// Forwarded proposals wait just like local ones.
@@ -171,7 +178,12 @@ fn a_follower_takes_no_more_than_it_can_apply() {
 fn a_state_machine_that_is_behind_holds_all_proposals() {
     let mut stage = leading();
     stage.hold(true);
-    let entry = raftpb::Entry::new(raftpb::EntryType::EntryNormal, 0, 0, Bytes::from_static(b"theirs"));
+    let entry = raftpb::Entry::new(
+        raftpb::EntryType::EntryNormal,
+        Term::ZERO,
+        Index::ZERO,
+        Bytes::from_static(b"theirs"),
+    );
     let message = raftpb::Message {
         r#type: Some(raftpb::MessageType::MsgProp as i32),
         from: Some(2),
@@ -219,9 +231,9 @@ fn forgotten_reads_are_not_asked_for() {
     let mut stage = stage();
     (0..20).for_each(|_| stage.tick());
     // Before its first entry is committed a leader answers no reads.
-    let jobs = stage.turn(0).persist;
+    let jobs = stage.turn(Time::ZERO).persist;
     [1, 2].into_iter().for_each(|token| stage.read(token));
-    assert!(stage.turn(0).rounds.is_empty());
+    assert!(stage.turn(Time::ZERO).rounds.is_empty());
     stage.read(3);
     stage.forget_reads(|token| token != 2);
     jobs.iter().for_each(|job| stage.persisted(job.number));
@@ -259,24 +271,28 @@ fn forgotten_calls_are_not_proposed() {
 
 #[test]
 fn a_sole_voter_sends_nothing_to_its_learner_until_its_term_is_durable() {
-    let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
-    let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1], vec![2]), ..NodeLog::default() };
-    let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1));
+    let config = NodeConfig { id: MemberId(1), election_ticks: 10, pre_vote: true, seed: 5 };
+    let log = NodeLog {
+        conf_state: raftpb::ConfState::simple(vec![MemberId(1)], vec![MemberId(2)]),
+        ..NodeLog::default()
+    };
+    let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(MemberId(1), 1));
     (0..20).for_each(|_| stage.tick());
-    let elected = stage.turn(0);
+    let elected = stage.turn(Time::ZERO);
     stage.tick();
-    assert!(stage.is_leader() && elected.messages.is_empty() && stage.turn(0).messages.is_empty());
+    assert!(stage.is_leader() && elected.messages.is_empty() && stage.turn(Time::ZERO).messages.is_empty());
     elected.persist.iter().for_each(|job| stage.persisted(job.number));
-    assert!(stage.turn(0).messages.iter().any(|message| message.to() == 2));
+    assert!(stage.turn(Time::ZERO).messages.iter().any(|message| message.to() == 2));
 }
 
 #[test]
 fn an_expired_forwarded_proposal_frees_its_bytes() {
     let own = |bytes| Proposal { data: vec![0; bytes].into(), ..Proposal::default() };
-    let entry = raftpb::Entry::new(raftpb::EntryType::EntryNormal, 0, 0, vec![0; 50].into());
+    let entry =
+        raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term::ZERO, Index::ZERO, vec![0; 50].into());
     let mut queue = queue::Queue::default();
-    queue.push_forwarded(&raftpb::Message { entries: vec![entry], ..Default::default() }, 5, 100);
+    queue.push_forwarded(&raftpb::Message { entries: vec![entry], ..Default::default() }, Time(5), 100);
     assert!(queue.push(own(10), 100) && !queue.push(own(90), 100));
-    queue.expire_forwarded(6);
+    queue.expire_forwarded(Time(6));
     assert!(queue.push(own(90), 100) && !queue.push(own(1), 100));
 }

@@ -8,6 +8,7 @@ use proto::{
     walpb,
 };
 use seeded::Rng;
+use units::{Index, MemberId, Term};
 use wal::Wal;
 
 struct Written {
@@ -15,7 +16,7 @@ struct Written {
     /// The final log. The entry with the index 1 is at position 0.
     entries: Vec<Entry>,
     /// The index of the last received snapshot, or 0.
-    received: u64,
+    received: Index,
 }
 
 fn write(draw: &mut Rng) -> Written {
@@ -26,7 +27,7 @@ fn write(draw: &mut Rng) -> Written {
     let mut term = 2;
     let mut commit = 0;
     let mut received = 0;
-    wal.append_state(&HardState::new(term, 1, commit));
+    wal.append_state(&HardState::new(Term(term), MemberId(1), Index(commit)));
 
     for _ in 0..40 {
         let is_snapshot = draw.percent(2);
@@ -36,7 +37,12 @@ fn write(draw: &mut Rng) -> Written {
         }
         for _ in 0..draw.between(1, 6) {
             let data = vec![term as u8; draw.below(60) as usize];
-            entries.push(Entry::new(EntryType::EntryNormal, term, entries.len() as u64 + 1, data.into()));
+            entries.push(Entry::new(
+                EntryType::EntryNormal,
+                Term(term),
+                Index(entries.len() as u64 + 1),
+                data.into(),
+            ));
             if !is_snapshot {
                 wal.append_entry(entries.last().unwrap());
             }
@@ -50,22 +56,22 @@ fn write(draw: &mut Rng) -> Written {
             });
         }
         commit = draw.between(commit.max(received), entries.len() as u64);
-        wal.append_state(&HardState::new(term, 1, commit));
+        wal.append_state(&HardState::new(Term(term), MemberId(1), Index(commit)));
         wal.sync().unwrap();
     }
-    Written { disk, entries, received }
+    Written { disk, entries, received: Index(received) }
 }
 
 /// Returns true if the reader has yielded exactly the entries after `start`, and false if it has failed before the first.
-fn serves(log: &Written, start: u64, bytes_max: u64) -> bool {
+fn serves(log: &Written, start: Index, bytes_max: u64) -> bool {
     let files = LogFiles { disk: Arc::new(log.disk.clone()), dir: "wal".into() };
     let last = log.entries.last().unwrap();
     let mut reader = LogReader::new(files, start, 200, Some(bytes_max));
-    let expected = &log.entries[start as usize..];
+    let expected = &log.entries[start.0 as usize..];
     let mut found = Vec::new();
 
     for _ in 0..1000 {
-        let Ok(entries) = reader.advance(EntryId { term: last.term(), index: last.index() }) else {
+        let Ok(entries) = reader.advance(EntryId { term: last.raft_term(), index: last.raft_index() }) else {
             assert_eq!(found, []);
             return false;
         };
@@ -76,7 +82,7 @@ fn serves(log: &Written, start: u64, bytes_max: u64) -> bool {
     }
 
     assert_eq!(found, expected);
-    assert_eq!(reader.start_term(), Some(log.entries[start as usize - 1].term()));
+    assert_eq!(reader.start_term(), Some(log.entries[start.0 as usize - 1].raft_term()));
     true
 }
 
@@ -86,12 +92,12 @@ fn it_yields_the_final_entries_unless_a_snapshot_is_among_them_or_they_are_too_l
         let mut draw = Rng::new(seed);
         let log = write(&mut draw);
         let last = log.entries.len() as u64;
-        for start in [draw.between(1, last - 1), log.received.clamp(1, last - 1)] {
+        for start in [draw.between(1, last - 1), log.received.0.clamp(1, last - 1)] {
             let bytes = log.entries[start as usize..].iter().map(|entry| entry.encoded_len() as u64).sum();
-            assert_eq!(serves(&log, start, bytes), start >= log.received, "seed {seed}");
-            assert!(!serves(&log, start, bytes - 1), "seed {seed}");
+            assert_eq!(serves(&log, Index(start), bytes), start >= log.received.0, "seed {seed}");
+            assert!(!serves(&log, Index(start), bytes - 1), "seed {seed}");
         }
-        assert!(!serves(&log, 0, u64::MAX), "an empty log");
+        assert!(!serves(&log, Index::ZERO, u64::MAX), "an empty log");
     }
 }
 
@@ -117,7 +123,7 @@ fn no_flipped_bit_yields_a_wrong_entry() {
         };
         file.write_at(&[bytes[at] ^ (1 << draw.below(3))], at as u64).unwrap();
 
-        refusals += usize::from(!serves(&log, 1, u64::MAX) && log.received == 0);
+        refusals += usize::from(!serves(&log, Index(1), u64::MAX) && log.received == Index::ZERO);
     }
     assert!(refusals > 80, "{refusals}");
 }

@@ -4,6 +4,7 @@ use super::ApplyRule;
 use crate::consensus::{ReadRound, Turn};
 use proto::raftpb;
 use std::collections::VecDeque;
+use units::Index;
 
 /// Maximum number of linearizable reads that one turn releases. Serving them takes about half a millisecond.
 const READS_PER_TURN: usize = 256;
@@ -22,14 +23,14 @@ pub(super) enum Rows {
 #[derive(Debug, Default)]
 pub(super) struct ApplyQueue {
     pub entries: VecDeque<raftpb::Entry>,
-    pub applied_index: u64,
+    pub applied_index: Index,
     pub rows: Rows,
     /// The entry for which `rows` were asked.
-    pub rows_index: u64,
+    pub rows_index: Index,
     /// Ticks for which the current rows have been loading.
     pub loading_ticks: u64,
     /// The applied index at each of the last ticks, newest first; see `backlog.rs`.
-    pub recently_applied: VecDeque<u64>,
+    pub recently_applied: VecDeque<Index>,
     pub long_entry_next: bool,
     /// Raft output that was produced while a long entry was being applied.
     pub deferred: Turn,
@@ -40,7 +41,7 @@ pub(super) struct ApplyQueue {
 }
 
 impl ApplyQueue {
-    pub fn new(applied_index: u64) -> Self {
+    pub fn new(applied_index: Index) -> Self {
         ApplyQueue { applied_index, ..ApplyQueue::default() }
     }
 

@@ -25,14 +25,14 @@ impl Member {
 
     #[inline]
     pub(super) fn is_overloaded(&self, payload: &Payload<'_>) -> bool {
-        let backlog = self.consensus.status().commit.saturating_sub(self.queue.applied_index)
+        let backlog = self.consensus.status().commit.since(self.queue.applied_index)
             + self.consensus.held_back() as u64;
         backlog > BACKLOG_MAX && backlog > self.backlog_max(payload)
     }
 
     fn backlog_max(&self, payload: &Payload<'_>) -> u64 {
         let earlier = self.queue.recently_applied.back();
-        let applied = earlier.map_or(0, |earlier| self.queue.applied_index.saturating_sub(*earlier));
+        let applied = earlier.map_or(0, |earlier| self.queue.applied_index.since(*earlier));
 
         let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
         let extra = if goes_first { REVOKE_EXTRA } else { 0 };

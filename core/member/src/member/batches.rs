@@ -19,6 +19,7 @@ use super::Member;
 use crate::{log_writer::LogJob, outputs::Outputs};
 use backend::{Batch, ReadTx, Urgency};
 use std::collections::VecDeque;
+use units::{Index, Time};
 
 /// The default time between two commits. The value is etcd's.
 const INTERVAL_MS: u64 = 100;
@@ -51,13 +52,13 @@ const SYNCS_PER_SLOW_BATCH: u64 = 4;
 pub(super) struct Batches {
     sealed: u64,
     committed: u64,
-    last_seal_ms: u64,
+    last_seal_ms: Time,
     /// The time at which to log the commit index of the open batch, unless entries carry it first.
-    pub log_commit_ms: Option<u64>,
+    pub log_commit_ms: Option<Time>,
     /// Total size of the entries in the open batch.
     open_bytes: usize,
     /// Sealed batches that wait for the log, each with the index of its last entry.
-    unlogged: VecDeque<(u64, Batch)>,
+    unlogged: VecDeque<(Index, Batch)>,
     /// Ticks for which the committer has had work without finishing a batch.
     wait_ticks: u64,
     /// Ticks spent on the latest batches, if each of them was slow and held proposals back.
@@ -172,7 +173,7 @@ impl Member {
     }
 
     /// The time at which to seal a partly filled batch.
-    pub(super) fn seal_due_ms(&self) -> Option<u64> {
+    pub(super) fn seal_due_ms(&self) -> Option<Time> {
         let may_seal = self.state.buffer_pending() > 0 && self.batches.in_flight() < IN_FLIGHT_PARTIAL;
         may_seal.then(|| self.batches.last_seal_ms + self.batch_interval_ms())
     }

@@ -19,6 +19,7 @@ use backend::Urgency;
 use mvcc::{CompactionRead, CompactionStep};
 use state::{Reject, Reply};
 use std::collections::VecDeque;
+use units::{Index, Time};
 
 /// A rest is this many times as long as the read before it, but no longer than [`REST_MS_MAX`].
 const REST_FACTOR: u64 = 3;
@@ -48,8 +49,8 @@ impl Waiter {
 /// The moment at which a scan of rows was handed to a reader thread.
 #[derive(Debug)]
 struct ReadStart {
-    at_ms: u64,
-    applied_index: u64,
+    at_ms: Time,
+    applied_index: Index,
 }
 
 #[derive(Debug)]
@@ -59,11 +60,11 @@ pub(super) struct Compaction {
     active: bool,
     /// The revision of the last compaction that is known to have finished.
     finished: i64,
-    begun_ms: u64,
+    begun_ms: Time,
     /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
     written_rows: u64,
     removed_rows: u64,
-    wake_ms: u64,
+    wake_ms: Time,
     /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
     /// For each of the latest reads, the number of committed batches that includes its deletes.
@@ -81,10 +82,10 @@ impl Compaction {
             auto,
             active: true,
             finished: 0,
-            begun_ms: 0,
+            begun_ms: Time::ZERO,
             written_rows: 0,
             removed_rows: 0,
-            wake_ms: 0,
+            wake_ms: Time::ZERO,
             needs_batch: None,
             deleting: VecDeque::new(),
             reading: None,
@@ -92,7 +93,7 @@ impl Compaction {
         }
     }
 
-    pub fn begin(&mut self, now_ms: u64) {
+    pub fn begin(&mut self, now_ms: Time) {
         if !self.active {
             self.begun_ms = now_ms;
             self.written_rows = 0;
@@ -120,7 +121,7 @@ impl Compaction {
     }
 
     /// The time of the next step, unless it waits for a read or a commit.
-    pub fn wake_ms(&self) -> Option<u64> {
+    pub fn wake_ms(&self) -> Option<Time> {
         (self.active && self.reading.is_none() && self.needs_batch.is_none()).then_some(self.wake_ms)
     }
 }
@@ -168,7 +169,7 @@ impl Member {
             && start.applied_index < self.queue.applied_index
             && !is_awaited
         {
-            let rest_ms = (self.now_ms.saturating_sub(start.at_ms) * REST_FACTOR).min(REST_MS_MAX);
+            let rest_ms = (self.now_ms.since(start.at_ms) * REST_FACTOR).min(REST_MS_MAX);
             self.compaction.wake_ms = self.compaction.wake_ms.max(self.now_ms + rest_ms);
         }
     }
@@ -206,7 +207,7 @@ impl Member {
                 out.reads.extend(self.state.compaction_read().map(ReadJob::Compaction));
             }
             CompactionStep::Finished { revision, removed, hash } => {
-                let took_ms = self.now_ms.saturating_sub(self.compaction.begun_ms);
+                let took_ms = self.now_ms.since(self.compaction.begun_ms);
                 self.compaction.begun_ms = self.now_ms;
                 self.compaction.finished = revision;
 

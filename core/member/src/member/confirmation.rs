@@ -14,6 +14,7 @@
 
 use super::Member;
 use crate::consensus::Turn;
+use units::{Index, MemberId, Term, Time};
 
 /// Identifies the first round that begins after a request has arrived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,7 +29,7 @@ impl Confirmation {
 #[derive(Clone, Copy, Debug, Default)]
 struct Round {
     number: u64,
-    read_index: u64,
+    read_index: Index,
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +45,7 @@ pub(super) struct Confirmations {
     /// The read token of round `begun`, while that round is in flight.
     token: Option<u64>,
     /// The time at which round `begun` began.
-    begun_ms: u64,
+    begun_ms: Time,
     /// True if a request waits for a round that has not begun.
     is_wanted: bool,
 }
@@ -59,8 +60,8 @@ impl Confirmations {
     }
 
     /// The age of the round in flight, or 0 without one.
-    pub fn waited_ms(&self, now_ms: u64) -> u64 {
-        if self.token.is_some() { now_ms.saturating_sub(self.begun_ms) } else { 0 }
+    pub fn waited_ms(&self, now_ms: Time) -> u64 {
+        if self.token.is_some() { now_ms.since(self.begun_ms) } else { 0 }
     }
 
     /// Asks for a further round, unless `round` or a later one has succeeded or is in flight.
@@ -72,7 +73,7 @@ impl Confirmations {
         }
     }
 
-    fn observe_applied(&mut self, index: u64) {
+    fn observe_applied(&mut self, index: Index) {
         while self.applied < self.confirmed.number && self.applying.read_index <= index {
             self.applied = self.applying.number;
             self.applying = self.confirmed;
@@ -102,7 +103,7 @@ impl Member {
     }
 
     /// True if a request that `follower` has forwarded in `term` needs no round.
-    pub fn is_confirmed_by(&self, follower: u64, term: u64) -> bool {
+    pub fn is_confirmed_by(&self, follower: MemberId, term: Term) -> bool {
         let node = self.consensus.node();
         node.status().term == term && node.is_majority_with(follower)
     }
@@ -170,12 +171,12 @@ mod tests {
     fn a_follower_that_stays_behind_the_last_round_still_completes_earlier_ones() {
         let mut rounds = Confirmations::default();
         for number in 1..5 {
-            rounds.confirmed = Round { number, read_index: 10 * number };
-            rounds.observe_applied(10 * number - 1);
+            rounds.confirmed = Round { number, read_index: Index(10 * number) };
+            rounds.observe_applied(Index(10 * number - 1));
             assert_eq!(rounds.applied, number - 1);
         }
 
-        rounds.observe_applied(40);
+        rounds.observe_applied(Index(40));
         assert_eq!(rounds.applied, 4);
     }
 }

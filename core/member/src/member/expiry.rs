@@ -15,6 +15,7 @@ use state::{
     lease::{Renewal, Timing},
 };
 use std::collections::VecDeque;
+use units::{MemberId, Time};
 
 /// The leader looks for expired leases this often.
 const INTERVAL_MS: u64 = 500;
@@ -27,7 +28,7 @@ pub(super) struct Expiry {
     pub deadlines: Deadlines,
     pub clock: LeaseClock,
     pub confirmations: Confirmations,
-    next_ms: u64,
+    next_ms: Time,
     /// Expired leases whose revocation is not proposed yet. It is refilled only when it is empty.
     to_revoke: VecDeque<i64>,
     in_flight: usize,
@@ -39,7 +40,7 @@ impl Expiry {
             deadlines: Deadlines::new(timing),
             clock: LeaseClock::new(election_ms),
             confirmations: Confirmations::default(),
-            next_ms: 0,
+            next_ms: Time::ZERO,
             to_revoke: VecDeque::new(),
             in_flight: 0,
         }
@@ -63,13 +64,13 @@ impl Expiry {
     }
 
     /// Returns when the next expiry or checkpoint is due, but no earlier than the next periodic check.
-    pub fn wake_ms(&self) -> Option<u64> {
+    pub fn wake_ms(&self) -> Option<Time> {
         self.deadlines.next_ms().map(|at| self.clock.member_ms(at).max(self.next_ms))
     }
 }
 
 impl Member {
-    pub(super) fn advance_clocks(&mut self, now_ms: u64) {
+    pub(super) fn advance_clocks(&mut self, now_ms: Time) {
         self.now_ms = now_ms;
         let unconfirmed_ms = self.expiry.confirmations.waited_ms(now_ms);
         self.expiry.clock.update(
@@ -91,7 +92,7 @@ impl Member {
     }
 
     pub fn may_have_go_voter(&self) -> bool {
-        let may_be_go = |id: u64| id != self.settings.member_id && !self.consensus.honors_tags(id);
+        let may_be_go = |id: MemberId| id != self.settings.member_id && !self.consensus.honors_tags(id);
         self.state.members().voters().any(|voter| may_be_go(voter.id))
     }
 

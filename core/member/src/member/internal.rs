@@ -14,6 +14,7 @@ use bytes::Bytes;
 use proto::{SharedWriter, etcdserverpb as pb};
 use rustc_hash::FxHashMap;
 use state::{Reject, Reply, auth::Caller};
+use units::{MemberId, Time};
 
 #[derive(Debug)]
 pub(super) enum InternalProposal {
@@ -56,7 +57,7 @@ impl InternalProposal {
 #[derive(Debug)]
 pub(super) struct PendingProposal {
     pub kind: InternalProposal,
-    pub proposed_ms: u64,
+    pub proposed_ms: Time,
 }
 
 /// Assigns request IDs, encodes proposals, and tracks the internal ones.
@@ -71,7 +72,7 @@ pub(super) struct Proposer {
 }
 
 impl Proposer {
-    pub fn new(member_id: u64, start_unix_ms: u64) -> Self {
+    pub fn new(member_id: MemberId, start_unix_ms: u64) -> Self {
         Proposer {
             ids: RequestIds::new(member_id, start_unix_ms),
             envelopes: SharedWriter::default(),
@@ -169,7 +170,7 @@ impl Member {
         out.notices.push(Notice::QuotaExceeded);
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Activate as i32,
-            member_id: self.settings.member_id,
+            member_id: self.settings.member_id.0,
             alarm: pb::AlarmType::Nospace as i32,
         };
         if !self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
@@ -178,10 +179,10 @@ impl Member {
     }
 
     /// Proposes to end a member's NOSPACE alarm. Ending another member's alarm is a leader's decision.
-    pub fn disarm_no_space(&mut self, member_id: u64) {
+    pub fn disarm_no_space(&mut self, member_id: MemberId) {
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Deactivate as i32,
-            member_id,
+            member_id: member_id.0,
             alarm: pb::AlarmType::Nospace as i32,
         };
 
@@ -202,10 +203,10 @@ impl Member {
     }
 
     /// Proposes the CORRUPT alarm for a member, or for the whole cluster if the ID is 0.
-    pub fn raise_corrupt(&mut self, member_id: u64) {
+    pub fn raise_corrupt(&mut self, member_id: MemberId) {
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Activate as i32,
-            member_id,
+            member_id: member_id.0,
             alarm: pb::AlarmType::Corrupt as i32,
         };
         self.propose_internal(InternalProposal::CorruptAlarm, Payload::Alarm(&request));

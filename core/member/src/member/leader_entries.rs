@@ -5,19 +5,20 @@ use super::Member;
 use crate::{proposal::Payload, raft::Node};
 use proto::{Message, raftpb::ConfChange};
 use state::{command::RequestV2, member::Attributes};
+use units::{Index, MemberId};
 
 impl Member {
     /// Raft turns the change into an empty entry if an earlier change is not applied yet.
-    pub fn append_change(&mut self, mut change: ConfChange) -> Option<u64> {
+    pub fn append_change(&mut self, mut change: ConfChange) -> Option<Index> {
         change.id = Some(self.next_id());
         self.append(|node| node.propose_conf_change(&change))
     }
 
-    pub fn append_empty(&mut self) -> Option<u64> {
+    pub fn append_empty(&mut self) -> Option<Index> {
         self.append(|node| node.propose(vec![Default::default()]))
     }
 
-    pub fn append_attributes(&mut self, member_id: u64, attributes: Attributes) -> Option<u64> {
+    pub fn append_attributes(&mut self, member_id: MemberId, attributes: Attributes) -> Option<Index> {
         let data = if self.speaks_v2()? {
             RequestV2::attributes(self.next_id(), member_id, &attributes).encode_to_vec().into()
         } else {
@@ -30,7 +31,7 @@ impl Member {
         self.append(|node| node.propose(vec![data]))
     }
 
-    fn append(&mut self, propose: impl FnOnce(&mut Node) -> bool) -> Option<u64> {
+    fn append(&mut self, propose: impl FnOnce(&mut Node) -> bool) -> Option<Index> {
         let is_appended = self.consensus.is_leader() && propose(self.consensus.node_mut());
         is_appended.then(|| self.consensus.node().last_index())
     }

@@ -8,6 +8,7 @@
 //! not slow the clock. Renewals that queue at a follower meanwhile cannot extend their leases.
 
 use std::mem::take;
+use units::{Index, Time};
 
 /// The number of steps in an election timeout. A step is then no shorter than a heartbeat interval, which is the longest
 /// pause of an idle main loop, and the shortest TTL lasts for more steps than a forwarded renewal takes.
@@ -17,14 +18,14 @@ const STEPS_PER_ELECTION: u64 = 5;
 pub(super) struct LeaseClock {
     step_ms: u64,
     /// The member's time at the last update, and how much of it has not counted.
-    updated_ms: u64,
+    updated_ms: Time,
     skipped_ms: u64,
     /// The time that may still count in the current step.
     left_ms: u64,
     /// The next step begins when this index is applied.
-    awaited_index: u64,
+    awaited_index: Index,
     /// Until this time, renewals may still wait at a follower that applies a long entry.
-    followers_busy_until_ms: u64,
+    followers_busy_until_ms: Time,
     has_applied_long_entry: bool,
 }
 
@@ -33,18 +34,18 @@ impl LeaseClock {
         LeaseClock { step_ms: election_ms.div_ceil(STEPS_PER_ELECTION), ..LeaseClock::default() }
     }
 
-    pub fn now_ms(&self) -> u64 {
+    pub fn now_ms(&self) -> Time {
         self.updated_ms - self.skipped_ms
     }
 
     /// The member's time at which this clock reads `ms`, unless it stops before.
-    pub fn member_ms(&self, ms: u64) -> u64 {
+    pub fn member_ms(&self, ms: Time) -> Time {
         ms.saturating_add(self.skipped_ms)
     }
 
     /// `unconfirmed_ms` is the age of the confirmation in flight.
-    pub fn update(&mut self, member_ms: u64, applied_index: u64, commit: u64, unconfirmed_ms: u64) {
-        let elapsed_ms = member_ms.saturating_sub(self.updated_ms);
+    pub fn update(&mut self, member_ms: Time, applied_index: Index, commit: Index, unconfirmed_ms: u64) {
+        let elapsed_ms = member_ms.since(self.updated_ms);
         let counted_ms = elapsed_ms.min(self.left_ms);
         self.updated_ms += elapsed_ms;
         self.skipped_ms += elapsed_ms - counted_ms;
@@ -77,14 +78,15 @@ mod tests {
     /// Updates the clock every 100 ms for `ms`, and returns how much has counted.
     fn run(clock: &mut LeaseClock, ms: u64, applied_index: u64, commit: u64) -> u64 {
         let before_ms = clock.now_ms();
-        (0..ms / 100).for_each(|_| clock.update(clock.updated_ms + 100, applied_index, commit, 0));
+        (0..ms / 100)
+            .for_each(|_| clock.update(clock.updated_ms + 100, Index(applied_index), Index(commit), 0));
         clock.now_ms() - before_ms
     }
 
     #[test]
     fn only_a_wait_for_the_same_entries_stops_the_clock() {
         let mut clock = LeaseClock::new(1000);
-        clock.update(0, 0, 0, 0);
+        clock.update(Time::ZERO, Index::ZERO, Index::ZERO, 0);
         assert_eq!(run(&mut clock, 5000, 0, 0), 5000);
         assert_eq!((0..50).map(|index| run(&mut clock, 100, index, index + 1)).sum::<u64>(), 5000);
         assert_eq!(run(&mut clock, 60_000, 49, 50), 200);

@@ -12,6 +12,7 @@ use crate::{
 use mvcc::watch::Hub;
 use proto::raftpb::{self, MessageType};
 use state::{Applied, Context, State};
+use units::Time;
 
 /// A long entry with exclusive access to the state and the watchers.
 #[derive(Debug)]
@@ -20,7 +21,7 @@ pub struct LongEntry<'a> {
     hub: &'a mut Hub,
     entry: raftpb::Entry,
     context: Context,
-    started_ms: u64,
+    started_ms: Time,
 }
 
 /// The result to pass to [`Member::long_entry_applied`].
@@ -29,7 +30,7 @@ pub struct LongEntryApplied {
     entry: raftpb::Entry,
     applied: Applied,
     changes: usize,
-    started_ms: u64,
+    started_ms: Time,
 }
 
 impl LongEntry<'_> {
@@ -55,7 +56,7 @@ pub struct RaftHalf<'a> {
 }
 
 impl RaftHalf<'_> {
-    pub fn set_time(&mut self, now_ms: u64) {
+    pub fn set_time(&mut self, now_ms: Time) {
         self.consensus.set_time(now_ms);
     }
 
@@ -76,7 +77,7 @@ impl RaftHalf<'_> {
 
     /// Handles a result of the log writer. Unlike [`Member::log_done`], this need not handle a received snapshot,
     /// because no entry is applied while a snapshot is being installed.
-    pub fn log_done(&mut self, done: LogDone, now_ms: u64, out: &mut Outputs) {
+    pub fn log_done(&mut self, done: LogDone, now_ms: Time, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
                 self.timeline.durable(number, now_ms);
@@ -87,13 +88,13 @@ impl RaftHalf<'_> {
     }
 
     /// Runs raft and outputs log jobs and messages. Other output is deferred until the entry is applied.
-    pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) {
+    pub fn turn(&mut self, now_ms: Time, out: &mut Outputs) {
         let mut turn = self.consensus.turn(now_ms);
 
         // Installing or sending a snapshot needs the state, so those jobs and messages stay in `turn`.
         for job in turn.persist.extract_if(.., |job| job.snapshot.is_none()) {
             if let Some(last) = job.entries.last() {
-                self.timeline.handed(job.number, last.index(), now_ms);
+                self.timeline.handed(job.number, last.raft_index(), now_ms);
             }
             out.log.push(LogJob::Persist(job));
         }
@@ -129,7 +130,7 @@ impl Member {
     pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
         let LongEntryApplied { entry, applied, changes, started_ms } = done;
         if self.state.members().len() > 1 {
-            self.expiry.clock.wait_for_followers(self.now_ms.saturating_sub(started_ms));
+            self.expiry.clock.wait_for_followers(self.now_ms.since(started_ms));
         }
 
         self.queue.long_entry_next = false;

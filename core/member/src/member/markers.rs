@@ -16,6 +16,7 @@ use crate::{
 };
 use backend::meta;
 use proto::raftpb;
+use units::Index;
 
 /// A disk snapshot that waits until the backend is durable up to it.
 #[derive(Debug)]
@@ -28,27 +29,35 @@ struct Pending {
 #[derive(Debug)]
 pub(super) struct Markers {
     /// The index of the last marker, written or pending.
-    index: u64,
+    index: Index,
     /// The cumulative size of the log up to `index`; see [`crate::raft::Node::log_bytes`].
     bytes: u64,
     pending: Option<Pending>,
     /// True if a snapshot is needed now, for example because the log may name a cluster version that an older release refuses.
     forced: bool,
     /// See [`Member::hold_disk_snapshots`].
-    held_at: Option<u64>,
+    held_at: Option<Index>,
     /// The applied index when the in-memory log was last trimmed.
-    trimmed_at: u64,
+    trimmed_at: Index,
     /// The last entry that was applied before the first user or role existed, or at a cluster version below 3.7.
-    unsettled_at: u64,
+    unsettled_at: Index,
 }
 
 impl Markers {
     /// `index` is the index of the log's last marker.
-    pub fn new(index: u64, forced: bool) -> Markers {
-        Markers { index, bytes: 0, pending: None, forced, held_at: None, trimmed_at: index, unsettled_at: 0 }
+    pub fn new(index: Index, forced: bool) -> Markers {
+        Markers {
+            index,
+            bytes: 0,
+            pending: None,
+            forced,
+            held_at: None,
+            trimmed_at: index,
+            unsettled_at: Index::ZERO,
+        }
     }
 
-    pub fn index(&self) -> u64 {
+    pub fn index(&self) -> Index {
         self.index
     }
 
@@ -63,7 +72,7 @@ impl Markers {
     }
 
     /// Records that a received snapshot has been installed.
-    pub fn installed(&mut self, index: u64, bytes: u64) {
+    pub fn installed(&mut self, index: Index, bytes: u64) {
         self.index = index;
         self.bytes = bytes;
         self.trimmed_at = index;
@@ -97,17 +106,20 @@ impl Member {
         }
 
         // Index 0 has a term only while the log in memory still begins with the first entry.
-        if self.state.auth().was_changed() && index > 0 && self.consensus.node().term_of(0).is_some() {
+        if self.state.auth().was_changed()
+            && index > Index::ZERO
+            && self.consensus.node().term_of(Index::ZERO).is_some()
+        {
             let snapshot = self.snapshot_at(index);
-            self.consensus.node_mut().compact(1, &snapshot);
+            self.consensus.node_mut().compact(Index(1), &snapshot);
         }
     }
 
     /// The index up to which entries may have met other permission checks than a returning member would apply. From the
     /// cluster version 3.7 on, all members have the same checks.
-    pub(super) fn replay_floor(&self) -> u64 {
+    pub(super) fn replay_floor(&self) -> Index {
         if !self.state.auth().was_changed() {
-            return 0;
+            return Index::ZERO;
         }
         // A restart forgets `unsettled_at`, but not the choice.
         self.markers.unsettled_at.max(self.queue.apply_rule.choice.seen_at)
@@ -124,8 +136,7 @@ impl Member {
         let index = self.queue.applied_index;
         let bytes = self.consensus.node().log_bytes(index);
         let bytes_max = self.settings.log_bytes_max;
-        if self.kept_bytes() > bytes_max
-            || index.saturating_sub(self.markers.trimmed_at) >= self.settings.trim_entries
+        if self.kept_bytes() > bytes_max || index.since(self.markers.trimmed_at) >= self.settings.trim_entries
         {
             self.trim_window();
         }
@@ -134,7 +145,7 @@ impl Member {
         // cluster version.
         let forced =
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
-        let due = index.saturating_sub(self.markers.index) > self.settings.snapshot_entries
+        let due = index.since(self.markers.index) > self.settings.snapshot_entries
             || bytes.saturating_sub(self.markers.bytes) > bytes_max;
         let is_blocked = self.markers.held_at.is_some() || self.markers.pending.is_some();
         if is_blocked || !(due || forced) {
@@ -174,14 +185,14 @@ impl Member {
     }
 
     /// Builds the raft snapshot (metadata and v2 store) of the current state. `index` must be the applied index.
-    pub(super) fn snapshot_at(&self, index: u64) -> raftpb::Snapshot {
+    pub(super) fn snapshot_at(&self, index: Index) -> raftpb::Snapshot {
         let term = self.consensus.node().term_of(index).expect("an applied entry is in the window");
         raftpb::Snapshot {
             data: Some(self.state.members().to_v2()),
             metadata: Some(raftpb::SnapshotMetadata {
                 conf_state: Some(self.state.members().conf_state()),
-                index: Some(index),
-                term: Some(term),
+                index: Some(index.0),
+                term: Some(term.0),
             }),
         }
     }
@@ -189,7 +200,7 @@ impl Member {
     /// Bytes of applied entries in the in-memory log. `log_bytes(0)` is the offset at which that log begins.
     fn kept_bytes(&self) -> u64 {
         let node = self.consensus.node();
-        node.log_bytes(self.queue.applied_index) - node.log_bytes(0)
+        node.log_bytes(self.queue.applied_index) - node.log_bytes(Index::ZERO)
     }
 
     fn trim_window(&mut self) {
@@ -198,7 +209,7 @@ impl Member {
         // Trim to half the limit, so that the next trim is not due immediately.
         let by_size = node.within(self.settings.log_bytes_max / 2, self.queue.applied_index);
         // A running read of the WAL must connect to the log in memory, but the limit on bytes takes precedence.
-        let keep_from = by_count.min(node.read_limit().unwrap_or(u64::MAX)).max(by_size);
+        let keep_from = by_count.min(node.read_limit().unwrap_or(Index::MAX)).max(by_size);
 
         self.markers.trimmed_at = self.queue.applied_index;
         let snapshot = self.snapshot_at(self.queue.applied_index);

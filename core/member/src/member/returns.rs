@@ -3,6 +3,7 @@
 
 use super::Member;
 use crate::{outputs::Outputs, raft::WalPolicy, reader::ReadJob, retention::Retention};
+use units::{Index, MemberId};
 
 /// One read of the WAL takes this fraction of the limit on the log in memory, within the following bounds.
 const CHUNK_FRACTION: u64 = 64;
@@ -14,7 +15,7 @@ const TOMBSTONE_BYTES: u64 = 256;
 
 impl Member {
     /// Handles raft's wish to send a snapshot to `peer`.
-    pub(super) fn begin_return(&mut self, peer: u64) {
+    pub(super) fn begin_return(&mut self, peer: MemberId) {
         // Without its state, the member cannot tell which entries are safe to replay either.
         if self.lacks_database() {
             self.consensus.node_mut().report_snapshot(peer, false);
@@ -51,18 +52,18 @@ impl Member {
         self.consensus.node_mut().set_room(room);
     }
 
-    fn has_absent_member(&self, is_connected: impl Fn(u64) -> bool) -> bool {
+    fn has_absent_member(&self, is_connected: impl Fn(MemberId) -> bool) -> bool {
         let mut others = self.state.members().iter().filter(|member| member.id != self.settings.member_id);
         others.any(|member| !is_connected(member.id) || self.consensus.node().is_behind_memory(member.id))
     }
 
     /// The files that a purge must spare now. Followers keep the WAL for an absent member too, since they may lead when it returns.
-    pub fn retention(&self, is_connected: impl Fn(u64) -> bool) -> Retention {
+    pub fn retention(&self, is_connected: impl Fn(MemberId) -> bool) -> Retention {
         let may_keep = self.settings.sends_from_wal && self.settings.keeps_wal_for_absent;
         Retention {
             installing: self.installing_index(),
             // A stand-in skips entries, so its applied index says nothing about the database that it waits for.
-            obsolete_below: if self.lacks_database() { 0 } else { self.applied_index() },
+            obsolete_below: if self.lacks_database() { Index::ZERO } else { self.applied_index() },
             for_receiver: self.consensus.node().needed_by_receivers(),
             for_absent: may_keep && self.has_absent_member(is_connected),
             database_bytes: self.state.read_tx().size(),

@@ -1,13 +1,14 @@
 //! The settings of a member.
 
 use state::Version;
+use units::MemberId;
 
 /// A member's configuration. Times are in milliseconds and sizes in bytes.
 ///
 /// Many fields: a plain bag of settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub cluster_id: u64,
     pub name: String,
     pub client_urls: Vec<String>,

@@ -3,6 +3,7 @@
 //! Each attempt reads and sends the database. So every one counts, whether it broke, was refused, or was delivered in vain.
 
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// The pause is one election timeout, and doubles with each further transfer up to this many.
 const PAUSE_TIMEOUTS_MAX: u64 = 30;
@@ -12,28 +13,28 @@ const MEMORY_TIMEOUTS: u64 = 600;
 #[derive(Clone, Copy, Debug, Default)]
 struct Transfers {
     count: u32,
-    last_end_ms: u64,
-    paused_until_ms: u64,
+    last_end_ms: Time,
+    paused_until_ms: Time,
     /// True if the last one was an offer. Raft cannot tell whether such a peer still needs a database.
     is_offer: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct SnapshotPauses {
-    by_peer: BTreeMap<u64, Transfers>,
+    by_peer: BTreeMap<MemberId, Transfers>,
 }
 
 impl SnapshotPauses {
-    pub fn is_paused(&self, peer: u64, now_ms: u64) -> bool {
+    pub fn is_paused(&self, peer: MemberId, now_ms: Time) -> bool {
         self.by_peer.get(&peer).is_some_and(|transfers| now_ms < transfers.paused_until_ms)
     }
 
-    pub fn count(&self, peer: u64) -> u32 {
+    pub fn count(&self, peer: MemberId) -> u32 {
         self.by_peer.get(&peer).map_or(0, |transfers| transfers.count)
     }
 
     /// Counts a transfer that has ended, and returns the pause after it.
-    pub fn add(&mut self, peer: u64, is_offer: bool, now_ms: u64, election_ms: u64) -> u64 {
+    pub fn add(&mut self, peer: MemberId, is_offer: bool, now_ms: Time, election_ms: u64) -> u64 {
         let before = self.count(peer);
         let pause_ms = 2u64.saturating_pow(before).min(PAUSE_TIMEOUTS_MAX) * election_ms;
 
@@ -47,7 +48,7 @@ impl SnapshotPauses {
 
     /// Ends the pause of a peer that has gone away, since an operator may be mending it. Right after a transfer, it is
     /// rather the transfer that has broken the connection or the peer.
-    pub fn on_disconnected(&mut self, peer: u64, now_ms: u64, election_ms: u64) {
+    pub fn on_disconnected(&mut self, peer: MemberId, now_ms: Time, election_ms: u64) {
         if let Some(transfers) = self.by_peer.get_mut(&peer)
             && now_ms >= transfers.last_end_ms + election_ms
         {
@@ -55,16 +56,16 @@ impl SnapshotPauses {
         }
     }
 
-    pub fn forget(&mut self, peer: u64) {
+    pub fn forget(&mut self, peer: MemberId) {
         self.by_peer.remove(&peer);
     }
 
     /// Forgets the peers that need no further snapshot.
     pub fn expire(
         &mut self,
-        is_behind: impl Fn(u64) -> bool,
-        is_served: impl Fn(u64) -> bool,
-        now_ms: u64,
+        is_behind: impl Fn(MemberId) -> bool,
+        is_served: impl Fn(MemberId) -> bool,
+        now_ms: Time,
         election_ms: u64,
     ) {
         self.by_peer.retain(|peer, transfers| {

@@ -23,6 +23,7 @@ use crate::{
 use proto::raftpb;
 use state::State;
 use std::collections::{BTreeMap, VecDeque};
+use units::{Index, MemberId};
 
 /// Maximum concurrent outgoing snapshots. Further ones wait.
 const SENDS_MAX: usize = 16;
@@ -32,7 +33,7 @@ const SENDS_MAX: usize = 16;
 struct Received {
     /// The persist job that logs its marker.
     job: u64,
-    index: u64,
+    index: Index,
     /// `None` once the job has been issued.
     install: Option<InstallJob>,
 }
@@ -51,7 +52,7 @@ pub(super) struct Snapshots {
     wanted: VecDeque<raftpb::Message>,
     waiting: Vec<Outgoing>,
     /// Peers with a snapshot in flight, each with true if that is an offer.
-    sending: BTreeMap<u64, bool>,
+    sending: BTreeMap<MemberId, bool>,
     pub(super) pauses: SnapshotPauses,
     /// The database of a snapshot or an offer that is accepted, and not yet among `received`.
     checked: Option<Box<Checked>>,
@@ -87,11 +88,11 @@ impl Member {
         queued.extend(out.snapshots.drain(..).map(|job| job.message));
 
         for message in queued {
-            self.snapshot_sent(message.to(), false);
+            self.snapshot_sent(message.receiver(), false);
         }
     }
 
-    pub(super) fn may_send_snapshot(&self, peer: u64) -> bool {
+    pub(super) fn may_send_snapshot(&self, peer: MemberId) -> bool {
         !self.lacks_database()
             && !self.snapshots.is_withheld
             && !self.is_sending_snapshot(peer)
@@ -99,12 +100,12 @@ impl Member {
             && self.snapshots.sending.len() < SENDS_MAX
     }
 
-    pub(super) fn queue_snapshot(&mut self, peer: u64, context: Option<bytes::Bytes>) {
+    pub(super) fn queue_snapshot(&mut self, peer: MemberId, context: Option<bytes::Bytes>) {
         let message = raftpb::Message {
             r#type: Some(raftpb::MessageType::MsgSnap as i32),
-            to: Some(peer),
-            from: Some(self.settings.member_id),
-            term: Some(self.consensus.status().term),
+            to: Some(peer.0),
+            from: Some(self.settings.member_id.0),
+            term: Some(self.consensus.status().term.0),
             context,
             ..Default::default()
         };
@@ -159,7 +160,7 @@ impl Member {
     }
 
     /// The index of the received snapshot that waits for the log or the committer, if there is one.
-    pub fn installing_index(&self) -> Option<u64> {
+    pub fn installing_index(&self) -> Option<Index> {
         self.snapshots.received.front().map(|received| received.index)
     }
 
@@ -167,12 +168,12 @@ impl Member {
         self.snapshots.installed
     }
 
-    pub fn is_sending_snapshot(&self, peer: u64) -> bool {
+    pub fn is_sending_snapshot(&self, peer: MemberId) -> bool {
         self.snapshots.sending.contains_key(&peer)
     }
 
     /// Records the end of a snapshot transfer to `peer`.
-    pub fn snapshot_sent(&mut self, peer: u64, delivered: bool) {
+    pub fn snapshot_sent(&mut self, peer: MemberId, delivered: bool) {
         let was_offer = self.snapshots.sending.remove(&peer).unwrap_or(false);
         let pauses = &mut self.snapshots.pauses;
         let pause_ms = pauses.add(peer, was_offer, self.now_ms, self.settings.election_ms);
@@ -190,12 +191,12 @@ impl Member {
     }
 
     /// The snapshots that were begun for `peer` since it was last up to date.
-    pub fn snapshots_in_a_row(&self, peer: u64) -> u32 {
+    pub fn snapshots_in_a_row(&self, peer: MemberId) -> u32 {
         self.snapshots.pauses.count(peer).saturating_add(self.is_sending_snapshot(peer).into())
     }
 
     /// Ends a long pause between snapshots, because the connections to `peer` have closed.
-    pub fn resume_snapshots(&mut self, peer: u64) {
+    pub fn resume_snapshots(&mut self, peer: MemberId) {
         self.snapshots.pauses.on_disconnected(peer, self.now_ms, self.settings.election_ms);
     }
 
@@ -230,7 +231,7 @@ impl Member {
 
     /// Plans to install a snapshot once the persist job with this number is durable.
     pub(super) fn queue_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
-        let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
+        let index = snapshot.metadata.as_ref().map_or(Index::ZERO, |m| m.raft_index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
         // Only the first installation replaces the damaged file.
         let keeps_old = self.lacks_database() && !self.snapshots.installing();

@@ -7,16 +7,17 @@ use crate::{
     times::Times,
 };
 use proto::raftpb;
+use units::{Index, Time};
 
 /// Maximum number of recent entries searched for a request ID.
-const ENTRIES_SEARCHED_MAX: u64 = 2000;
+const ENTRIES_SEARCHED_MAX: usize = 2000;
 
 /// Orders entries by rows changed, then by request size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryCost {
     pub(super) rows: usize,
     pub(super) bytes: usize,
-    pub(super) index: u64,
+    pub(super) index: Index,
 }
 
 #[derive(Debug, Default)]
@@ -48,12 +49,12 @@ impl Member {
     }
 
     /// Returns the entry of a recently applied request, and a breakdown of its latency since `since_ms`.
-    pub fn trace_request(&self, request_id: u64, since_ms: u64) -> Option<(raftpb::Entry, Option<Steps>)> {
-        let newest = (0..ENTRIES_SEARCHED_MAX).map_while(|back| self.queue.applied_index.checked_sub(back));
+    pub fn trace_request(&self, request_id: u64, since_ms: Time) -> Option<(raftpb::Entry, Option<Steps>)> {
+        let newest = Index::ZERO.through(self.queue.applied_index).rev().take(ENTRIES_SEARCHED_MAX);
         let mut entries = newest.map_while(|index| self.consensus.node().entry(index));
         let entry = entries.find(|entry| state::command::request_id(entry.data()) == Some(request_id))?;
 
-        let steps = self.stats.timeline.steps(entry.index(), since_ms, self.now_ms);
+        let steps = self.stats.timeline.steps(entry.raft_index(), since_ms, self.now_ms);
         Some((entry, steps))
     }
 }

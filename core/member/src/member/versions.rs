@@ -21,29 +21,30 @@ use state::{
     version::{UNDECIDED, V3_5},
 };
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// Interval between version checks.
 const INTERVAL_MS: u64 = 4000;
 
 #[derive(Debug, Default)]
 pub(super) struct Versions {
-    next_ms: u64,
-    next_downgrade_ms: u64,
+    next_ms: Time,
+    next_downgrade_ms: Time,
     /// True if the next call of `decide_version` also checks whether a downgrade has finished.
     may_end_downgrade: bool,
     /// Peer versions from the last poll. A peer that did not respond has `None`.
-    others: Option<BTreeMap<u64, Option<Version>>>,
+    others: Option<BTreeMap<MemberId, Option<Version>>>,
     /// True while a poll of the peers' versions is in flight.
     asking: bool,
     published: bool,
     publishes_auto: bool,
-    publish_again_ms: u64,
+    publish_again_ms: Time,
 }
 
 impl Versions {
     /// Makes the next version check due immediately.
     pub(super) fn check_now(&mut self) {
-        self.next_ms = 0;
+        self.next_ms = Time::ZERO;
     }
 
     /// Records that the member's attributes were applied, which may happen more than once.
@@ -56,7 +57,7 @@ impl Versions {
 
     /// Retries a failed publication immediately.
     pub(super) fn publish_again(&mut self) {
-        self.publish_again_ms = 0;
+        self.publish_again_ms = Time::ZERO;
     }
 }
 
@@ -82,7 +83,7 @@ impl Member {
         let is_leader = status.role == Role::Leader;
         // A leader has applied all entries of earlier terms once it has applied one of its own term.
         let caught_up = !is_leader || self.state.applied_term() == status.term;
-        if status.leader == 0 || !caught_up {
+        if status.leader == MemberId::NONE || !caught_up {
             return;
         }
 
@@ -121,7 +122,7 @@ impl Member {
     }
 
     /// Handles the result of polling the peers' versions.
-    pub fn versions_known(&mut self, others: BTreeMap<u64, Option<Version>>) {
+    pub fn versions_known(&mut self, others: BTreeMap<MemberId, Option<Version>>) {
         self.versions.asking = false;
         self.versions.others = Some(others);
         if self.is_settled_leader() {
@@ -198,7 +199,7 @@ impl Member {
             return;
         }
 
-        let version_of = |id: u64| {
+        let version_of = |id: MemberId| {
             if id == self.settings.member_id {
                 Some(self.settings.release)
             } else {

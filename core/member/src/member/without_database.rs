@@ -10,6 +10,7 @@
 use super::{APPLIED_PER_TURN, Member};
 use crate::{log_writer::LogJob, outputs::Outputs};
 use proto::raftpb::{self, MessageType};
+use units::{Index, MemberId};
 
 /// The context of a snapshot message that is an offer.
 const OFFER: &[u8] = b"repair";
@@ -23,7 +24,7 @@ pub(super) struct Lack {
 }
 
 impl Lack {
-    pub fn offer_index(&self) -> Option<u64> {
+    pub fn offer_index(&self) -> Option<Index> {
         self.offer.as_ref().map(index_of)
     }
 }
@@ -32,8 +33,8 @@ pub(super) fn is_offer(message: &raftpb::Message) -> bool {
     message.r#type() == MessageType::MsgSnap && message.context() == OFFER
 }
 
-fn index_of(snapshot: &raftpb::Snapshot) -> u64 {
-    snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index)
+fn index_of(snapshot: &raftpb::Snapshot) -> Index {
+    snapshot.metadata.as_ref().map_or(Index::ZERO, raftpb::SnapshotMetadata::raft_index)
 }
 
 impl Member {
@@ -53,7 +54,7 @@ impl Member {
     }
 
     /// Sends the applied state to `peer`, unless a snapshot is on its way there or has just failed.
-    pub fn offer_database(&mut self, peer: u64) {
+    pub fn offer_database(&mut self, peer: MemberId) {
         if self.may_send_snapshot(peer) {
             self.queue_snapshot(peer, Some(OFFER.into()));
         }
@@ -76,11 +77,11 @@ impl Member {
 
         let limit = match lack.offer_index() {
             Some(index) => index,
-            None if self.consensus.node().hears_leader() => 0,
+            None if self.consensus.node().hears_leader() => Index::ZERO,
             // Raft needs the current membership to campaign or to lead.
-            None => u64::MAX,
+            None => Index::MAX,
         };
-        self.queue.entries.front().is_some_and(|entry| entry.index() <= limit)
+        self.queue.entries.front().is_some_and(|entry| entry.raft_index() <= limit)
     }
 
     pub(super) fn turn_without_database(&mut self, out: &mut Outputs) -> Result<(), state::Error> {
@@ -109,7 +110,7 @@ impl Member {
         }
 
         let applied = self.state.apply(&entry, &self.context())?;
-        self.queue.applied_index = entry.index();
+        self.queue.applied_index = entry.raft_index();
         if let Some(state::Effect::ConfChange(change)) = applied.effect {
             self.changed_members(change, out);
         }
@@ -135,7 +136,7 @@ impl Member {
     }
 
     /// Installs the offered database if its marker has become durable.
-    pub(super) fn marker_saved(&mut self, index: u64, out: &mut Outputs) {
+    pub(super) fn marker_saved(&mut self, index: Index, out: &mut Outputs) {
         if let Some(Lack { offer, is_logging: true }) = &mut self.snapshots.lack
             && let Some(offer) = offer.take_if(|offer| index_of(offer) == index)
         {

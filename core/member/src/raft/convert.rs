@@ -9,6 +9,7 @@
 use proto::{Message as _, raftpb};
 use protobuf::Message as _;
 use raft::eraftpb;
+use units::{Index, MemberId, Term};
 
 /// The highest message type that may come from the network (MsgPreVoteResp).
 const NETWORK_TYPE_MAX: i32 = 18;
@@ -31,10 +32,10 @@ pub enum Refused {
     EntryType(i32),
     /// A message that a correct member never sends.
     #[error("unsound message of type {kind} from member {from:x}: {reason}")]
-    Unsound { kind: i32, from: u64, reason: &'static str },
+    Unsound { kind: i32, from: MemberId, reason: &'static str },
     /// A forwarded entry that no member could apply.
     #[error("proposal of member {from:x} cannot be applied: {reason}")]
-    Proposal { from: u64, reason: state::Inadmissible },
+    Proposal { from: MemberId, reason: state::Inadmissible },
 }
 
 /// Converts a configuration change to its equivalent in the raft crate.
@@ -78,7 +79,7 @@ pub fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
         eraftpb::EntryType::EntryConfChange => (raftpb::EntryType::EntryConfChange, entry.context),
         _ => (raftpb::EntryType::EntryNormal, entry.data),
     };
-    raftpb::Entry::new(kind, entry.term, entry.index, data)
+    raftpb::Entry::new(kind, Term(entry.term), Index(entry.index), data)
 }
 
 /// Clones an entry without protobuf's cached size and unknown fields, which cost more to clone than the rest.
@@ -177,7 +178,8 @@ pub fn conf_state_in(state: &raftpb::ConfState) -> eraftpb::ConfState {
 }
 
 pub fn conf_state_out(state: &eraftpb::ConfState) -> raftpb::ConfState {
-    raftpb::ConfState::simple(state.get_voters().to_vec(), state.get_learners().to_vec())
+    let ids = |numbers: &[u64]| numbers.iter().copied().map(MemberId).collect();
+    raftpb::ConfState::simple(ids(state.get_voters()), ids(state.get_learners()))
 }
 
 pub fn hard_state_in(state: &raftpb::HardState) -> eraftpb::HardState {
@@ -190,7 +192,7 @@ pub fn hard_state_in(state: &raftpb::HardState) -> eraftpb::HardState {
 }
 
 pub fn hard_state_out(state: &eraftpb::HardState) -> raftpb::HardState {
-    raftpb::HardState::new(state.term, state.vote, state.commit)
+    raftpb::HardState::new(Term(state.term), MemberId(state.vote), Index(state.commit))
 }
 
 #[cfg(test)]
@@ -205,7 +207,12 @@ mod tests {
             node_id: Some(node),
             context: Some(Bytes::from_static(b"{}")),
         };
-        raftpb::Entry::new(raftpb::EntryType::EntryConfChange, 2, 3, change.encode_to_vec().into())
+        raftpb::Entry::new(
+            raftpb::EntryType::EntryConfChange,
+            Term(2),
+            Index(3),
+            change.encode_to_vec().into(),
+        )
     }
 
     #[test]
@@ -261,7 +268,12 @@ mod tests {
             log_term: Some(2),
             index: Some(9),
             entries: vec![
-                raftpb::Entry::new(raftpb::EntryType::EntryNormal, 3, 10, Bytes::from_static(b"x")),
+                raftpb::Entry::new(
+                    raftpb::EntryType::EntryNormal,
+                    Term(3),
+                    Index(10),
+                    Bytes::from_static(b"x"),
+                ),
                 change(raftpb::ConfChangeType::ConfChangeAddLearnerNode, 8),
             ],
             commit: Some(9),
@@ -275,7 +287,10 @@ mod tests {
         let snapshot = raftpb::Snapshot {
             data: Some(Bytes::from_static(b"state")),
             metadata: Some(raftpb::SnapshotMetadata {
-                conf_state: Some(raftpb::ConfState::simple(vec![1, 2], vec![3])),
+                conf_state: Some(raftpb::ConfState::simple(
+                    vec![MemberId(1), MemberId(2)],
+                    vec![MemberId(3)],
+                )),
                 index: Some(8),
                 term: Some(2),
             }),
@@ -289,7 +304,7 @@ mod tests {
 
     #[test]
     fn a_hard_state_survives_the_round_trip() {
-        let state = raftpb::HardState::new(3, 2, 9);
+        let state = raftpb::HardState::new(Term(3), MemberId(2), Index(9));
         assert_eq!(hard_state_out(&hard_state_in(&state)), state);
     }
 }

@@ -6,6 +6,7 @@
 use super::convert::{self, Refused};
 use proto::raftpb;
 use raft::eraftpb::{ConfState, Message, MessageType, Snapshot};
+use units::{Index, MemberId, Term};
 
 /// A message's term may exceed the local term by at most this much. This keeps a message from raising the term to
 /// `u64::MAX`, after which no election would be possible.
@@ -16,9 +17,9 @@ const INDEX_MAX: u64 = 1 << 62;
 /// The state of the receiving node.
 #[derive(Clone, Copy, Debug)]
 pub struct LocalState {
-    pub id: u64,
-    pub term: u64,
-    pub last_index: u64,
+    pub id: MemberId,
+    pub term: Term,
+    pub last_index: Index,
     pub leads: bool,
 }
 
@@ -34,7 +35,11 @@ pub fn check_snapshot(message: &raftpb::Message) -> Result<(), Refused> {
 }
 
 fn unsound(message: &Message, reason: &'static str) -> Refused {
-    Refused::Unsound { kind: protobuf::ProtobufEnum::value(&message.msg_type), from: message.from, reason }
+    Refused::Unsound {
+        kind: protobuf::ProtobufEnum::value(&message.msg_type),
+        from: MemberId(message.from),
+        reason,
+    }
 }
 
 fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
@@ -44,9 +49,9 @@ fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
     let forwarded = matches!(kind, T::MsgPropose | T::MsgReadIndex);
 
     ensure(message.from != 0, "no sender")?;
-    ensure(forwarded || message.from != local.id, "sent in this member's own name")?;
+    ensure(forwarded || MemberId(message.from) != local.id, "sent in this member's own name")?;
     ensure(forwarded == (message.term == 0), "a term where none belongs, or none where one does")?;
-    ensure(message.term <= local.term.saturating_add(TERMS_AHEAD_MAX), "a term out of reach")?;
+    ensure(Term(message.term) <= local.term.saturating_add(TERMS_AHEAD_MAX), "a term out of reach")?;
     ensure(message.index <= INDEX_MAX, "an index out of reach")?;
 
     match kind {
@@ -56,9 +61,9 @@ fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
             ensure(named, "a read without a name")
         }
         T::MsgAppend => examine_append(message),
-        T::MsgAppendResponse if local.leads && message.term == local.term => {
+        T::MsgAppendResponse if local.leads && Term(message.term) == local.term => {
             let last = message.index.max(message.reject_hint);
-            ensure(last <= local.last_index, "more acknowledged than this leader's log holds")
+            ensure(Index(last) <= local.last_index, "more acknowledged than this leader's log holds")
         }
         T::MsgSnapshot => examine_snapshot(message.get_snapshot()),
         _ => Ok(()),
@@ -107,7 +112,8 @@ mod tests {
     use super::*;
     use raft::eraftpb::Entry;
 
-    const LOCAL: LocalState = LocalState { id: 1, term: 5, last_index: 20, leads: true };
+    const LOCAL: LocalState =
+        LocalState { id: MemberId(1), term: Term(5), last_index: Index(20), leads: true };
 
     fn entry(index: u64, term: u64) -> Entry {
         Entry { index, term, data: b"x".as_slice().into(), ..Default::default() }
@@ -152,12 +158,12 @@ mod tests {
     fn each_rule_refuses_what_breaks_it_alone() {
         use MessageType as T;
         assert!(refused(T::MsgHeartbeat, |m| m.from = 0));
-        assert!(refused(T::MsgHeartbeat, |m| m.from = LOCAL.id));
-        assert!(!refused(T::MsgPropose, |m| m.from = LOCAL.id), "it may come back");
+        assert!(refused(T::MsgHeartbeat, |m| m.from = LOCAL.id.0));
+        assert!(!refused(T::MsgPropose, |m| m.from = LOCAL.id.0), "it may come back");
         assert!(refused(T::MsgPropose, |m| m.term = 5));
         assert!(refused(T::MsgHeartbeat, |m| m.term = 0));
-        assert!(refused(T::MsgHeartbeat, |m| m.term = LOCAL.term + TERMS_AHEAD_MAX + 1));
-        assert!(!refused(T::MsgHeartbeat, |m| m.term = LOCAL.term + TERMS_AHEAD_MAX));
+        assert!(refused(T::MsgHeartbeat, |m| m.term = (LOCAL.term + TERMS_AHEAD_MAX + 1).0));
+        assert!(!refused(T::MsgHeartbeat, |m| m.term = (LOCAL.term + TERMS_AHEAD_MAX).0));
         assert!(refused(T::MsgHeartbeat, |m| m.index = INDEX_MAX + 1));
         assert!(refused(T::MsgPropose, |m| m.set_entries(Vec::new().into())));
         assert!(refused(T::MsgReadIndex, |m| m.set_entries(vec![Entry::default()].into())));
@@ -167,7 +173,7 @@ mod tests {
             let mut message = valid(T::MsgAppendResponse);
             acknowledged(&mut message);
             assert_eq!(check(&message, &LocalState { leads: false, ..LOCAL }), Ok(()), "nobody listens");
-            assert_eq!(check(&message, &LocalState { term: 6, ..LOCAL }), Ok(()), "of an earlier term");
+            assert_eq!(check(&message, &LocalState { term: Term(6), ..LOCAL }), Ok(()), "of an earlier term");
         }
     }
 

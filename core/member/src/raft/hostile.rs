@@ -5,6 +5,7 @@ use bytes::Bytes;
 use proptest::{collection::vec, prelude::*};
 use proto::{Message as _, raftpb};
 use std::collections::{BTreeSet, VecDeque};
+use units::{Index, MemberId, Term};
 
 const LOCAL: u64 = 1;
 
@@ -100,7 +101,7 @@ struct Harness {
     jobs: VecDeque<Persist>,
     /// Committed and not applied.
     committed: Vec<raftpb::Entry>,
-    applied: u64,
+    applied: Index,
     conf_state: raftpb::ConfState,
     removed: BTreeSet<u64>,
     /// The index of a received snapshot that is not installed yet.
@@ -109,23 +110,24 @@ struct Harness {
 
 impl Harness {
     fn new(voters: Vec<u64>) -> Harness {
-        let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, Bytes::new());
+        let entry =
+            |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(1), Index(index), Bytes::new());
         let log = NodeLog {
             files: None,
-            hard_state: raftpb::HardState::new(1, 0, 2),
-            conf_state: raftpb::ConfState::simple(voters, vec![]),
+            hard_state: raftpb::HardState::new(Term(1), MemberId::NONE, Index(2)),
+            conf_state: raftpb::ConfState::simple(voters.into_iter().map(MemberId).collect(), vec![]),
             entries: (1..=3).map(entry).collect(),
             ..NodeLog::default()
         };
         let conf_state = log.conf_state.clone();
 
-        let config = NodeConfig { id: LOCAL, election_ticks: 10, pre_vote: true, seed: 3 };
+        let config = NodeConfig { id: MemberId(LOCAL), election_ticks: 10, pre_vote: true, seed: 3 };
         let node = Node::new(&config, log).unwrap();
         Harness {
             node,
             jobs: VecDeque::new(),
             committed: vec![],
-            applied: 0,
+            applied: Index::ZERO,
             conf_state,
             removed: BTreeSet::new(),
             received: None,
@@ -136,9 +138,9 @@ impl Harness {
         let standing = self.node.status();
         match number {
             Number::Small(number) => number,
-            Number::NearLast(above) => (self.node.last_index() + above).saturating_sub(2),
-            Number::NearCommit(above) => (standing.commit + above).saturating_sub(2),
-            Number::NearTerm(above) => (standing.term + above).saturating_sub(1),
+            Number::NearLast(above) => (self.node.last_index().0 + above).saturating_sub(2),
+            Number::NearCommit(above) => (standing.commit.0 + above).saturating_sub(2),
+            Number::NearTerm(above) => (standing.term.0 + above).saturating_sub(1),
             Number::Huge => u64::MAX,
         }
     }
@@ -155,14 +157,17 @@ impl Harness {
             let data = raftpb::ConfChange { node_id: Some(at % 5), ..Default::default() }.encode_to_vec();
             raftpb::Entry::new(
                 raftpb::EntryType::try_from(i32::from(*change)).unwrap(),
-                in_term,
-                at,
+                Term(in_term),
+                Index(at),
                 data.into(),
             )
         });
 
         let metadata = raftpb::SnapshotMetadata {
-            conf_state: Some(raftpb::ConfState::simple(spec.voters.clone(), spec.learners.clone())),
+            conf_state: Some(raftpb::ConfState::simple(
+                spec.voters.iter().copied().map(MemberId).collect(),
+                spec.learners.iter().copied().map(MemberId).collect(),
+            )),
             index: Some(index),
             term: Some(log_term),
         };
@@ -197,13 +202,13 @@ impl Harness {
                     raftpb::ConfChange { r#type: Some(*kind), node_id: Some(*id), ..Default::default() };
                 self.node.propose_conf_change(&change);
             }
-            Act::Read => self.node.read_index(self.node.last_index() + 1),
+            Act::Read => self.node.read_index(self.node.last_index().0 + 1),
             Act::Persist => self.persist(),
             Act::Apply(forget) => self.apply(*forget),
-            Act::Transfer(to) => self.node.transfer_leader(*to),
+            Act::Transfer(to) => self.node.transfer_leader(MemberId(*to)),
             Act::Report(id, delivered) => {
-                self.node.report_unreachable(*id);
-                self.node.report_snapshot(*id, *delivered);
+                self.node.report_unreachable(MemberId(*id));
+                self.node.report_snapshot(MemberId(*id), *delivered);
             }
         }
     }
@@ -246,13 +251,13 @@ impl Harness {
                 return;
             }
             self.received = None;
-            self.applied = index;
-            self.node.applied(index);
+            self.applied = Index(index);
+            self.node.applied(Index(index));
         }
 
         for entry in std::mem::take(&mut self.committed) {
-            assert!(entry.index() > self.applied, "applied twice");
-            self.applied = entry.index();
+            assert!(entry.raft_index() > self.applied, "applied twice");
+            self.applied = entry.raft_index();
             if entry.r#type() == raftpb::EntryType::EntryConfChange {
                 let data = entry.data.clone().unwrap_or_default();
                 let change = self.valid(raftpb::ConfChange::decode(data).unwrap());
@@ -261,12 +266,12 @@ impl Harness {
         }
         self.node.applied(self.applied);
 
-        if forget && self.applied > 0 && self.received.is_none() {
+        if forget && self.applied > Index::ZERO && self.received.is_none() {
             let term = self.node.term_of(self.applied);
             let metadata = raftpb::SnapshotMetadata {
                 conf_state: Some(self.conf_state.clone()),
-                index: Some(self.applied),
-                term,
+                index: Some(self.applied.0),
+                term: term.map(|term| term.0),
             };
             self.node.compact(self.applied, &raftpb::Snapshot { data: None, metadata: Some(metadata) });
         }

@@ -11,6 +11,7 @@ use raft::{
     util::limit_size,
 };
 use std::collections::VecDeque;
+use units::{Index, Term};
 
 /// Upper bound on the bytes that encoding adds to an entry's data and context.
 const ENTRY_OVERHEAD_MAX: u64 = 64;
@@ -23,9 +24,9 @@ pub struct LogWindow {
     /// The end offset of entry `first - 1`.
     compacted_end: u64,
     /// Index of `entries[0]` (or of the entry that will come first).
-    first: u64,
+    first: Index,
     /// Term of entry `first - 1`.
-    compacted_term: u64,
+    compacted_term: Term,
     hard_state: HardState,
     conf_state: ConfState,
     /// Raft needs it to ask for a snapshot for a peer behind the window. It is never sent.
@@ -35,19 +36,19 @@ pub struct LogWindow {
 impl LogWindow {
     /// A window whose log was compacted at (`index`, `term`); `entries` follow without a gap.
     pub fn new(
-        index: u64,
-        term: u64,
+        index: Index,
+        term: Term,
         hard_state: &raftpb::HardState,
         conf_state: &raftpb::ConfState,
         entries: Vec<Entry>,
     ) -> Self {
         let conf_state = convert::conf_state_in(conf_state);
         let mut snapshot = Snapshot::default();
-        snapshot.mut_metadata().index = index;
-        snapshot.mut_metadata().term = term;
+        snapshot.mut_metadata().index = index.0;
+        snapshot.mut_metadata().term = term.0;
         snapshot.mut_metadata().set_conf_state(conf_state.clone());
 
-        assert!(entries.first().is_none_or(|e| e.index == index + 1), "log window starts with a gap");
+        assert!(entries.first().is_none_or(|e| Index(e.index) == index + 1), "log window starts with a gap");
         let mut window = LogWindow {
             entries: VecDeque::new(),
             ends: VecDeque::new(),
@@ -64,9 +65,9 @@ impl LogWindow {
 
     /// Appends entries. If the first new index is already in the window, the old entries from there on are dropped.
     pub fn append(&mut self, entries: Vec<Entry>) {
-        let Some(head) = entries.first() else { return };
-        assert!(head.index >= self.first, "append below the window");
-        let keep = (head.index - self.first) as usize;
+        let Some(head) = entries.first().map(|entry| Index(entry.index)) else { return };
+        assert!(head >= self.first, "append below the window");
+        let keep = (head - self.first) as usize;
         assert!(keep <= self.entries.len(), "append leaves a gap");
 
         self.entries.truncate(keep);
@@ -81,7 +82,7 @@ impl LogWindow {
     }
 
     /// Forgets entries up to and including `index`, which must be in the window.
-    pub fn compact(&mut self, index: u64) {
+    pub fn compact(&mut self, index: Index) {
         if index < self.first {
             return;
         }
@@ -105,40 +106,45 @@ impl LogWindow {
         self.compacted_end = self.end_of(self.last());
         self.entries.clear();
         self.ends.clear();
-        self.first = metadata.index + 1;
-        self.compacted_term = metadata.term;
+        self.first = Index(metadata.index) + 1;
+        self.compacted_term = Term(metadata.term);
         self.conf_state = metadata.get_conf_state().clone();
         self.snapshot = snapshot.clone();
     }
 
     /// The last index below the window: a snapshot covers it and all before.
-    pub fn compacted(&self) -> u64 {
+    pub fn compacted(&self) -> Index {
         self.first - 1
     }
 
-    pub fn entry(&self, index: u64) -> Option<&Entry> {
-        self.entries.get(index.checked_sub(self.first)? as usize)
+    pub fn entry(&self, index: Index) -> Option<&Entry> {
+        self.entries.get(self.place_of(index)?)
     }
 
-    pub fn last(&self) -> u64 {
+    /// The position that `index` has or will have in `entries`; `None` if it is compacted.
+    fn place_of(&self, index: Index) -> Option<usize> {
+        index.checked_since(self.first).map(|place| place as usize)
+    }
+
+    pub fn last(&self) -> Index {
         self.first + self.entries.len() as u64 - 1
     }
 
-    pub fn term_of(&self, index: u64) -> Option<u64> {
+    pub fn term_of(&self, index: Index) -> Option<Term> {
         if index + 1 == self.first {
             return Some(self.compacted_term);
         }
-        self.entries.get(index.checked_sub(self.first)? as usize).map(|e| e.term)
+        self.entry(index).map(|e| Term(e.term))
     }
 
     /// Returns the cumulative log bytes through entry `index`. An index outside the window is clamped to its bounds.
-    pub fn end_of(&self, index: u64) -> u64 {
-        let place = index.min(self.last()).checked_sub(self.first);
-        place.map_or(self.compacted_end, |place| self.ends[place as usize])
+    pub fn end_of(&self, index: Index) -> u64 {
+        let place = self.place_of(index.min(self.last()));
+        place.map_or(self.compacted_end, |place| self.ends[place])
     }
 
     /// Returns the lowest index `i` for which the entries `i + 1..=last` total at most `bytes`.
-    pub fn within(&self, bytes: u64, last: u64) -> u64 {
+    pub fn within(&self, bytes: u64, last: Index) -> Index {
         let start = self.end_of(last).saturating_sub(bytes);
         if self.compacted_end >= start {
             return self.compacted();
@@ -164,6 +170,8 @@ impl Storage for LogWindow {
         max_size: impl Into<Option<u64>>,
         _context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
+        let low = Index(low);
+        let high = Index(high);
         if low < self.first {
             return Err(StorageError::Compacted.into());
         }
@@ -194,17 +202,18 @@ impl Storage for LogWindow {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        self.term_of(index).ok_or_else(|| {
+        let index = Index(index);
+        self.term_of(index).map(|term| term.0).ok_or_else(|| {
             if index < self.first { StorageError::Compacted.into() } else { StorageError::Unavailable.into() }
         })
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(self.first)
+        Ok(self.first.0)
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.last())
+        Ok(self.last().0)
     }
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
@@ -218,6 +227,7 @@ impl Storage for LogWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use units::MemberId;
 
     fn entry(index: u64, term: u64) -> Entry {
         Entry { index, term, data: vec![0u8; 10].into(), ..Default::default() }
@@ -225,7 +235,7 @@ mod tests {
 
     fn window() -> LogWindow {
         let entries = (6..=10).map(|i| entry(i, 2)).collect();
-        LogWindow::new(5, 1, &Default::default(), &Default::default(), entries)
+        LogWindow::new(Index(5), Term(1), &Default::default(), &Default::default(), entries)
     }
 
     fn get(w: &LogWindow, low: u64, high: u64, max: Option<u64>) -> raft::Result<Vec<u64>> {
@@ -266,18 +276,21 @@ mod tests {
     #[test]
     fn a_snapshot_takes_the_windows_place() {
         let mut w = window();
-        assert_eq!(w.entry(7).map(|entry| entry.index), Some(7));
-        assert_eq!((w.entry(5), w.entry(11)), (None, None));
+        assert_eq!(w.entry(Index(7)).map(|entry| entry.index), Some(7));
+        assert_eq!((w.entry(Index(5)), w.entry(Index(11))), (None, None));
         assert_eq!(w.snapshot(5, 2).unwrap().get_metadata().index, 5);
         assert!(w.snapshot(6, 2).is_err());
-        let conf_state = raftpb::ConfState::simple(vec![7], vec![]);
+        let conf_state = raftpb::ConfState::simple(vec![MemberId(7)], vec![]);
         let metadata =
             raftpb::SnapshotMetadata { conf_state: Some(conf_state), index: Some(30), term: Some(4) };
         let snapshot = raftpb::Snapshot { data: None, metadata: Some(metadata) };
         w.set_snapshot(&snapshot);
-        assert_eq!((w.snapshot(30, 2).unwrap().get_metadata().index, w.last()), (30, 10));
+        assert_eq!((w.snapshot(30, 2).unwrap().get_metadata().index, w.last()), (30, Index(10)));
         w.restore(&convert::snapshot_in(&snapshot));
-        assert_eq!((w.compacted(), w.last(), w.term_of(30), w.entry(30)), (30, 30, Some(4), None));
+        assert_eq!(
+            (w.compacted(), w.last(), w.term_of(Index(30)), w.entry(Index(30))),
+            (Index(30), Index(30), Some(Term(4)), None)
+        );
         assert_eq!(w.initial_state().unwrap().conf_state.get_voters(), [7]);
     }
 
@@ -285,24 +298,33 @@ mod tests {
     fn append_overwrites_a_tail_and_compact_forgets_a_head() {
         let mut w = window();
         w.append(vec![entry(9, 3), entry(10, 3), entry(11, 3)]);
-        assert_eq!((w.last(), w.term_of(9), w.term_of(8)), (11, Some(3), Some(2)));
-        w.compact(8);
-        assert_eq!((w.first_index().unwrap(), w.term_of(8), w.term_of(7)), (9, Some(2), None));
-        w.compact(3);
+        assert_eq!(
+            (w.last(), w.term_of(Index(9)), w.term_of(Index(8))),
+            (Index(11), Some(Term(3)), Some(Term(2)))
+        );
+        w.compact(Index(8));
+        assert_eq!(
+            (w.first_index().unwrap(), w.term_of(Index(8)), w.term_of(Index(7))),
+            (9, Some(Term(2)), None)
+        );
+        w.compact(Index(3));
         assert_eq!(w.first_index().unwrap(), 9);
     }
 
     #[test]
     fn the_bytes_of_entries_are_known_whatever_is_cut() {
         let mut w = window();
-        assert_eq!([4, 5, 6, 10, 11].map(|index| w.end_of(index)), [0, 0, 10, 50, 50]);
+        assert_eq!([4, 5, 6, 10, 11].map(|index| w.end_of(Index(index))), [0, 0, 10, 50, 50]);
         // Each entry has 10 bytes, so four entries fit into 40 bytes, and only three into 39.
-        assert_eq!([50, 49, 40, 39, 0].map(|bytes| w.within(bytes, 10)), [5, 6, 6, 7, 10]);
+        assert_eq!(
+            [50, 49, 40, 39, 0].map(|bytes| w.within(bytes, Index(10))),
+            [Index(5), Index(6), Index(6), Index(7), Index(10)]
+        );
         w.append(vec![entry(9, 3)]);
-        w.compact(7);
-        assert_eq!([7, 8, 9, 10].map(|index| w.end_of(index)), [20, 30, 40, 40]);
-        assert_eq!([100, 20, 10].map(|bytes| w.within(bytes, 9)), [7, 7, 8]);
+        w.compact(Index(7));
+        assert_eq!([7, 8, 9, 10].map(|index| w.end_of(Index(index))), [20, 30, 40, 40]);
+        assert_eq!([100, 20, 10].map(|bytes| w.within(bytes, Index(9))), [Index(7), Index(7), Index(8)]);
         w.restore(&Snapshot::default());
-        assert_eq!((w.end_of(0), w.end_of(9)), (40, 40));
+        assert_eq!((w.end_of(Index::ZERO), w.end_of(Index(9))), (40, 40));
     }
 }

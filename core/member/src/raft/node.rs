@@ -34,10 +34,11 @@ use lateness::Lateness;
 use messages::log::EntryId;
 use pace::Pace;
 use proto::raftpb;
-use raft::{Config, ProgressState, RawNode, ReadOnlyOption, StateRole, eraftpb};
+use raft::{Config, Progress, ProgressState, RawNode, ReadOnlyOption, StateRole, eraftpb};
 use reads::Reads;
 use returns::Returns;
 use std::{collections::VecDeque, mem::take};
+use units::{Index, MemberId, Term};
 use votes::Votes;
 
 /// Maximum bytes of entries in one append message. The value is etcd's.
@@ -52,7 +53,7 @@ const PACE_MEMORY_TIMEOUTS: u64 = 10;
 /// How the node is set up. Ticks are heartbeat intervals.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    pub id: u64,
+    pub id: MemberId,
     /// Minimum election timeout in ticks. The actual timeout is random, and less than twice this value.
     pub election_ticks: usize,
     pub pre_vote: bool,
@@ -65,9 +66,9 @@ pub struct NodeConfig {
 #[derive(Debug, Default)]
 pub struct NodeLog {
     /// The index of the snapshot that `entries` follow; 0 without a snapshot.
-    pub index: u64,
+    pub index: Index,
     /// The term of the entry at `index`.
-    pub term: u64,
+    pub term: Term,
     pub hard_state: raftpb::HardState,
     pub conf_state: raftpb::ConfState,
     pub entries: Vec<raftpb::Entry>,
@@ -88,19 +89,19 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RaftStatus {
     pub role: Role,
-    pub term: u64,
+    pub term: Term,
     /// The leader's ID; 0 if no leader is known.
-    pub leader: u64,
+    pub leader: MemberId,
     /// The member that this node voted for in this term; 0 if it has not voted.
-    pub vote: u64,
-    pub commit: u64,
+    pub vote: MemberId,
+    pub commit: Index,
 }
 
 /// A linearizable read may be served once this index is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadIndex {
     pub context: u64,
-    pub index: u64,
+    pub index: Index,
 }
 
 /// A write to the log, which must be synced. Job numbers increase, and confirming a job confirms all earlier ones.
@@ -125,9 +126,9 @@ pub struct Output {
 /// A peer's replication progress, as tracked by the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerProgress {
-    pub id: u64,
-    pub matched: u64,
-    pub next: u64,
+    pub id: MemberId,
+    pub matched: Index,
+    pub next: Index,
     /// `StateProbe`, `StateReplicate` or `StateSnapshot`.
     pub state: &'static str,
 }
@@ -144,7 +145,7 @@ struct Doubts {
 
 /// The latest term that was handed to the log writer, and the number of the job that records it.
 struct LoggedTerm {
-    term: u64,
+    term: Term,
     job: u64,
 }
 
@@ -162,8 +163,8 @@ pub struct Node {
     /// The [`Persist`] jobs that are not durable yet.
     pace: Pace,
     /// The last committed entry that [`Node::poll`] has returned, or that a snapshot covers.
-    handed: u64,
-    applied: u64,
+    handed: Index,
+    applied: Index,
     applies_early: bool,
     logged: LoggedTerm,
     /// A hard state in which only the commit index changed. It is written with the next job.
@@ -188,10 +189,10 @@ impl Node {
         let window = LogWindow::new(log.index, log.term, &log.hard_state, &log.conf_state, entries?);
 
         let settings = Config {
-            id: config.id,
+            id: config.id.0,
             election_tick: config.election_ticks,
             heartbeat_tick: 1,
-            applied: log.index,
+            applied: log.index.0,
             max_size_per_msg: MESSAGE_BYTES_MAX,
             max_inflight_msgs: INFLIGHT_MESSAGES_MAX,
             check_quorum: true,
@@ -211,7 +212,7 @@ impl Node {
             handed: log.index,
             applied: log.index,
             applies_early: true,
-            logged: LoggedTerm { term: log.hard_state.term(), job: 0 },
+            logged: LoggedTerm { term: log.hard_state.raft_term(), job: 0 },
             lazy_state: None,
             released: Vec::new(),
             reads: Reads::default(),
@@ -303,14 +304,14 @@ impl Node {
     fn step_validated(&mut self, message: eraftpb::Message) {
         use eraftpb::MessageType::{MsgAppend, MsgAppendResponse};
         let is_empty_append = message.msg_type == MsgAppend && message.entries.is_empty();
-        let committed = self.raw.raft.raft_log.committed;
+        let committed = self.commit();
         // Ignore errors, which mean an unknown peer or a dropped proposal. The sender simply gets no response.
         let _ = self.raw.step(message);
 
         // An append that only raises the commit index needs no response. If an earlier acknowledgement was lost, the
         // leader repeats the append after each heartbeat. The commit index cannot rise past the append's position, so
         // a repetition is answered.
-        if is_empty_append && self.raw.raft.raft_log.committed > committed {
+        if is_empty_append && self.commit() > committed {
             self.raw.raft.msgs.pop_if(|response| response.msg_type == MsgAppendResponse);
         }
     }
@@ -322,17 +323,36 @@ impl Node {
     }
 
     /// Returns the voter to which this leader is transferring its leadership.
-    pub fn transferee(&self) -> Option<u64> {
-        self.raw.raft.lead_transferee
+    pub fn transferee(&self) -> Option<MemberId> {
+        self.raw.raft.lead_transferee.map(MemberId)
+    }
+
+    fn id(&self) -> MemberId {
+        MemberId(self.raw.raft.id)
+    }
+
+    fn term(&self) -> Term {
+        Term(self.raw.raft.term)
+    }
+
+    fn leader(&self) -> MemberId {
+        MemberId(self.raw.raft.leader_id)
+    }
+
+    fn commit(&self) -> Index {
+        Index(self.raw.raft.raft_log.committed)
+    }
+
+    fn progress_of(&self, id: MemberId) -> Option<&Progress> {
+        self.raw.raft.prs().get(id.0)
     }
 
     fn local_state(&self) -> guard::LocalState {
-        let raft = &self.raw.raft;
         guard::LocalState {
-            id: raft.id,
-            term: raft.term,
-            last_index: raft.raft_log.last_index(),
-            leads: raft.state == StateRole::Leader,
+            id: self.id(),
+            term: self.term(),
+            last_index: self.last_index(),
+            leads: self.raw.raft.state == StateRole::Leader,
         }
     }
 
@@ -363,15 +383,15 @@ impl Node {
     }
 
     /// The index of a snapshot that raft has taken since the last poll.
-    pub fn accepted_snapshot(&self) -> Option<u64> {
-        self.raw.snap().map(|snapshot| snapshot.get_metadata().index)
+    pub fn accepted_snapshot(&self) -> Option<Index> {
+        self.raw.snap().map(|snapshot| Index(snapshot.get_metadata().index))
     }
 
     /// True while a received snapshot is not applied. The member must not campaign then. The raft crate reads the
     /// unapplied entries before a campaign, and panics if the snapshot has removed them.
     fn awaits_snapshot(&self) -> bool {
         let log = &self.raw.raft.raft_log;
-        log.unstable_snapshot().is_some() || log.applied() < self.raw.store().compacted()
+        log.unstable_snapshot().is_some() || self.applied_index() < self.raw.store().compacted()
     }
 
     /// True if the snapshot ends at the last committed entry but gives it another term. No correct leader sends that.
@@ -428,8 +448,8 @@ impl Node {
     /// Returns whether the current term is on disk. If the term has changed, also remembers that the log job with the
     /// number `job` will write the new term.
     fn is_term_durable(&mut self, job: u64) -> bool {
-        if self.raw.raft.term != self.logged.term {
-            self.logged = LoggedTerm { term: self.raw.raft.term, job };
+        if self.term() != self.logged.term {
+            self.logged = LoggedTerm { term: self.term(), job };
         }
         self.pace.oldest().unwrap_or(job) > self.logged.job
     }
@@ -444,7 +464,7 @@ impl Node {
         output.committed = self.hand_out(ready.take_committed_entries());
         output.reads.extend(ready.take_read_states().into_iter().filter_map(|state| {
             let context = u64::from_be_bytes(state.request_ctx.try_into().ok()?);
-            Some(ReadIndex { context, index: state.index })
+            Some(ReadIndex { context, index: Index(state.index) })
         }));
 
         let mut after_sync = Vec::new();
@@ -468,7 +488,7 @@ impl Node {
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
         if let Some(snapshot) = &snapshot {
             self.raw.mut_store().restore(snapshot);
-            self.handed = snapshot.get_metadata().index;
+            self.handed = Index(snapshot.get_metadata().index);
         }
 
         let fresh = ready.take_entries();
@@ -479,7 +499,7 @@ impl Node {
         // A change of only the commit index needs no sync, and is written with the next job.
         self.lazy_state = hard_state.or(self.lazy_state);
         if sync {
-            self.pace.begin(number, entries.first().map(raftpb::Entry::index));
+            self.pace.begin(number, entries.first().map(raftpb::Entry::raft_index));
             let snapshot = snapshot.as_ref().map(convert::snapshot_out);
             output.persist = Some(Persist { number, entries, hard_state: self.lazy_state.take(), snapshot });
         }
@@ -547,10 +567,10 @@ impl Node {
         };
         RaftStatus {
             role,
-            term: raft.term,
-            leader: raft.leader_id,
-            vote: raft.vote,
-            commit: raft.raft_log.committed,
+            term: self.term(),
+            leader: self.leader(),
+            vote: MemberId(raft.vote),
+            commit: self.commit(),
         }
     }
 
@@ -571,9 +591,9 @@ impl Node {
             .prs()
             .iter()
             .map(|(id, p)| PeerProgress {
-                id: *id,
-                matched: p.matched,
-                next: p.next_idx,
+                id: MemberId(*id),
+                matched: Index(p.matched),
+                next: Index(p.next_idx),
                 state: match p.state {
                     ProgressState::Probe => "StateProbe",
                     ProgressState::Replicate => "StateReplicate",
@@ -586,12 +606,12 @@ impl Node {
         peers
     }
 
-    pub fn transfer_leader(&mut self, to: u64) {
-        self.raw.transfer_leader(to);
+    pub fn transfer_leader(&mut self, to: MemberId) {
+        self.raw.transfer_leader(to.0);
     }
 
-    pub fn report_unreachable(&mut self, peer: u64) {
-        self.raw.report_unreachable(peer);
+    pub fn report_unreachable(&mut self, peer: MemberId) {
+        self.raw.report_unreachable(peer.0);
     }
 
     /// True if the message must wait for the disk, as votes and append responses must. A heartbeat response only states

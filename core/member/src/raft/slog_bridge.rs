@@ -194,7 +194,7 @@ fn untranslated(text: &str, Values(values): &Values) -> String {
 }
 
 fn hex(id: &str) -> String {
-    id.parse().map_or_else(|_| id.to_owned(), notation::hex)
+    id.parse::<u64>().map_or_else(|_| id.to_owned(), notation::hex)
 }
 
 /// Returns etcd's name for a message type.
@@ -226,6 +226,7 @@ pub fn logger() -> Logger {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use units::{Index, Term};
 
     #[test]
     fn known_lines_have_etcds_words() {
@@ -284,8 +285,8 @@ mod tests {
         let state =
             raft::eraftpb::ConfState { voters: vec![10, 11], learners: vec![12], ..Default::default() };
         let window = super::super::log_window::LogWindow::new(
-            0,
-            0,
+            Index::ZERO,
+            Term::ZERO,
             &Default::default(),
             &super::super::convert::conf_state_out(&state),
             Vec::new(),

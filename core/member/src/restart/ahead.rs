@@ -9,6 +9,7 @@ use backend::{ReadTx, meta};
 use disk::{Disk, small_file};
 use proto::walpb;
 use std::{io, path::PathBuf};
+use units::{Index, Term};
 use wal::{Remains, Replay};
 
 fn note_path(layout: &Layout) -> PathBuf {
@@ -16,13 +17,13 @@ fn note_path(layout: &Layout) -> PathBuf {
 }
 
 /// Records that the database may have applied entries up to `index` which the log never held.
-pub(super) fn allow(disk: &dyn Disk, layout: &Layout, index: u64) -> io::Result<()> {
+pub(super) fn allow(disk: &dyn Disk, layout: &Layout, index: Index) -> io::Result<()> {
     small_file::replace(disk, &note_path(layout), index.to_string().as_bytes())
 }
 
-fn allowed(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<u64>> {
+fn allowed(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<Index>> {
     let note = small_file::read(disk, &note_path(layout))?;
-    Ok(note.and_then(|bytes| String::from_utf8(bytes).ok()?.parse().ok()))
+    Ok(note.and_then(|bytes| String::from_utf8(bytes).ok()?.parse().ok()).map(Index))
 }
 
 /// Fails if the log should be longer. `is_foreign` is true if Go etcd or an earlier build made the last commit.
@@ -35,11 +36,12 @@ pub(super) fn check(
     replay: &Replay,
 ) -> Result<(), Error> {
     let applied = consistent_index(read_tx)?;
-    let term = meta::number(read_tx, meta::TERM)?;
-    let last = snapshot.index() + replay.entries.len() as u64;
+    let term = Term(meta::number(read_tx, meta::TERM)?);
+    let last = snapshot.raft_index() + replay.entries.len() as u64;
 
     // An entry of an older term at that index is not the one that was applied.
-    let is_overruled = replay.entries.iter().any(|entry| entry.index() == applied && entry.term() < term);
+    let is_overruled =
+        replay.entries.iter().any(|entry| entry.raft_index() == applied && entry.raft_term() < term);
     if applied <= last && !is_overruled {
         return Ok(small_file::remove(disk, &note_path(layout))?);
     }

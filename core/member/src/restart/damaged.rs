@@ -9,16 +9,23 @@ use backend::Committer;
 use disk::Disk;
 use state::{Membership, State};
 use std::{io, path::Path, sync::Arc};
+use units::{Index, MemberId};
 use wal::{DAMAGED_DIR, Wal};
 
 /// Bytes of the stand-in's log, to which nothing is appended.
 const STAND_IN_LOG_BYTES: u64 = 4096;
 
+/// The IDs of a member and of its cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ids {
+    pub member_id: MemberId,
+    pub cluster_id: u64,
+}
+
 /// The facts that a member can still read from its damaged files.
 #[derive(Debug, Default)]
 pub struct Salvage {
-    /// The IDs of the member and of its cluster.
-    pub ids: Option<(u64, u64)>,
+    pub ids: Option<Ids>,
     pub members: Vec<state::member::Member>,
 }
 
@@ -28,7 +35,8 @@ pub fn salvage(disk: &dyn Disk, layout: &Layout) -> Salvage {
     let members =
         read_tx.and_then(|read_tx| Membership::restore(&read_tx, usize::MAX).ok()).unwrap_or_default();
 
-    let ids = wal::find_metadata(disk, &layout.wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()));
+    let ids = wal::find_metadata(disk, &layout.wal_dir)
+        .map(|ids| Ids { member_id: ids.member_id(), cluster_id: ids.cluster_id() });
     Salvage { ids, members: members.iter().cloned().collect() }
 }
 
@@ -68,7 +76,7 @@ pub fn open_without_data(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     options: state::Options,
-    (member_id, cluster_id): (u64, u64),
+    Ids { member_id, cluster_id }: Ids,
 ) -> Result<Opened, Error> {
     let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
     let mut opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
@@ -84,8 +92,8 @@ pub fn open_without_database(
     options: state::Options,
 ) -> Result<Opened, Error> {
     let snapshot = Wal::newest_snapshot(&**disk, &layout.wal_dir)?.unwrap_or_default();
-    let v2_store = match snapshot.index() {
-        0 => None,
+    let v2_store = match snapshot.raft_index() {
+        Index::ZERO => None,
         _ => {
             let file = wal::snap::load_newest(&**disk, &layout.snap_dir, std::slice::from_ref(&snapshot))?;
             Some(file.and_then(|file| file.data).ok_or(wal::Error::SnapshotNotFound)?)
@@ -93,30 +101,30 @@ pub fn open_without_database(
     };
 
     let (wal, replay) = Wal::open_sized(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes)?;
-    let last = snapshot.index() + replay.entries.len() as u64;
-    let needed = replay.hard_state.commit();
+    let last = snapshot.raft_index() + replay.entries.len() as u64;
+    let needed = replay.hard_state.commit_index();
     if needed > last {
         return Err(Error::LogEndsEarly { last, needed, what: "committed", end: replay.end });
     }
 
     let committer = empty_database(disk, layout)?;
-    let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
+    let options = state::Options { replay_from: snapshot.raft_index(), v2_store, ..options };
     let state = State::open(committer.reader(), options)?;
-    if snapshot.index() > 0 && state.members().is_empty() {
+    if snapshot.raft_index() > Index::ZERO && state.members().is_empty() {
         return Err(wal::Error::SnapshotNotFound.into());
     }
 
-    let commit = Some(needed.max(implied_commit(&replay.entries)));
+    let commit = needed.max(implied_commit(&replay.entries));
     let log = NodeLog {
         files: layout.log_files(disk),
-        index: snapshot.index(),
-        term: snapshot.term(),
-        hard_state: proto::raftpb::HardState { commit, ..replay.hard_state },
+        index: snapshot.raft_index(),
+        term: snapshot.raft_term(),
+        hard_state: proto::raftpb::HardState { commit: Some(commit.0), ..replay.hard_state },
         conf_state: state.members().conf_state(),
         entries: replay.entries,
     };
     Ok(Opened {
-        member_id: replay.metadata.node_id(),
+        member_id: replay.metadata.member_id(),
         cluster_id: replay.metadata.cluster_id(),
         restarted: true,
         log,

@@ -6,6 +6,7 @@ use crate::raft::NodeLog;
 use proto::{Message, raftpb};
 use state::member::{Change, Member, promote_context};
 use std::collections::BTreeMap;
+use units::{Index, MemberId};
 
 /// The peer URL that the local member gets if its configuration does not list it. This is etcd's default.
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
@@ -14,7 +15,7 @@ const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forced {
     /// The previous commit index.
-    pub commit: u64,
+    pub commit: Index,
     /// The number of uncommitted entries that were dropped.
     pub discarded: usize,
 }
@@ -23,11 +24,11 @@ pub struct Forced {
 /// first, and a learner is promoted first, because the configuration must always have a voter.
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
-    let before = hard_state.commit();
+    let before = hard_state.commit_index();
 
     // Keep all applied entries. A commit index that the database has recorded may be missing from the log.
     let mut commit = before.max(opened.state.consistent_index());
-    let kept = entries.iter().take_while(|entry| entry.index() <= commit).count();
+    let kept = entries.iter().take_while(|entry| entry.raft_index() <= commit).count();
     let discarded = entries.len() - kept;
     entries.truncate(kept);
 
@@ -41,12 +42,12 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     for change in first.into_iter().chain(others.into_keys().map(remove_change)) {
         commit += 1;
-        let entry = change_entry(hard_state.term(), commit, &change);
+        let entry = change_entry(hard_state.raft_term(), commit, &change);
         opened.wal.append_entry(&entry);
         entries.push(entry);
     }
 
-    *hard_state = raftpb::HardState::new(hard_state.term(), hard_state.vote(), commit);
+    *hard_state = raftpb::HardState::new(hard_state.raft_term(), hard_state.voted_for(), commit);
     opened.wal.append_state(hard_state);
     opened.wal.sync()?;
 
@@ -54,7 +55,7 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     Ok(())
 }
 
-fn promote_change(id: u64) -> raftpb::ConfChange {
+fn promote_change(id: MemberId) -> raftpb::ConfChange {
     raftpb::ConfChange {
         context: Some(promote_context(id)),
         ..add_change(&Member { id, ..Member::default() })
@@ -85,19 +86,19 @@ fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
 }
 
 /// Returns the membership as of the last log entry. Each member ID maps to true for a voter and false for a learner.
-pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Error> {
-    let mut members: BTreeMap<u64, bool> =
+pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<MemberId, bool>, Error> {
+    let mut members: BTreeMap<MemberId, bool> =
         opened.state.members().iter().map(|member| (member.id, !member.is_learner)).collect();
 
     for entry in opened.log.entries.iter().filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange) {
         let change = raftpb::ConfChange::decode(entry.data.clone().unwrap_or_default());
-        let change = change.map_err(|reason| Error::ConfChange { index: entry.index(), reason })?;
+        let change = change.map_err(|reason| Error::ConfChange { index: entry.raft_index(), reason })?;
 
         match change.r#type() {
-            raftpb::ConfChangeType::ConfChangeRemoveNode => members.remove(&change.node_id()),
+            raftpb::ConfChangeType::ConfChangeRemoveNode => members.remove(&change.member_id()),
             raftpb::ConfChangeType::ConfChangeUpdateNode => None,
-            raftpb::ConfChangeType::ConfChangeAddNode => members.insert(change.node_id(), true),
-            raftpb::ConfChangeType::ConfChangeAddLearnerNode => members.insert(change.node_id(), false),
+            raftpb::ConfChangeType::ConfChangeAddNode => members.insert(change.member_id(), true),
+            raftpb::ConfChangeType::ConfChangeAddLearnerNode => members.insert(change.member_id(), false),
         };
     }
 
@@ -110,6 +111,7 @@ mod tests {
     use super::*;
     use disk::{Disk, sim::SimDisk};
     use std::{path::PathBuf, sync::Arc};
+    use units::Term;
 
     type Open = fn(
         &Arc<dyn Disk>,
@@ -136,10 +138,10 @@ mod tests {
         .unwrap()
     }
 
-    fn changes(opened: &Opened) -> Vec<(u64, raftpb::ConfChangeType, u64)> {
+    fn changes(opened: &Opened) -> Vec<(Index, raftpb::ConfChangeType, MemberId)> {
         let change = |entry: &raftpb::Entry| {
             let change = raftpb::ConfChange::decode(entry.data.clone()?).ok()?;
-            Some((entry.index(), change.r#type(), change.node_id()))
+            Some((entry.raft_index(), change.r#type(), change.member_id()))
         };
         let entries = opened.log.entries.iter();
         entries.filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange).filter_map(change).collect()
@@ -153,10 +155,10 @@ mod tests {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let mut first = opened(&disk, open);
         let own = first.member_id;
-        let ids: Vec<u64> = changes(&first).iter().map(|(_, _, id)| *id).collect();
-        let others: Vec<u64> = ids.iter().copied().filter(|id| *id != own).collect();
+        let ids: Vec<MemberId> = changes(&first).iter().map(|(_, _, id)| *id).collect();
+        let others: Vec<MemberId> = ids.iter().copied().filter(|id| *id != own).collect();
         let added = state::member::Member {
-            id: u64::MAX,
+            id: MemberId(u64::MAX),
             peer_urls: vec!["http://d:2380".into()],
             ..Default::default()
         };
@@ -164,36 +166,40 @@ mod tests {
             r#type: Some(raftpb::ConfChangeType::ConfChangeAddLearnerNode as i32),
             ..add_change(&added)
         };
-        first.wal.append_entry(&change_entry(2, 4, &add_change(&added)));
-        first.wal.append_entry(&change_entry(2, 5, &remove_change(others[0])));
+        first.wal.append_entry(&change_entry(Term(2), Index(4), &add_change(&added)));
+        first.wal.append_entry(&change_entry(Term(2), Index(5), &remove_change(others[0])));
         first.wal.append_entry(&raftpb::Entry::new(
             raftpb::EntryType::EntryNormal,
-            2,
-            6,
+            Term(2),
+            Index(6),
             bytes::Bytes::new(),
         ));
-        first.wal.append_state(&raftpb::HardState::new(2, own, 6));
-        first.wal.append_entry(&change_entry(2, 7, &learner));
+        first.wal.append_state(&raftpb::HardState::new(Term(2), own, Index(6)));
+        first.wal.append_entry(&change_entry(Term(2), Index(7), &learner));
         first.wal.append_entry(&raftpb::Entry::new(
             raftpb::EntryType::EntryNormal,
-            2,
-            8,
+            Term(2),
+            Index(8),
             bytes::Bytes::new(),
         ));
         first.wal.sync().unwrap();
         drop(first);
 
         let forced = opened(&disk, open_as_new_cluster);
-        assert_eq!(forced.forced, Some(Forced { commit: 6, discarded: 2 }));
+        assert_eq!(forced.forced, Some(Forced { commit: Index(6), discarded: 2 }));
         assert_eq!(forced.member_id, own);
-        assert_eq!(forced.log.hard_state, raftpb::HardState::new(2, own, 8));
-        let mut removed: Vec<u64> = vec![others[1], u64::MAX];
+        assert_eq!(forced.log.hard_state, raftpb::HardState::new(Term(2), own, Index(8)));
+        let mut removed: Vec<MemberId> = vec![others[1], MemberId(u64::MAX)];
         removed.sort_unstable();
-        assert_eq!(changes(&forced)[5..], [(7, Remove, removed[0]), (8, Remove, removed[1])]);
+        assert_eq!(changes(&forced)[5..], [(Index(7), Remove, removed[0]), (Index(8), Remove, removed[1])]);
         drop(forced);
 
         let again = opened(&disk, open);
-        assert_eq!((again.forced, again.log.hard_state.commit()), (None, 8), "the log says so from now on");
+        assert_eq!(
+            (again.forced, again.log.hard_state.commit_index()),
+            (None, Index(8)),
+            "the log says so from now on"
+        );
         let repeated = changes(&again);
         drop(again);
         let forced = opened(&disk, open_as_new_cluster);
@@ -201,22 +207,24 @@ mod tests {
     }
 
     /// Commits the changes that `make` returns for the local member's ID, and forces a new cluster.
-    fn force_after(make: impl Fn(u64) -> Vec<raftpb::ConfChange>) -> (Result<Opened, Error>, Arc<dyn Disk>) {
+    fn force_after(
+        make: impl Fn(MemberId) -> Vec<raftpb::ConfChange>,
+    ) -> (Result<Opened, Error>, Arc<dyn Disk>) {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
-        let join = || Ok(Bootstrap::Join { member_id: 7, cluster_id: 1 });
+        let join = || Ok(Bootstrap::Join { member_id: MemberId(7), cluster_id: 1 });
         let mut first = open(&disk, &layout, Default::default(), Default::default(), join).unwrap();
-        let voter = Member { id: 1, peer_urls: vec!["http://a:2380".into()], ..Member::default() };
-        for (index, change) in (1..).zip([vec![add_change(&voter)], make(7)].concat()) {
-            first.wal.append_entry(&change_entry(1, index, &change));
-            first.wal.append_state(&raftpb::HardState::new(1, 0, index));
+        let voter = Member { id: MemberId(1), peer_urls: vec!["http://a:2380".into()], ..Member::default() };
+        for (index, change) in (1..).zip([vec![add_change(&voter)], make(MemberId(7))].concat()) {
+            first.wal.append_entry(&change_entry(Term(1), Index(index), &change));
+            first.wal.append_state(&raftpb::HardState::new(Term(1), MemberId::NONE, Index(index)));
         }
         first.wal.sync().unwrap();
         drop(first);
         (open_as_new_cluster(&disk, &layout, Default::default(), Default::default(), join), disk)
     }
 
-    fn add_learner(id: u64) -> raftpb::ConfChange {
+    fn add_learner(id: MemberId) -> raftpb::ConfChange {
         let learner =
             Member { id, peer_urls: vec!["http://b:2380".into()], is_learner: true, ..Member::default() };
         let kind = raftpb::ConfChangeType::ConfChangeAddLearnerNode;
@@ -226,12 +234,12 @@ mod tests {
     #[test]
     fn a_learner_becomes_the_only_voter() {
         let Opened { mut state, log, .. } = force_after(|own| vec![add_learner(own)]).0.unwrap();
-        let context = state::Context { member_id: 7, ..Default::default() };
+        let context = state::Context { member_id: MemberId(7), ..Default::default() };
         for entry in &log.entries {
             state.apply(entry, &context).unwrap();
-            assert!(state.members().voters().next().is_some(), "entry {}", entry.index());
+            assert!(state.members().voters().next().is_some(), "entry {}", entry.raft_index());
         }
-        assert_eq!(state.members().conf_state(), raftpb::ConfState::simple(vec![7], Vec::new()));
+        assert_eq!(state.members().conf_state(), raftpb::ConfState::simple(vec![MemberId(7)], Vec::new()));
     }
 
     #[test]
@@ -249,11 +257,11 @@ mod tests {
             snap_dir: PathBuf::from("d/snap"),
             segment_bytes: wal::SEGMENT_BYTES,
         };
-        let join = || Ok(Bootstrap::Join { member_id: 7, cluster_id: 1 });
+        let join = || Ok(Bootstrap::Join { member_id: MemberId(7), cluster_id: 1 });
         let options = (bolt::Options::default(), state::Options::default());
         drop(open(&disk, &layout, options.0.clone(), options.1.clone(), join).unwrap());
         let forced = open_as_new_cluster(&disk, &layout, options.0, options.1, join).unwrap();
-        assert_eq!(changes(&forced), [(1, raftpb::ConfChangeType::ConfChangeAddNode, 7)]);
-        assert_eq!(forced.log.hard_state.commit(), 1);
+        assert_eq!(changes(&forced), [(Index(1), raftpb::ConfChangeType::ConfChangeAddNode, MemberId(7))]);
+        assert_eq!(forced.log.hard_state.commit_index(), Index(1));
     }
 }

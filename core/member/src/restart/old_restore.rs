@@ -10,6 +10,7 @@ use disk::Disk;
 use messages::log::EntryId;
 use proto::walpb;
 use state::Membership;
+use units::{Index, Term};
 
 /// Writes the new cluster's members and term into the database, if `snapshot` is the marker of such a restore and no
 /// entry after it is applied. The key bucket is not changed.
@@ -22,9 +23,9 @@ pub(super) fn complete(
     let read_tx = committer.reader();
     // Only etcd 3.4 writes markers without a configuration, and only later releases store a term.
     if snapshot.conf_state.is_some()
-        || snapshot.term() != EntryId::FIRST.term
-        || meta::number(&read_tx, meta::CONSISTENT_INDEX)? != snapshot.index()
-        || meta::number(&read_tx, meta::TERM)? <= snapshot.term()
+        || snapshot.raft_term() != EntryId::FIRST.term
+        || Index(meta::number(&read_tx, meta::CONSISTENT_INDEX)?) != snapshot.raft_index()
+        || Term(meta::number(&read_tx, meta::TERM)?) <= snapshot.raft_term()
     {
         return Ok(());
     }
@@ -35,7 +36,7 @@ pub(super) fn complete(
 
     let mut buffer = Buffer::new(read_tx.clone());
     members.overwrite_rows(&read_tx, &mut buffer)?;
-    restored::put_position(&mut buffer, EntryId { term: snapshot.term(), index: snapshot.index() });
+    restored::put_position(&mut buffer, EntryId { term: snapshot.raft_term(), index: snapshot.raft_index() });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
     committer.commit(&batch)?;
 
@@ -51,6 +52,7 @@ mod tests {
     use disk::sim::SimDisk;
     use proto::{etcdserverpb, raftpb};
     use std::sync::Arc;
+    use units::MemberId;
     use wal::Wal;
 
     fn members(token: &str, names: &[&str]) -> Vec<state::member::Member> {
@@ -67,7 +69,7 @@ mod tests {
     }
 
     /// Writes what `etcdctl` 3.4 leaves of a backup of three members in term 7, restored as one member.
-    fn restore(keeps_snap_file: bool) -> (Arc<dyn Disk>, u64) {
+    fn restore(keeps_snap_file: bool) -> (Arc<dyn Disk>, MemberId) {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let layout = layout();
         disk.create_dir_all(&layout.snap_dir).unwrap();
@@ -78,16 +80,16 @@ mod tests {
             .overwrite_rows(&committer.reader(), &mut buffer)
             .unwrap();
         buffer.put(Bucket::Meta, meta::STORAGE_VERSION.into(), "3.6.0".into());
-        restored::put_position(&mut buffer, EntryId { term: 7, index: 1 });
+        restored::put_position(&mut buffer, EntryId { term: Term(7), index: Index(1) });
         committer.commit(&buffer.seal().unwrap()).unwrap();
 
         let new = members("new", &["a"]);
         let id = new[0].id;
-        let metadata = etcdserverpb::Metadata { node_id: Some(id), cluster_id: Some(1) };
+        let metadata = etcdserverpb::Metadata { node_id: Some(id.0), cluster_id: Some(1) };
         let mut log =
             Wal::create_sized(disk.clone(), &layout.wal_dir, &metadata, layout.segment_bytes).unwrap();
-        log.append_entry(&change_entry(1, 1, &restart::add_change(&new[0])));
-        log.append_state(&raftpb::HardState::new(1, id, 1));
+        log.append_entry(&change_entry(Term(1), Index(1), &restart::add_change(&new[0])));
+        log.append_state(&raftpb::HardState::new(Term(1), id, Index(1)));
         log.append_snapshot(&walpb::Snapshot { index: Some(1), term: Some(1), conf_state: None });
         log.close().unwrap();
         if keeps_snap_file {
@@ -108,7 +110,7 @@ mod tests {
         let (disk, id) = restore(true);
         for _ in 0..2 {
             let opened = open(&disk).unwrap();
-            assert_eq!((opened.log.conf_state.voters, opened.state.consistent_term()), (vec![id], 1));
+            assert_eq!((opened.log.conf_state.voters, opened.state.consistent_term()), (vec![id.0], Term(1)));
         }
     }
 

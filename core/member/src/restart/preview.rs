@@ -7,6 +7,7 @@ use state::{
     Auth, Membership,
     member::{Change, Member},
 };
+use units::MemberId;
 use wal::Wal;
 
 /// Data whose last writer was Go etcd.
@@ -36,19 +37,19 @@ pub fn other_voters(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Member>, Err
 
     let applied = consistent_index(&read_tx)?;
     let snapshot = Wal::newest_snapshot(disk, &layout.wal_dir)?.unwrap_or_default();
-    if applied < snapshot.index() {
+    if applied < snapshot.raft_index() {
         return Err(Error::NoSnapshotDatabase);
     }
 
     let entries = Wal::read(disk, &layout.wal_dir, &snapshot)?.entries;
     let is_pending = |entry: &&raftpb::Entry| {
-        entry.index() > applied && entry.r#type() == raftpb::EntryType::EntryConfChange
+        entry.raft_index() > applied && entry.r#type() == raftpb::EntryType::EntryConfChange
     };
     for entry in entries.iter().filter(is_pending) {
         let change = raftpb::ConfChange::decode(entry.data());
-        let change = change.map_err(|reason| Error::ConfChange { index: entry.index(), reason })?;
+        let change = change.map_err(|reason| Error::ConfChange { index: entry.raft_index(), reason })?;
 
-        let changed = members.iter_mut().find(|member| member.id == change.node_id());
+        let changed = members.iter_mut().find(|member| member.id == change.member_id());
         match (Change::read(&change), changed) {
             (Ok(Change::Add(member)), None) => members.push(member),
             (Ok(Change::Promote(_)), Some(member)) => member.is_learner = false,
@@ -63,6 +64,6 @@ pub fn other_voters(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Member>, Err
     Ok(members)
 }
 
-fn own_id(disk: &dyn Disk, layout: &Layout) -> Result<u64, Error> {
-    Ok(wal::find_metadata(disk, &layout.wal_dir).ok_or(wal::Error::NoMetadata)?.node_id())
+fn own_id(disk: &dyn Disk, layout: &Layout) -> Result<MemberId, Error> {
+    Ok(wal::find_metadata(disk, &layout.wal_dir).ok_or(wal::Error::NoMetadata)?.member_id())
 }

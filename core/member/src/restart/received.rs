@@ -10,12 +10,13 @@ use mvcc::Indexer;
 use proto::raftpb;
 use state::State;
 use std::{path::Path, sync::Arc};
+use units::{Index, Term};
 
 /// A received database that has passed all checks, and its state.
 #[derive(Debug)]
 pub struct Checked {
     /// The index of its snapshot.
-    pub(crate) index: u64,
+    pub(crate) index: Index,
     file: bolt::Verified,
     state: State,
 }
@@ -23,7 +24,7 @@ pub struct Checked {
 /// A received snapshot whose marker is durable. [`install`] replaces the backend with its database.
 #[derive(Debug)]
 pub struct InstallJob {
-    pub index: u64,
+    pub index: Index,
     pub options: state::Options,
     /// True if the old database is damaged, and is moved aside for inspection.
     pub keeps_old: bool,
@@ -43,7 +44,7 @@ pub fn check_received(
     raft::check_snapshot(message)?;
     let wrong = |reason: String| Err(Error::Received(reason));
     let snapshot = message.snapshot.clone().unwrap_or_default();
-    let expected = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
+    let expected = snapshot.metadata.as_ref().map_or(Index::ZERO, raftpb::SnapshotMetadata::raft_index);
 
     let mut rows = Indexer::new(options.spawn_thread);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);
@@ -57,13 +58,13 @@ pub fn check_received(
     }
 
     let index = consistent_index(&read_tx)?;
-    let term = meta::number(&read_tx, meta::TERM)?;
-    if expected == 0 || index < expected {
+    let term = Term(meta::number(&read_tx, meta::TERM)?);
+    if expected == Index::ZERO || index < expected {
         return wrong(format!("its index is {index}, that of the snapshot {expected}"));
     }
     // The database's term may be lower than the sender's, because releases before 3.5 do not update the stored term.
-    if term > message.term() {
-        return wrong(format!("its term is {term}, that of the sender {}", message.term()));
+    if term > message.raft_term() {
+        return wrong(format!("its term is {term}, that of the sender {}", message.raft_term()));
     }
 
     let state = State::open_with(read_tx, rows, of_snapshot(options, &snapshot))?;
@@ -72,7 +73,12 @@ pub fn check_received(
 
 /// True if the database of the snapshot at `index` cannot be a later state of `own`: it has another write in place of the
 /// newest one in `own`, or none, although no compaction has reached it.
-pub fn lacks_newest_write(disk: &dyn Disk, layout: &Layout, index: u64, own: &ReadTx) -> Result<bool, Error> {
+pub fn lacks_newest_write(
+    disk: &dyn Disk,
+    layout: &Layout,
+    index: Index,
+    own: &ReadTx,
+) -> Result<bool, Error> {
     if index <= consistent_index(own)? {
         return Ok(false);
     }
@@ -91,7 +97,7 @@ pub fn lacks_newest_write(disk: &dyn Disk, layout: &Layout, index: u64, own: &Re
 /// Returns the options for opening a snapshot's database.
 pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot) -> state::Options {
     state::Options {
-        replay_from: snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index),
+        replay_from: snapshot.metadata.as_ref().map_or(Index::ZERO, raftpb::SnapshotMetadata::raft_index),
         v2_store: Some(snapshot.data.clone().unwrap_or_default()),
         ..options.clone()
     }
@@ -102,7 +108,7 @@ pub(super) fn take(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     old: Committer,
-    index: u64,
+    index: Index,
     keeps_old: bool,
 ) -> Result<(), Error> {
     let received: &Path = &layout.received(index);

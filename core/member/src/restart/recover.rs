@@ -32,6 +32,7 @@ use std::{
     sync::Arc,
 };
 use switch::Paths;
+use units::MemberId;
 use wal::Wal;
 
 /// The text with which a host without data answers on its peer port. It proves that the member at that address is lost.
@@ -76,7 +77,7 @@ pub fn inspect(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Survivor, Error>
 #[derive(Clone, Debug)]
 pub struct Recovered {
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The revision after the last entry of the old log.
     pub old_revision: i64,
     pub revision: i64,
@@ -203,7 +204,7 @@ pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains)
     stage(disk, layout, |paths, new| {
         switch::copy(&**disk, &snapshot.database, &new.backend())?;
 
-        let metadata = etcdserverpb::Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+        let metadata = etcdserverpb::Metadata { node_id: Some(member_id.0), cluster_id: Some(cluster_id) };
         let mut log = Wal::create_sized(disk.clone(), &new.wal_dir, &metadata, new.segment_bytes)?;
         restored::log_snapshot(
             &**disk,
@@ -213,7 +214,7 @@ pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains)
             members.to_v2(),
             last,
         )?;
-        log.append_state(&raftpb::HardState::new(last.term, 0, last.index));
+        log.append_state(&raftpb::HardState::new(last.term, MemberId::NONE, last.index));
         log.close()?;
 
         let aside = paths.seal(&**disk, None, &format!("before-join-{member_id:x}"))?;

@@ -12,6 +12,7 @@ use messages::log::EntryId;
 use notation::hex;
 use proto::{etcdserverpb, raftpb, walpb};
 use state::member::{Member, Membership, cluster_id};
+use units::{Index, MemberId};
 use wal::{Wal, snap};
 
 /// Ends the refusal of a damaged database.
@@ -42,7 +43,7 @@ impl Error {
 }
 
 /// Returns the index of the last entry, if the entries that add `members` begin with `first`.
-fn last_index(first: EntryId, members: &[Member]) -> u64 {
+fn last_index(first: EntryId, members: &[Member]) -> Index {
     first.index + members.len() as u64 - 1
 }
 
@@ -81,7 +82,7 @@ pub fn write_database(
 
 /// Sets the consistent index and its term.
 pub(super) fn put_position(buffer: &mut Buffer, applied: EntryId) {
-    for (key, number) in [(meta::CONSISTENT_INDEX, applied.index), (meta::TERM, applied.term)] {
+    for (key, number) in [(meta::CONSISTENT_INDEX, applied.index.0), (meta::TERM, applied.term.0)] {
         let value = Bytes::copy_from_slice(&number.to_be_bytes());
         buffer.put(Bucket::Meta, Bytes::from_static(key), value);
     }
@@ -126,20 +127,21 @@ pub struct Log<'a> {
 impl Log<'_> {
     /// Writes the WAL of member `id`. It has one committed `ConfChangeAddNode` entry for each of `members`, followed by
     /// a raft snapshot at the last entry.
-    pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
+    pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: MemberId) -> wal::Result<()> {
         let ids = ids(members);
         let term = self.first.term;
         let last = last_index(self.first, members);
-        let metadata = etcdserverpb::Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&ids)) };
+        let metadata = etcdserverpb::Metadata { node_id: Some(id.0), cluster_id: Some(cluster_id(&ids)) };
         let mut log = Wal::create_sized(disk.clone(), self.dir, &metadata, self.segment_bytes)?;
 
-        for (index, member) in (self.first.index..).zip(members) {
+        for (index, member) in self.first.index.through(last).zip(members) {
             log.append_entry(&change_entry(term, index, &add_change(member)));
         }
         log.append_state(&raftpb::HardState::new(term, ids[0], last));
         log.sync()?;
 
-        let conf_state = raftpb::ConfState { voters: ids, ..raftpb::ConfState::default() };
+        let voters = ids.iter().map(|id| id.0).collect();
+        let conf_state = raftpb::ConfState { voters, ..raftpb::ConfState::default() };
         let v2_store = Membership::initial(members.iter().cloned()).to_v2();
         log_snapshot(&**disk, self.snap_dir, &mut log, conf_state, v2_store, EntryId { term, index: last })?;
         log.close()
@@ -155,8 +157,8 @@ pub(super) fn log_snapshot(
     v2_store: Bytes,
     at: EntryId,
 ) -> wal::Result<()> {
-    let index = Some(at.index);
-    let term = Some(at.term);
+    let index = Some(at.index.0);
+    let term = Some(at.term.0);
     let conf_state = Some(conf_state);
 
     let metadata = raftpb::SnapshotMetadata { conf_state: conf_state.clone(), index, term };
@@ -169,10 +171,10 @@ pub(super) fn log_snapshot(
 /// whose beginning has been purged shows neither.
 pub fn began_empty(disk: &dyn Disk, wal_dir: &Path) -> wal::Result<bool> {
     let snapshots = Wal::valid_snapshots(disk, wal_dir)?;
-    let has_beginning = snapshots.iter().any(|snapshot| snapshot.index() == 0);
-    Ok(has_beginning && snapshots.iter().all(|snapshot| snapshot.term() != EntryId::FIRST.term))
+    let has_beginning = snapshots.iter().any(|snapshot| snapshot.raft_index() == Index::ZERO);
+    Ok(has_beginning && snapshots.iter().all(|snapshot| snapshot.raft_term() != EntryId::FIRST.term))
 }
 
-fn ids(members: &[Member]) -> Vec<u64> {
+fn ids(members: &[Member]) -> Vec<MemberId> {
     members.iter().map(|member| member.id).collect()
 }

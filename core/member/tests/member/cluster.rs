@@ -15,6 +15,7 @@ use member::{
 use proto::{Message, etcdserverpb as pb, raftpb};
 use state::{Reply, Version, lease::Renewal, version::V3_5};
 use std::{mem, sync::Arc};
+use units::{Index, MemberId, Time};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -41,7 +42,7 @@ impl Cluster {
         let open = |place| {
             let disk = Arc::new(SimDisk::new());
             let change = |settings: &mut Settings| change(place, settings);
-            World::open_among(&NAMES, place, disk, 0, bolt::Options::default(), change).unwrap()
+            World::open_among(&NAMES, place, disk, Time::ZERO, bolt::Options::default(), change).unwrap()
         };
         let worlds = (0..NAMES.len()).map(open).collect();
         Cluster {
@@ -76,8 +77,8 @@ impl Cluster {
                 message.commit = None;
                 message.context = None;
             }
-            let from = self.place(message.from());
-            let to = self.place(message.to());
+            let from = self.place(message.sender());
+            let to = self.place(message.receiver());
             if self.isolated != Some(from) && self.isolated != Some(to) {
                 self.worlds[to].member.step(&message)?;
             }
@@ -98,8 +99,8 @@ impl Cluster {
     }
 
     fn send(&mut self, job: SnapshotJob) -> Result<(), Fault> {
-        let from = self.place(job.message.from());
-        let to = self.place(job.message.to());
+        let from = self.place(job.message.sender());
+        let to = self.place(job.message.receiver());
         let index = job.message.snapshot.as_ref().unwrap().metadata.as_ref().unwrap().index();
         let path = layout().snap_dir.join(format!("{index:016x}.snap.db"));
         let file = self.worlds[to].disk.open(&path, OpenMode::Truncate)?;
@@ -115,7 +116,7 @@ impl Cluster {
         let checked =
             check_received(disk, &path, bolt::Options::default(), member.state().options(), &job.message)?;
         member.step_snapshot(&job.message, Some(checked))?;
-        self.worlds[from].member.snapshot_sent(job.message.to(), true);
+        self.worlds[from].member.snapshot_sent(job.message.receiver(), true);
         Ok(())
     }
 
@@ -143,7 +144,7 @@ impl Cluster {
         panic!("not through after {TURNS_MAX} turns");
     }
 
-    fn place(&self, id: u64) -> usize {
+    fn place(&self, id: MemberId) -> usize {
         self.worlds.iter().position(|world| world.member.settings().member_id == id).unwrap()
     }
 
@@ -238,7 +239,7 @@ fn a_member_publishes_again_at_once_after_a_snapshot() {
     cluster.until(|c| c.worlds[behind].member.is_published());
     let World { notices, now_ms: published_ms, .. } = &cluster.worlds[behind];
     assert!(notices.iter().any(|notice| matches!(notice, Notice::SnapshotInstalled { .. })));
-    assert!(published_ms - now_ms < request_timeout_ms, "it has waited for the first proposal to time out");
+    assert!(*published_ms - now_ms < request_timeout_ms, "it has waited for the first proposal to time out");
 }
 
 /// Raft and the log keep running while a long entry is applied.
@@ -266,12 +267,12 @@ fn leadership_survives_a_long_entry() {
             meanwhile.log_done(done, world.now_ms, &mut out);
         }
         for message in mem::take(&mut out.messages) {
-            let to = others.iter_mut().find(|other| other.member.settings().member_id == message.to());
+            let to = others.iter_mut().find(|other| other.member.settings().member_id == message.receiver());
             to.unwrap().member.step(&message).unwrap();
         }
         for other in &mut others {
             other.turn();
-            for message in mem::take(&mut other.messages).iter().filter(|message| message.to() == own) {
+            for message in mem::take(&mut other.messages).iter().filter(|message| message.receiver() == own) {
                 heard += 1;
                 assert!(RaftHalf::takes(message.r#type()), "{message:?}");
                 meanwhile.step(message).unwrap();
@@ -364,7 +365,8 @@ fn the_cluster_version_is_the_lowest_release() {
         assert_eq!(names.count(), 0);
         // A release before 3.5 reads names and versions only as requests to the v2 store.
         let node = cluster.worlds[0].member.consensus().node();
-        let requests = (1..=node.last_index())
+        let requests = Index(1)
+            .through(node.last_index())
             .filter_map(|index| node.entry(index))
             .filter(|entry| !entry.data().is_empty());
         let v3 = requests.filter(|entry| {
@@ -385,7 +387,7 @@ fn a_member_is_removed_by_its_configuration() {
     let id = cluster.worlds[gone].member.settings().member_id;
     let change = raftpb::ConfChange {
         r#type: Some(raftpb::ConfChangeType::ConfChangeRemoveNode as i32),
-        node_id: Some(id),
+        node_id: Some(id.0),
         ..Default::default()
     };
     assert_eq!(cluster.worlds[leader].member.consensus().node().progress().len(), NAMES.len());
@@ -403,7 +405,7 @@ fn cancelled_requests_are_dropped() {
     let mut cluster = Cluster::start(|_, _| {});
     let isolated = (cluster.leader() + 1) % NAMES.len();
     cluster.isolated = Some(isolated);
-    cluster.until(|c| c.worlds[isolated].member.consensus().status().leader == 0);
+    cluster.until(|c| c.worlds[isolated].member.consensus().status().leader == MemberId::NONE);
     let put = |key: &str| pb::PutRequest { key: key.to_owned().into(), ..Default::default() }.encode_to_vec();
     let member = &mut cluster.worlds[isolated].member;
     let [gone, stays] = ["gone", "stays"].map(|key| member.propose(Payload::Put(&put(key))).unwrap());
@@ -429,7 +431,7 @@ fn put_during_stall(heartbeats: u64) -> bool {
         for place in 0..2 {
             cluster.worlds[place].turn();
             for message in mem::take(&mut cluster.worlds[place].messages) {
-                match message.to() == stalled_id {
+                match message.receiver() == stalled_id {
                     true => socket.push(message),
                     false => cluster.worlds[1 - place].member.step(&message).unwrap(),
                 }
@@ -501,9 +503,9 @@ fn a_leader_that_is_replaced_during_a_long_entry_forwards_no_decision() {
     assert!(world.notices.iter().any(|notice| matches!(notice, Notice::AutoCompaction { .. })));
     let heartbeat = raftpb::Message {
         r#type: Some(raftpb::MessageType::MsgHeartbeat as i32),
-        from: Some(successor),
-        to: Some(world.member.settings().member_id),
-        term: Some(world.member.consensus().status().term + 1),
+        from: Some(successor.0),
+        to: Some(world.member.settings().member_id.0),
+        term: Some((world.member.consensus().status().term + 1).0),
         ..Default::default()
     };
     let (entry, mut meanwhile) = world.member.take_long_entry().unwrap();
@@ -540,7 +542,7 @@ fn a_removed_leader_confirms_no_read_by_itself() {
     for place in [(leader + 1) % NAMES.len(), leader] {
         let id = cluster.worlds[place].member.settings().member_id;
         let kind = Some(raftpb::ConfChangeType::ConfChangeRemoveNode as i32);
-        let remove = raftpb::ConfChange { r#type: kind, node_id: Some(id), ..Default::default() };
+        let remove = raftpb::ConfChange { r#type: kind, node_id: Some(id.0), ..Default::default() };
         cluster.worlds[leader].member.propose_change(remove).unwrap();
         cluster.until(|c| c.worlds[leader].member.state().members().is_removed(id));
     }

@@ -4,12 +4,13 @@ use super::{Fault, SimDisk, World};
 use member::{Notice, Outputs, proposal::Payload, reader};
 use proto::{Message, etcdserverpb as pb};
 use std::sync::Arc;
+use units::Time;
 
 /// Number of puts in each test. They create more rows than one compaction step removes.
 const PUTS: usize = 1500;
 
 fn written() -> World {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     for _ in 0..PUTS {
         world.member.propose(Payload::Put(&put)).unwrap();
@@ -122,7 +123,7 @@ fn it_waits_for_a_slow_committer() -> Result<(), Fault> {
 /// A turn handles a bounded part of the backlog and requests another turn for the rest.
 #[test]
 fn leftover_work_wakes_the_member_at_once() -> Result<(), Fault> {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     for token in 0..PUTS as u64 {
         world.member.propose(Payload::Put(&put))?;

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, LazyLock},
 };
+use units::Time;
 
 const PUTS: usize = 150;
 /// Number of turns that a restarted member runs: enough to apply its log and win the election.
@@ -24,7 +25,7 @@ enum Damage {
 /// A member's disk with several segments, snapshots and a database, with all writes committed.
 static WHOLE: LazyLock<SimDisk> = LazyLock::new(|| {
     let disk = SimDisk::new();
-    let mut world = World::start(Arc::new(disk.clone()), 0);
+    let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
     for n in 0..PUTS {
         world.put(&format!("key{n:04}"), 0);
     }
@@ -53,7 +54,7 @@ fn harm(disk: &SimDisk, path: &Path, at: Index, damage: Damage) {
 
 /// Starts a member on this disk and returns its key count, or `None` if it reports an error.
 fn keys_served(disk: &SimDisk) -> Option<usize> {
-    let mut world = World::open(Arc::new(disk.clone()), 1_000_000).ok()?;
+    let mut world = World::open(Arc::new(disk.clone()), Time(1_000_000)).ok()?;
     for _ in 0..TURNS {
         world.now_ms += 100;
         world.member.tick();

@@ -8,6 +8,7 @@ use member::{
 };
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
+use units::Time;
 
 fn chunks(read_tx: &ReadTx) -> Vec<Chunk> {
     let mut image = Box::new(ImageReader::new(read_tx));
@@ -28,7 +29,7 @@ fn chunks(read_tx: &ReadTx) -> Vec<Chunk> {
 
 #[test]
 fn an_image_is_the_file_and_its_hash_in_full_chunks() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     (0..100).for_each(|n| world.put(&"k".repeat(n + 1), 0));
     let mut out = Outputs::default();
     world.member.force_commit(&mut out);

@@ -9,11 +9,13 @@ use member::{
 use proto::{Message, etcdserverpb as pb};
 use state::{Reject, lease::Renewal};
 use std::{path::Path, sync::Arc};
+use units::{Index, MemberId, Time};
 
 #[test]
 fn a_full_backend_raises_one_alarm_and_takes_no_more() {
     let quota = |settings: &mut super::Settings| settings.quota_bytes = Some(100_000);
-    let mut world = World::open_with(Arc::new(SimDisk::new()), 0, bolt::Options::default(), quota).unwrap();
+    let mut world =
+        World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), quota).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
     assert!(world.member.has_room(1000) && !world.member.has_room(1 << 20));
     let put = pb::PutRequest { key: "k".into(), value: vec![0; 10_000].into(), ..Default::default() };
@@ -29,7 +31,7 @@ fn a_full_backend_raises_one_alarm_and_takes_no_more() {
 
 #[test]
 fn a_request_may_be_as_large_as_the_settings_say() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let put =
         |bytes: usize| pb::PutRequest { key: vec![0; bytes].into(), ..Default::default() }.encode_to_vec();
     assert!(matches!(world.member.propose(Payload::Put(&put(1 << 20))), Err(Refused::TooLarge)));
@@ -43,7 +45,7 @@ fn a_request_may_be_as_large_as_the_settings_say() {
 
 #[test]
 fn leases_are_renewed_where_they_are_kept() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 9, ttl: 60 })).unwrap();
     assert_eq!(world.member.remaining(9), Some(60));
     world.idle(20_000);
@@ -61,7 +63,7 @@ fn leases_are_renewed_where_they_are_kept() {
 /// The newest files are kept. A log segment is deleted only once a snapshot covers it.
 #[test]
 fn files_beyond_a_number_are_deleted() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     (0..400).for_each(|n| world.put(&format!("{n:0100}"), 0));
     let count = |world: &World, dir: &str, suffix: &str| {
         let names = world.disk.list(Path::new(dir)).unwrap();
@@ -78,27 +80,27 @@ fn files_beyond_a_number_are_deleted() {
 
 #[test]
 fn a_database_that_is_being_installed_is_not_deleted() {
-    let world = World::start(Arc::new(SimDisk::new()), 0);
-    let name = |index: u64| format!("{index:016x}.snap.db");
+    let world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
+    let name = |index: Index| format!("{index:016x}.snap.db");
     for index in 1..=4 {
-        world.disk.open(&layout().snap_dir.join(name(index)), disk::OpenMode::Truncate).unwrap();
+        world.disk.open(&layout().snap_dir.join(name(Index(index))), disk::OpenMode::Truncate).unwrap();
     }
     assert_eq!(
-        Retention { installing: Some(1), ..Retention::default() }
+        Retention { installing: Some(Index(1)), ..Retention::default() }
             .purge(&*world.disk, &layout(), 2, 2)
             .unwrap(),
-        [name(2)]
+        [name(Index(2))]
     );
-    assert_eq!(Retention::default().purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(1)]);
+    assert_eq!(Retention::default().purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(Index(1))]);
 
-    let overtaken = Retention { obsolete_below: 4, ..Retention::default() };
-    assert_eq!(overtaken.purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(3)]);
+    let overtaken = Retention { obsolete_below: Index(4), ..Retention::default() };
+    assert_eq!(overtaken.purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(Index(3))]);
 }
 
 /// Slow-request logs look up a request's entry and latency breakdown in this way.
 #[test]
 fn a_request_is_known_by_its_entry_for_a_while() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let put = pb::PutRequest { key: "known".into(), ..Default::default() }.encode_to_vec();
     let id = world.member.propose(Payload::Put(&put)).unwrap();
     let since_ms = world.now_ms;
@@ -115,8 +117,8 @@ fn a_request_is_known_by_its_entry_for_a_while() {
 
 #[test]
 fn a_corrupt_member_is_named_in_an_alarm() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
-    world.member.raise_corrupt(77);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
+    world.member.raise_corrupt(MemberId(77));
     world.until(|w| !w.member.state().alarms().is_empty());
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     assert!(matches!(world.call(Payload::Put(&put)), Err(Reject::Corrupt)));
@@ -125,7 +127,8 @@ fn a_corrupt_member_is_named_in_an_alarm() {
 #[test]
 fn the_end_of_an_alarm_is_committed_at_once_and_that_of_a_lease_is_not() {
     let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = Some(3_600_000);
-    let mut world = World::open_with(Arc::new(SimDisk::new()), 0, bolt::Options::default(), an_hour).unwrap();
+    let mut world =
+        World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), an_hour).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
     world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 9, ttl: 60 })).unwrap();
     world.call(Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id: 9 })).unwrap();

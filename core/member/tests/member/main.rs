@@ -26,6 +26,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use units::{Index, MemberId, Term, Time};
 
 mod cluster;
 mod compaction;
@@ -56,7 +57,7 @@ struct World {
     member: Member,
     writer: LogWriter,
     committer: Committer,
-    now_ms: u64,
+    now_ms: Time,
     replies: Vec<(u64, Result<Reply, Reject>)>,
     deliveries: Vec<Delivery>,
     notices: Vec<Notice>,
@@ -76,7 +77,7 @@ struct World {
     /// The greatest number of entries one turn proposed.
     entries_per_turn_max: usize,
     /// The index of the snapshot from which the member started; 0 without a snapshot.
-    snapshot_index: u64,
+    snapshot_index: Index,
 }
 
 fn layout() -> Layout {
@@ -87,7 +88,7 @@ fn layout() -> Layout {
     }
 }
 
-fn default_settings(member_id: u64, cluster_id: u64, name: &str) -> Settings {
+fn default_settings(member_id: MemberId, cluster_id: u64, name: &str) -> Settings {
     Settings {
         member_id,
         cluster_id,
@@ -119,24 +120,24 @@ fn default_settings(member_id: u64, cluster_id: u64, name: &str) -> Settings {
 }
 
 impl World {
-    fn start(disk: Arc<dyn Disk>, now_ms: u64) -> World {
+    fn start(disk: Arc<dyn Disk>, now_ms: Time) -> World {
         let mut world = World::new(disk, now_ms);
         world.until(|w| w.notices.contains(&Notice::Published));
         world
     }
 
     /// Opens a member without running a turn.
-    fn new(disk: Arc<dyn Disk>, now_ms: u64) -> World {
+    fn new(disk: Arc<dyn Disk>, now_ms: Time) -> World {
         World::open(disk, now_ms).unwrap()
     }
 
-    fn open(disk: Arc<dyn Disk>, now_ms: u64) -> Result<World, Fault> {
+    fn open(disk: Arc<dyn Disk>, now_ms: Time) -> Result<World, Fault> {
         World::open_with(disk, now_ms, bolt::Options::default(), |_| {})
     }
 
     fn open_with(
         disk: Arc<dyn Disk>,
-        now_ms: u64,
+        now_ms: Time,
         options: bolt::Options,
         change: impl FnOnce(&mut Settings),
     ) -> Result<World, Fault> {
@@ -148,7 +149,7 @@ impl World {
         names: &[&str],
         place: usize,
         disk: Arc<dyn Disk>,
-        now_ms: u64,
+        now_ms: Time,
         options: bolt::Options,
         change: impl FnOnce(&mut Settings),
     ) -> Result<World, Fault> {
@@ -168,7 +169,7 @@ impl World {
         let config = NodeConfig { id: opened.member_id, election_ticks: 10, pre_vote: true, seed };
         let index = opened.log.index;
         let consensus =
-            Consensus::new(Node::new(&config, opened.log)?, RequestIds::new(opened.member_id, now_ms));
+            Consensus::new(Node::new(&config, opened.log)?, RequestIds::new(opened.member_id, now_ms.0));
         let mut settings = default_settings(opened.member_id, opened.cluster_id, names[place]);
         change(&mut settings);
         Ok(World {
@@ -178,7 +179,7 @@ impl World {
                 opened.state,
                 Some(AutoCompaction::new(Policy::Periodic { retention_ms: RETENTION_MS }, now_ms)),
                 index,
-                now_ms,
+                now_ms.0,
             ),
             writer: LogWriter::new(disk.clone(), opened.wal, layout.snap_dir),
             committer: opened.committer,
@@ -321,7 +322,7 @@ fn events(world: &World) -> usize {
 /// A history read must include the store's current revision. Otherwise the watcher would never catch up.
 #[test]
 fn a_watcher_from_the_past_sees_the_last_revision_and_then_what_comes() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     for n in 0..5 {
         world.put(&format!("k{n}"), 0);
     }
@@ -339,7 +340,7 @@ fn a_watcher_from_the_past_sees_the_last_revision_and_then_what_comes() {
 #[test]
 fn expired_leases_all_go_a_few_at_a_time() {
     const LEASES: i64 = 100;
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     for id in 1..=LEASES {
         world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id, ttl: 30 })).unwrap();
         world.put(&format!("k{id:03}"), id);
@@ -357,7 +358,7 @@ fn expired_leases_all_go_a_few_at_a_time() {
 #[test]
 fn an_entry_waits_for_the_rows_that_decide_it() {
     let no_cache = bolt::Options { cache_bytes: 0, ..bolt::Options::default() };
-    let mut world = World::open_with(Arc::new(SimDisk::new()), 0, no_cache, |_| {}).unwrap();
+    let mut world = World::open_with(Arc::new(SimDisk::new()), Time::ZERO, no_cache, |_| {}).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
     // Fill several pages, because an open database always keeps one page in memory.
     let value = vec![0; 5000].into();
@@ -395,7 +396,7 @@ fn answered_writes_survive_lost_power() {
     // The member takes a snapshot every 50 entries, and its startup writes a few entries before the first put.
     for (puts, snapshot) in [(0, false), (7, false), (40, false), (60, true), (130, true)] {
         let disk = SimDisk::new();
-        let mut world = World::start(Arc::new(disk.clone()), 0);
+        let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
         for n in 0..puts {
             world.put(&format!("k{n}"), 0);
         }
@@ -421,10 +422,10 @@ fn image(world: &World) -> Vec<u8> {
     bytes
 }
 
-fn check(disk: &Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), member::restart::Error> {
+fn check(disk: &Arc<dyn Disk>, path: &Path, index: Index) -> Result<(), member::restart::Error> {
     let metadata = raftpb::SnapshotMetadata {
-        conf_state: Some(raftpb::ConfState::simple(vec![1], vec![])),
-        index: Some(index),
+        conf_state: Some(raftpb::ConfState::simple(vec![MemberId(1)], vec![])),
+        index: Some(index.0),
         term: Some(1),
     };
     let message = raftpb::Message {
@@ -441,7 +442,7 @@ fn check(disk: &Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), member::re
 #[test]
 fn damaged_databases_are_found_out() {
     const STEP: usize = 509;
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     (0..20).for_each(|n| world.put(&format!("k{n}"), 0));
     let mut out = Outputs::default();
     world.member.force_commit(&mut out);
@@ -476,13 +477,13 @@ fn damaged_databases_are_found_out() {
 /// An entry that cannot be applied must not reach the log, where it would stop the member at every start.
 #[test]
 fn forwarded_proposals_that_cannot_be_applied_are_refused() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let before = world.member.consensus().node().last_index();
     let forward = |kind: raftpb::EntryType, data: &'static [u8]| raftpb::Message {
         r#type: Some(raftpb::MessageType::MsgProp as i32),
         from: Some(9),
-        to: Some(world.member.settings().member_id),
-        entries: vec![raftpb::Entry::new(kind, 0, 0, data.into())],
+        to: Some(world.member.settings().member_id.0),
+        entries: vec![raftpb::Entry::new(kind, Term::ZERO, Index::ZERO, data.into())],
         ..Default::default()
     };
     let messages = [
@@ -504,19 +505,24 @@ fn forwarded_proposals_that_cannot_be_applied_are_refused() {
 fn a_received_database_may_be_ahead_of_its_snapshot() {
     for (ahead, accepted) in [(0, true), (1, true), (-1, false)] {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-        let mut world = World::start(disk.clone(), 0);
+        let mut world = World::start(disk.clone(), Time::ZERO);
         world.put("k", 0);
         let mut out = Outputs::default();
         world.member.force_commit(&mut out);
         for batch in &out.commit {
             world.committer.commit(batch).unwrap();
         }
-        let index = world.member.state().consistent_index().checked_add_signed(-ahead).unwrap();
+        let index = world.member.state().consistent_index().0.checked_add_signed(-ahead).unwrap();
         let layout = layout();
         let path = layout.snap_dir.join(format!("{index:016x}.snap.db"));
         disk.open(&path, OpenMode::Create).unwrap().write_at(&image(&world), 0).unwrap();
-        assert_eq!(check(&disk, &path, index).is_ok(), accepted, "{ahead}");
-        let job = InstallJob { index, options: state::Options::default(), keeps_old: false, checked: None };
+        assert_eq!(check(&disk, &path, Index(index)).is_ok(), accepted, "{ahead}");
+        let job = InstallJob {
+            index: Index(index),
+            options: state::Options::default(),
+            keeps_old: false,
+            checked: None,
+        };
         let World { committer, member, .. } = world;
         match install(&disk, &layout, committer, bolt::Options::default(), job) {
             Ok((_, state)) => {
@@ -531,7 +537,7 @@ fn a_received_database_may_be_ahead_of_its_snapshot() {
 /// A received snapshot cancels a pending local one, so that markers are logged in index order.
 #[test]
 fn an_own_snapshot_is_not_logged_after_a_received_one() {
-    let mut world = World::start(Arc::new(SimDisk::new()), 0);
+    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let mut out = Outputs::default();
     let mut batches = Vec::new();
     for n in 0..TURNS_MAX {
@@ -553,12 +559,12 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
     let own = world.member.settings().member_id;
     let metadata = raftpb::SnapshotMetadata {
         conf_state: Some(raftpb::ConfState::simple(vec![own], vec![])),
-        index: Some(world.member.applied_index() + 100),
+        index: Some((world.member.applied_index() + 100).0),
         term: Some(99),
     };
     let received = raftpb::Message {
         r#type: Some(raftpb::MessageType::MsgSnap as i32),
-        to: Some(own),
+        to: Some(own.0),
         from: Some(7),
         term: Some(99),
         snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }.into()),
@@ -579,7 +585,7 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
 #[test]
 fn a_member_alone_need_not_wait_for_an_election() {
     let disk = SimDisk::new();
-    let mut world = World::start(Arc::new(disk.clone()), 0);
+    let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
     for n in 0..20 {
         world.put(&format!("k{n}"), 0);
     }

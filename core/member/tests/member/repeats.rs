@@ -11,12 +11,13 @@ use proto::{
     raftpb::{self, Message, MessageType},
 };
 use state::{auth::Caller, command::request_id};
+use units::{MemberId, Term, Time};
 
 /// The leader at the start, the member whose clients write, and the next leader.
-const OLD: u64 = 1;
-const WRITER: u64 = 2;
-const NEW: u64 = 3;
-const ALL: [u64; 3] = [OLD, WRITER, NEW];
+const OLD: MemberId = MemberId(1);
+const WRITER: MemberId = MemberId(2);
+const NEW: MemberId = MemberId(3);
+const ALL: [MemberId; 3] = [OLD, WRITER, NEW];
 const ELECTION_TICKS: usize = 10;
 
 struct Cluster {
@@ -30,7 +31,7 @@ struct Cluster {
 }
 
 fn isolates_old(message: &Message) -> bool {
-    message.to() == OLD || message.from() == OLD
+    message.receiver() == OLD || message.sender() == OLD
 }
 
 fn is_proposal(message: &Message) -> bool {
@@ -44,7 +45,7 @@ impl Cluster {
 
     fn start_with(pre_vote: bool) -> Cluster {
         let stages = ALL.map(|id| {
-            let config = NodeConfig { id, election_ticks: ELECTION_TICKS, pre_vote, seed: id };
+            let config = NodeConfig { id, election_ticks: ELECTION_TICKS, pre_vote, seed: id.0 };
             let log =
                 NodeLog { conf_state: raftpb::ConfState::simple(ALL.into(), vec![]), ..NodeLog::default() };
             let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(id, 1));
@@ -59,26 +60,26 @@ impl Cluster {
         cluster
     }
 
-    fn stage(&mut self, id: u64) -> &mut Consensus {
-        &mut self.stages[id as usize - 1]
+    fn stage(&mut self, id: MemberId) -> &mut Consensus {
+        &mut self.stages[id.0 as usize - 1]
     }
 
     /// Gives each member enough turns for any exchange that needs no timer.
     fn run(&mut self) {
         for id in ALL.repeat(20) {
             let stage = self.stage(id);
-            let turn = stage.turn(0);
+            let turn = stage.turn(Time::ZERO);
             for job in &turn.persist {
                 stage.persisted(job.number);
                 if let Some(metadata) = job.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref())
                 {
-                    stage.node_mut().applied(metadata.index());
+                    stage.node_mut().applied(metadata.raft_index());
                 }
             }
             if let Some(last) = turn.committed.last() {
-                stage.node_mut().applied(last.index());
+                stage.node_mut().applied(last.raft_index());
             }
-            self.logs[id as usize - 1].extend(turn.committed);
+            self.logs[id.0 as usize - 1].extend(turn.committed);
             self.dropped.extend(turn.dropped);
             turn.messages.into_iter().for_each(|message| self.send(message));
         }
@@ -87,28 +88,28 @@ impl Cluster {
     fn send(&mut self, message: Message) {
         match (self.delays)(&message) {
             true => self.delayed.push(message),
-            false => self.stage(message.to()).step(&message).unwrap(),
+            false => self.stage(message.receiver()).step(&message).unwrap(),
         }
     }
 
-    fn queue(&mut self, member: u64, id: u64) {
+    fn queue(&mut self, member: MemberId, id: u64) {
         let data = encode(id, &Caller::default(), Payload::Put(&[0; 100]), &mut SharedWriter::default());
         assert!(self.stage(member).propose(id, data));
     }
 
-    fn write(&mut self, member: u64, id: u64) {
+    fn write(&mut self, member: MemberId, id: u64) {
         self.queue(member, id);
         self.run();
     }
 
     /// Makes `id` campaign as it does in a hand-over, in which voters disregard their current leader.
-    fn elect(&mut self, id: u64) {
+    fn elect(&mut self, id: MemberId) {
         let status = self.stage(id).status();
         let order = Message {
             r#type: Some(MessageType::MsgTimeoutNow as i32),
-            from: Some(status.leader),
-            to: Some(id),
-            term: Some(status.term),
+            from: Some(status.leader.0),
+            to: Some(id.0),
+            term: Some(status.term.0),
             ..Message::default()
         };
         self.stage(id).step(&order).unwrap();
@@ -126,8 +127,8 @@ impl Cluster {
     }
 
     /// The request IDs that `member` has seen committed.
-    fn writes(&self, member: u64) -> Vec<u64> {
-        self.logs[member as usize - 1].iter().filter_map(|entry| request_id(entry.data())).collect()
+    fn writes(&self, member: MemberId) -> Vec<u64> {
+        self.logs[member.0 as usize - 1].iter().filter_map(|entry| request_id(entry.data())).collect()
     }
 
     /// Replaces the leader, heals the network, and returns the committed request IDs.
@@ -172,7 +173,7 @@ fn a_write_that_the_next_leader_commits_is_not_repeated() {
 #[test]
 fn writes_that_only_the_deposed_leader_has_appended_are_repeated() {
     let mut cluster = Cluster::start();
-    cluster.delays = |message| message.from() == OLD;
+    cluster.delays = |message| message.sender() == OLD;
     cluster.write(WRITER, 1);
     cluster.write(OLD, 2);
     let decision = encode(3, &Caller::default(), Payload::Put(&[]), &mut SharedWriter::default());
@@ -184,7 +185,7 @@ fn writes_that_only_the_deposed_leader_has_appended_are_repeated() {
 #[test]
 fn a_leader_that_is_elected_again_refuses_proposals_for_its_earlier_term() {
     let mut cluster = Cluster::start();
-    cluster.delays = |message| is_proposal(message) && message.term_tag() == Some(1);
+    cluster.delays = |message| is_proposal(message) && message.term_tag() == Some(Term(1));
     cluster.write(WRITER, 1);
     cluster.elect(NEW);
     cluster.elect(OLD);
@@ -233,7 +234,7 @@ fn a_write_that_nobody_waits_for_is_never_appended_in_a_later_term() {
         let mut cluster = Cluster::start();
         cluster.delays = isolates_old;
         cluster.write(WRITER, 1);
-        cluster.stage(WRITER).set_time(5001);
+        cluster.stage(WRITER).set_time(Time(5001));
         cluster.write(WRITER, 2);
         end(cluster.stage(WRITER));
         assert_eq!(cluster.fail_over(), [2]);
@@ -265,7 +266,7 @@ fn the_writes_of_other_members_do_not_settle_a_copy() {
 #[test]
 fn request_ids_that_wrap_around_repeat_nothing() {
     let mut cluster = Cluster::start();
-    cluster.delays = |message| message.to() == WRITER;
+    cluster.delays = |message| message.receiver() == WRITER;
     [9, 1].into_iter().for_each(|id| cluster.write(WRITER, id));
     assert_eq!(cluster.fail_over(), [9, 1]);
 }
@@ -273,14 +274,14 @@ fn request_ids_that_wrap_around_repeat_nothing() {
 #[test]
 fn a_write_that_a_snapshot_may_contain_is_not_repeated() {
     let mut cluster = Cluster::start();
-    cluster.delays = |message| message.to() == WRITER;
+    cluster.delays = |message| message.receiver() == WRITER;
     cluster.write(WRITER, 1);
     cluster.elect(NEW);
     let node = cluster.stage(NEW).node_mut();
     let index = node.last_index();
     let term = node.status().term;
     let conf_state = Some(raftpb::ConfState::simple(ALL.into(), vec![]));
-    let metadata = Some(raftpb::SnapshotMetadata { conf_state, index: Some(index), term: Some(term) });
+    let metadata = Some(raftpb::SnapshotMetadata { conf_state, index: Some(index.0), term: Some(term.0) });
     node.compact(index, &raftpb::Snapshot { data: None, metadata });
     cluster.delayed.clear();
     cluster.heal();
@@ -321,11 +322,11 @@ fn writes_go_on_after_a_hand_over_that_fails() {
 
 fn change() -> raftpb::ConfChange {
     let kind = raftpb::ConfChangeType::ConfChangeUpdateNode;
-    raftpb::ConfChange { id: Some(77), r#type: Some(kind as i32), node_id: Some(WRITER), context: None }
+    raftpb::ConfChange { id: Some(77), r#type: Some(kind as i32), node_id: Some(WRITER.0), context: None }
 }
 
 fn changes(cluster: &Cluster) -> usize {
-    let log = &cluster.logs[NEW as usize - 1];
+    let log = &cluster.logs[NEW.0 as usize - 1];
     log.iter().filter(|entry| entry.r#type() == raftpb::EntryType::EntryConfChange).count()
 }
 

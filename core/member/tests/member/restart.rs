@@ -10,6 +10,7 @@ use member::{
 use proto::membershippb::DowngradeInfoSetRequest;
 use state::version::{V3_6, V3_7};
 use std::{path::PathBuf, sync::Arc};
+use units::{Index, Time};
 use wal::Wal;
 
 fn reopen(disk: &SimDisk) -> Result<restart::Opened, Error> {
@@ -38,7 +39,7 @@ fn write(disk: &SimDisk, content: &[u8]) {
 #[test]
 fn a_lower_cluster_version_forces_a_snapshot() {
     let disk = SimDisk::new();
-    let mut world = World::start(Arc::new(disk.clone()), 0);
+    let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
     world.until(|w| w.member.state().members().version() == Some(V3_7));
     let names_the_newer = || {
         let markers = Wal::valid_snapshots(&disk, &layout().wal_dir).unwrap();
@@ -67,7 +68,7 @@ fn a_lower_cluster_version_forces_a_snapshot() {
 #[test]
 fn a_log_that_lost_its_end_is_refused() {
     let disk = SimDisk::new();
-    let mut world = World::start(Arc::new(disk.clone()), 0);
+    let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
     world.put("early", 0);
     let early = read(&disk, 1 << 16);
     for n in 0..10 {
@@ -87,21 +88,21 @@ fn a_log_that_lost_its_end_is_refused() {
 #[test]
 fn applied_entries_count_as_committed_after_a_restart() {
     let disk = SimDisk::new();
-    let mut world = World::start(Arc::new(disk.clone()), 0);
+    let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
     world.until(|w| {
         w.member.state().members().version() == Some(V3_7) && w.member.state().buffer_pending() == 0
     });
     world.turn();
     let applied = world.member.applied_index();
     drop(world);
-    assert_eq!(reopen(&disk).unwrap().log.hard_state.commit(), applied);
+    assert_eq!(reopen(&disk).unwrap().log.hard_state.commit_index(), applied);
 }
 
 #[test]
 fn a_database_that_is_older_than_its_snapshot_replaces_nothing() {
     for keeps_old in [false, true] {
         let disk = SimDisk::new();
-        let mut world = World::start(Arc::new(disk.clone()), 0);
+        let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
         let received =
             disk.open(&layout().snap_dir.join("0000000000000100.snap.db"), OpenMode::Create).unwrap();
         received.write_at(&crate::image(&world), 0).unwrap();
@@ -110,8 +111,12 @@ fn a_database_that_is_older_than_its_snapshot_replaces_nothing() {
         drop(world);
 
         let restart::Opened { committer, .. } = reopen(&disk).unwrap();
-        let job =
-            member::InstallJob { index: 0x100, options: state::Options::default(), keeps_old, checked: None };
+        let job = member::InstallJob {
+            index: Index(0x100),
+            options: state::Options::default(),
+            keeps_old,
+            checked: None,
+        };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let error =
             restart::install(&shared, &layout(), committer, bolt::Options::default(), job).unwrap_err();

@@ -5,19 +5,21 @@ use backend::{Batch, Bucket, meta};
 use member::{Notice, Outputs, proposal::Payload};
 use proto::{Message, etcdserverpb as pb, membershippb::DowngradeInfoSetRequest};
 use std::sync::Arc;
+use units::{Index, Time};
 
 const HOUR_MS: u64 = 3_600_000;
 
 fn started(change: impl FnOnce(&mut Settings)) -> World {
-    let mut world = World::open_with(Arc::new(SimDisk::new()), 0, bolt::Options::default(), change).unwrap();
+    let mut world =
+        World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), change).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
     world
 }
 
 /// The index up to which everything is in the backend's file.
-fn committed(world: &World) -> u64 {
+fn committed(world: &World) -> Index {
     let row = world.committer.reader().get(Bucket::Meta.name(), meta::CONSISTENT_INDEX).unwrap();
-    row.map_or(0, |row| u64::from_be_bytes(row[..].try_into().unwrap()))
+    row.map_or(Index::ZERO, |row| Index(u64::from_be_bytes(row[..].try_into().unwrap())))
 }
 
 #[test]
@@ -209,7 +211,8 @@ fn the_log_is_short_in_bytes_too() {
         world.call(Payload::Put(&put)).unwrap();
         let node = world.member.consensus().node();
         let last = world.member.applied_index();
-        let kept: usize = (0..=last).filter_map(|index| node.entry(index)).map(|e| e.data().len()).sum();
+        let kept: usize =
+            Index::ZERO.through(last).filter_map(|index| node.entry(index)).map(|e| e.data().len()).sum();
         assert!(kept <= 20_000, "{kept} bytes");
     }
     let snapshots = world.notices.iter().filter(|notice| matches!(notice, Notice::SnapshotSaved { .. }));

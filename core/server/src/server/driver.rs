@@ -9,15 +9,16 @@ use crate::{
 use call::Outbox;
 use member::{LongEntry, LongEntryApplied, Member, Notice, Outputs, RaftHalf, log_writer::LogDone};
 use proto::raftpb::{Message, MessageType};
+use units::Time;
 
 pub trait Driver {
     /// Reads a monotonic clock.
-    fn now_ms(&self) -> u64;
+    fn now_ms(&self) -> Time;
 
     /// Reads the wall clock, which may step in either direction. It decides when signed tokens expire, and no timer
     /// depends on it.
     fn unix_ms(&self) -> u64 {
-        self.now_ms()
+        self.now_ms().0
     }
 
     /// Returns the events that have arrived from other members.

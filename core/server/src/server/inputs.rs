@@ -126,7 +126,7 @@ impl Server {
                 }
 
                 for message in &messages {
-                    self.autopilot.on_heard(message.from(), self.now_ms);
+                    self.autopilot.on_heard(message.sender(), self.now_ms);
                 }
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
                     driver.execute(Output::MessageRefused(refused));

@@ -10,6 +10,7 @@ use call::{
 };
 use member::restart::{Checked, lacks_newest_write};
 use proto::raftpb::Message;
+use units::Index;
 
 const HAS_OTHER_DATA: &str = "this member has other data, and keeps it";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -43,7 +44,7 @@ impl Server {
         // write.
         if self.upkeep.repair().is_none() && self.is_of_other_past(message, driver) {
             let index = self.member.state().consistent_index();
-            self.member.node_mut().ignore_leader(message.from(), message.term(), index);
+            self.member.node_mut().ignore_leader(message.sender(), message.raft_term(), index);
             return text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA);
         }
 
@@ -71,13 +72,13 @@ impl Server {
         }
 
         // Raft would ignore it.
-        if message.term() < self.member.consensus().status().term {
+        if message.raft_term() < self.member.consensus().status().term {
             return Some(text_error(503, "the sender is no longer the leader"));
         }
 
         if self.upkeep.is_outvoted() {
             log::error!(see = "docs/recovery.md"; "refused a snapshot, because this member's data differs from a majority's");
-            self.upkeep.on_snapshot_refused(snapshot_index(message).unwrap_or(0));
+            self.upkeep.on_snapshot_refused(snapshot_index(message).unwrap_or(Index::ZERO));
             return Some(text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
         }
         None
@@ -91,6 +92,6 @@ impl Server {
     }
 }
 
-fn snapshot_index(message: &Message) -> Option<u64> {
-    Some(message.snapshot.as_ref()?.metadata.as_ref()?.index())
+fn snapshot_index(message: &Message) -> Option<Index> {
+    Some(message.snapshot.as_ref()?.metadata.as_ref()?.raft_index())
 }

@@ -7,6 +7,7 @@ use proto::{
     Message,
     etcdserverpb::{self as pb, request_op::Request},
 };
+use units::Index;
 
 /// A name that no HTTP header can hold as it is.
 const ADMIN: &str = " é%\r\nadmin";
@@ -37,7 +38,7 @@ fn txn(request: Request) -> Vec<u8> {
         .encode_to_vec()
 }
 
-fn applied(cluster: &Cluster) -> u64 {
+fn applied(cluster: &Cluster) -> Index {
     cluster.processes[LEADER].server.member().applied_index()
 }
 
@@ -86,7 +87,7 @@ fn a_follower_forwards_the_promotion_of_a_user_with_a_certificate() {
     let mut cluster = guarded(|config| config.api.verifies_peers = true);
     let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
     let call =
-        cluster.send(FOLLOWER, ADMIN, "MemberPromote", pb::MemberPromoteRequest { id }.encode_to_vec());
+        cluster.send(FOLLOWER, ADMIN, "MemberPromote", pb::MemberPromoteRequest { id: id.0 }.encode_to_vec());
     assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: can only promote a learner member");
 }
 
@@ -95,7 +96,7 @@ fn a_peer_without_a_certificate_cannot_name_a_user() {
     let mut cluster = guarded(|_| {});
     let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
     let call =
-        cluster.send(FOLLOWER, ADMIN, "MemberPromote", pb::MemberPromoteRequest { id }.encode_to_vec());
+        cluster.send(FOLLOWER, ADMIN, "MemberPromote", pb::MemberPromoteRequest { id: id.0 }.encode_to_vec());
     assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: request timed out");
 }
 
@@ -105,7 +106,7 @@ fn under_a_secret_no_member_gets_an_http_url() {
     let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
     let peer_ur_ls = vec!["https://d:1".to_owned(), " HTTP://d:2".to_owned()];
     let add = pb::MemberAddRequest { peer_ur_ls: peer_ur_ls.clone(), is_learner: true }.encode_to_vec();
-    let update = pb::MemberUpdateRequest { id, peer_ur_ls }.encode_to_vec();
+    let update = pb::MemberUpdateRequest { id: id.0, peer_ur_ls }.encode_to_vec();
     for (method, body) in [("MemberAdd", add), ("MemberUpdate", update)] {
         let call = cluster.send(LEADER, "root", method, body);
         assert!(cluster.response::<()>(call).unwrap_err().contains("use https://"));

@@ -7,6 +7,7 @@ use member::{
     restart::{self, Bootstrap, Layout},
 };
 use std::sync::Arc;
+use units::{Index, MemberId, Term};
 use upkeep::repair::{self, Admission, Damage, Files, Progress, StartError, StartOptions};
 
 /// Starts member 1 of cluster 7 after this admission. Returns whether it has given up its files.
@@ -22,12 +23,13 @@ fn gives_up_files(change: fn(&mut Admission)) -> bool {
         unix_ms: 0,
         seeds: Vec::new(),
     };
-    let joining = || Ok(Bootstrap::Join { member_id: 1, cluster_id: 7 });
+    let joining = || Ok(Bootstrap::Join { member_id: MemberId(1), cluster_id: 7 });
     let start = || repair::open(&files, &options, joining, |_| unreachable!()).map(drop);
     start().unwrap();
 
-    let members = [1, 2].map(|id| peer::Member { id, ..Default::default() }).into();
-    let mut admission = Admission { member_id: 1, cluster_id: 7, term: 2, barrier: Some(9), members };
+    let members = [1, 2].map(|id| peer::Member { id: MemberId(id), ..Default::default() }).into();
+    let mut admission =
+        Admission { member_id: MemberId(1), cluster_id: 7, term: Term(2), barrier: Some(Index(9)), members };
     change(&mut admission);
     let damage = Damage { part: Part::Log, evidence: "a hole".into(), is_failed_read: false };
     files.advance(Progress::Admitted(damage, admission), 0).unwrap();
@@ -42,8 +44,8 @@ fn gives_up_files(change: fn(&mut Admission)) -> bool {
 fn files_are_given_up_only_for_an_admission_that_fits_them() {
     assert!(gives_up_files(|_| {}));
     assert!(!gives_up_files(|admission| admission.cluster_id = 8));
-    assert!(!gives_up_files(|admission| admission.member_id = 2));
-    assert!(!gives_up_files(|admission| admission.term = 0));
-    assert!(!gives_up_files(|admission| admission.members[0].id = 3));
+    assert!(!gives_up_files(|admission| admission.member_id = MemberId(2)));
+    assert!(!gives_up_files(|admission| admission.term = Term::ZERO));
+    assert!(!gives_up_files(|admission| admission.members[0].id = MemberId(3)));
     assert!(!gives_up_files(|admission| admission.members[1].is_learner = true));
 }

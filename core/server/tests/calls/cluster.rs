@@ -11,6 +11,7 @@ use member::restart::{self, Bootstrap, InitialMember, Layout, NewCluster};
 use proto::{Message, etcdserverpb::LeaseKeepAliveRequest, raftpb};
 use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
 use std::{collections::HashMap, sync::Arc};
+use units::Time;
 
 pub const LEADER: usize = 0;
 pub const FOLLOWER: usize = 1;
@@ -47,8 +48,8 @@ impl Process {
             restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), new).unwrap();
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
         configure(&mut config);
-        let server = Server::new(config, opened.log, opened.state, 1).unwrap();
-        Process { server, driver: InlineDriver::new(opened.committer, 1), exit: None }
+        let server = Server::new(config, opened.log, opened.state, Time(1)).unwrap();
+        Process { server, driver: InlineDriver::new(opened.committer, Time(1)), exit: None }
     }
 }
 
@@ -197,7 +198,8 @@ impl Cluster {
         if let Some(entry) = message.entries.last() {
             self.last_entry = entry.data().to_vec();
         }
-        let is_receiver = |process: &Process| process.server.member().settings().member_id == message.to();
+        let is_receiver =
+            |process: &Process| process.server.member().settings().member_id == message.receiver();
         let to = self.processes.iter().position(is_receiver).unwrap();
         if !(self.follower_is_cut_off && to == FOLLOWER || self.leader_is_cut_off && to == LEADER) {
             self.processes[to].driver.peer_events.push(PeerEvent::Messages(vec![message]));

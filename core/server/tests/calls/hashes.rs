@@ -4,6 +4,7 @@ use crate::hosts::{Hosts, like_go, url};
 use call::{CallId, Event, Metadata, peer::RequestId};
 use proto::{etcdserverpb as pb, method::Rpc, raftpb};
 use server::{Config, PeerEvent};
+use units::Index;
 
 const INTERVAL_S: u64 = 20;
 const ODD: usize = 2;
@@ -141,9 +142,10 @@ fn an_outvoted_leader_hands_over_and_stays_outvoted_while_its_peers_are_silent()
 /// Announces a snapshot that is one entry ahead of the odd member.
 fn announce_snapshot(hosts: &mut Hosts) {
     let member = hosts.all[ODD].member();
-    let metadata = raftpb::SnapshotMetadata { index: Some(member.applied_index() + 1), ..Default::default() };
+    let metadata =
+        raftpb::SnapshotMetadata { index: Some((member.applied_index() + 1).0), ..Default::default() };
     let message = Box::new(raftpb::Message {
-        term: Some(member.consensus().status().term),
+        term: Some(member.consensus().status().term.0),
         snapshot: Some(Box::new(raftpb::Snapshot { metadata: Some(metadata), data: None })),
         ..Default::default()
     });
@@ -248,6 +250,6 @@ fn a_new_member_replays_no_log_that_has_roles() {
         let new = hosts.join("b", id, |_| {});
         hosts.pass_seconds(2);
         assert_eq!(hosts.all[0].snapshots_sent, usize::from(has_role));
-        assert_eq!(hosts.all[new].member().applied_index() == 0, has_role);
+        assert_eq!(hosts.all[new].member().applied_index() == Index::ZERO, has_role);
     }
 }

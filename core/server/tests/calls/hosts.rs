@@ -15,6 +15,7 @@ use member::{
 use proto::{Message, etcdserverpb as pb, raftpb};
 use server::{Config, Exit, JobResult, Output, PeerEvent, Server, inline::InlineDriver};
 use std::sync::Arc;
+use units::{MemberId, Time};
 
 const HEARTBEAT_MS: u64 = 100;
 /// Turns of each member in one step. They are enough for any exchange that needs no timer.
@@ -90,7 +91,7 @@ pub struct Hosts {
     /// The sender and token of each HTTP request, by request ID.
     requests: Vec<(usize, u64)>,
     calls: u32,
-    now_ms: u64,
+    now_ms: Time,
 }
 
 impl Hosts {
@@ -117,7 +118,7 @@ impl Hosts {
     }
 
     /// Starts a member that the first host's cluster has added.
-    pub fn join(&mut self, address: &str, member_id: u64, configure: impl Fn(&mut Config)) -> usize {
+    pub fn join(&mut self, address: &str, member_id: MemberId, configure: impl Fn(&mut Config)) -> usize {
         let bootstrap = Bootstrap::Join { member_id, cluster_id: self.all[0].member().settings().cluster_id };
         self.boot(Arc::new(SimDisk::new()), vec![url(address)], bootstrap, configure)
     }
@@ -274,7 +275,8 @@ impl Hosts {
     fn send(&mut self, from: usize, message: raftpb::Message) {
         self.all[from].messages_sent += 1;
         let hears = |host: &Host| !host.is_deaf && host.lost_type != Some(message.r#type());
-        let is_receiver = |host: &Host| hears(host) && host.member().settings().member_id == message.to();
+        let is_receiver =
+            |host: &Host| hears(host) && host.member().settings().member_id == message.receiver();
         for (index, host) in self.all.iter_mut().enumerate().filter(|(_, host)| is_receiver(host)) {
             let mut message = message.clone();
             if host.garbles_entries {

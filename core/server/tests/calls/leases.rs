@@ -7,6 +7,7 @@ use crate::{
 use call::{CallId, Event, ResponsePart};
 use proto::{Message, etcdserverpb as pb};
 use server::PeerEvent;
+use units::MemberId;
 
 const LEASE: i64 = 7;
 const THIRD: usize = 2;
@@ -118,7 +119,7 @@ fn only_a_voter_in_the_same_term_confirms_a_leader_and_only_of_up_to_three() {
         let id = follower.settings().member_id;
         let term = leader.consensus().status().term;
         assert_eq!(leader.is_confirmed_by(id, term), is_majority);
-        for (id, term) in [(id, term + 1), (id + 1, term), (leader.settings().member_id, term)] {
+        for (id, term) in [(id, term + 1), (MemberId(id.0 + 1), term), (leader.settings().member_id, term)] {
             assert!(!leader.is_confirmed_by(id, term) && !follower.is_confirmed_by(id, term));
         }
     }
@@ -130,7 +131,7 @@ fn a_new_leader_extends_leases_for_longer_if_a_voter_may_be_go() {
     for (is_known, extension_s) in [(true, 1), (false, 2)] {
         let mut hosts = Hosts::found("abc", |_| {});
         hosts.call(0, "LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
-        let ids: Vec<u64> = hosts.all.iter().map(|host| host.member().settings().member_id).collect();
+        let ids: Vec<MemberId> = hosts.all.iter().map(|host| host.member().settings().member_id).collect();
         for (id, honored) in [(ids[0], is_known), (ids[2], true)] {
             hosts.all[1].driver.peer_events.push(PeerEvent::TermTags { id, honored });
         }

@@ -14,6 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
+use units::{MemberId, Time};
 
 /// The time that passes in one step.
 const STEP_MS: u64 = 10;
@@ -89,13 +90,13 @@ impl Links {
                 .unwrap();
         let state = state::State::open(committer.reader(), state::Options::default()).unwrap();
         let budget = Budget::new(budget_bytes);
-        let mut config = Config { budget: budget.clone(), ..Config::for_tests(1, 1) };
+        let mut config = Config { budget: budget.clone(), ..Config::for_tests(MemberId(1), 1) };
         config.api.backlog_bytes_max = 512 << 10;
         Links {
-            server: Server::new(config, single_member_log(), state, 1).unwrap(),
+            server: Server::new(config, single_member_log(), state, Time(1)).unwrap(),
             outputs: BTreeMap::new(),
             peak: 0,
-            driver: InlineDriver::new(committer, 1),
+            driver: InlineDriver::new(committer, Time(1)),
             links: Vec::new(),
             unread: BTreeSet::new(),
             budget,
@@ -167,7 +168,7 @@ impl Links {
         for _ in 0..ms / STEP_MS {
             self.driver.now_ms += STEP_MS;
             self.transmit();
-            if self.driver.now_ms % 1000 < STEP_MS {
+            if self.driver.now_ms.0 % 1000 < STEP_MS {
                 self.links.iter_mut().for_each(|link| link.charge.begin_interval());
             }
 

@@ -177,7 +177,7 @@ fn a_grant_is_narrowed_when_every_turn_has_a_tick() {
 fn a_member_cannot_be_given_invalid_peer_urls() {
     let mut cluster = Cluster::start();
     let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
-    let request = pb::MemberUpdateRequest { id, peer_ur_ls: vec!["no-scheme".into()] };
+    let request = pb::MemberUpdateRequest { id: id.0, peer_ur_ls: vec!["no-scheme".into()] };
     for to in [LEADER, FOLLOWER] {
         let call = cluster.send(to, "root", "MemberUpdate", request.encode_to_vec());
         assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: given member URLs are invalid");

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, FOLLOWER, LEADER};
 use call::{CallId, Metadata};
 use proto::{Message, etcdserverpb as pb, v3electionpb::LeaderRequest};
 use server::PeerEvent;
+use units::MemberId;
 
 const LEASE: i64 = 7;
 const THIRD: usize = 2;
@@ -92,7 +93,7 @@ fn a_call_that_requires_a_leader_is_refused_only_an_election_timeout_after_its_d
     let leader = cluster.processes[LEADER].server.member().settings().member_id;
     cluster.processes[FOLLOWER].driver.peer_events.push(PeerEvent::Refused(leader));
     cluster.run();
-    assert_eq!(cluster.processes[FOLLOWER].server.member().consensus().status().leader, 0);
+    assert_eq!(cluster.processes[FOLLOWER].server.member().consensus().status().leader, MemberId::NONE);
     let read = |cluster: &mut Cluster| {
         let headers = vec![("hasleader".into(), "true".into())].into();
         let range = pb::RangeRequest { key: "k".into(), serializable: true, ..Default::default() };

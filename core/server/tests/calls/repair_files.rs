@@ -4,9 +4,10 @@ use crate::hosts::{layout, new_cluster, url};
 use disk::sim::SimDisk;
 use member::{
     Part,
-    restart::{Bootstrap, Opened},
+    restart::{Bootstrap, Opened, damaged::Ids},
 };
 use std::sync::Arc;
+use units::MemberId;
 use upkeep::repair::{self, Damage, Files, Findings, Obstacle, Progress, StartError, StartOptions};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -36,7 +37,12 @@ pub fn founded(names: &str) -> Files {
 }
 
 pub fn open(files: &Files, options: &StartOptions) -> Result<(Opened, Findings), StartError> {
-    repair::open(files, options, || unreachable!("it has data"), |_| Ok((1, 1)))
+    repair::open(
+        files,
+        options,
+        || unreachable!("it has data"),
+        |_| Ok(Ids { member_id: MemberId(1), cluster_id: 1 }),
+    )
 }
 
 fn needs_repair(files: &Files) -> bool {

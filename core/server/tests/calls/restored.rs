@@ -9,6 +9,7 @@ use member::{
 use messages::log::EntryId;
 use proto::etcdserverpb as pb;
 use std::sync::Arc;
+use units::{Index, Term};
 
 /// True if the member has exited for the operator to decide. No repair follows such a cause.
 fn has_refused(host: &Host) -> bool {
@@ -204,7 +205,7 @@ fn a_restore_host_by_host_takes_nothing_from_the_old_cluster_and_serves_after_th
             hosts.until(|all| all[new].end.is_some());
             let node = hosts.all[new].member().consensus().node();
             assert!(has_refused(&hosts.all[new]));
-            assert_eq!((node.status().term, node.last_index()), (1, 3));
+            assert_eq!((node.status().term, node.last_index()), (Term(1), Index(3)));
         }
         hosts.kill(0);
         let new = ['a', 'b', 'c'].map(|name| restore(&mut hosts, name, &backup));
@@ -222,5 +223,5 @@ fn a_restored_member_does_not_hear_a_leader_that_has_shown_no_list() {
     let new = restore(&mut hosts, 'c', &backup);
     hosts.pass_seconds(10);
     assert!(hosts.all[new].end.is_none());
-    assert_eq!(hosts.all[new].member().consensus().status().term, 1);
+    assert_eq!(hosts.all[new].member().consensus().status().term, Term(1));
 }

@@ -12,6 +12,7 @@ use member::{
 use messages::log::EntryId;
 use server::{Config, Driver, Output, Server, inline::InlineDriver};
 use std::sync::Arc;
+use units::{MemberId, Time};
 use upkeep::ScrubConfig;
 
 const FROM_GO: &[u8] = include_bytes!("../../../state/golden/etcd-3.7.1.db");
@@ -38,19 +39,19 @@ impl Process {
         disk.create_dir_all(&layout.snap_dir).unwrap();
         disk.open(&layout.backend(), OpenMode::Create).unwrap().write_at(FROM_GO, 0).unwrap();
         let peer_urls = vec!["http://a.example:2380".into()];
-        let members = [state::member::Member { id: 1, peer_urls, ..Default::default() }];
+        let members = [state::member::Member { id: MemberId(1), peer_urls, ..Default::default() }];
         let first = EntryId::FIRST;
         let segment_bytes = layout.segment_bytes;
         restored::write_database(&disk, &layout.backend(), &members, first, 0).unwrap();
         let log = Log { dir: &layout.wal_dir, snap_dir: &layout.snap_dir, segment_bytes, first };
-        log.write(&disk, &members, 1).unwrap();
+        log.write(&disk, &members, MemberId(1)).unwrap();
         let (bolt, options) = Default::default();
         let opened = restart::open(&disk, &layout, bolt, options, || unreachable!("it has a log")).unwrap();
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
         config.upkeep.scrub = scrub;
         config.member.quota_bytes = quota_bytes;
-        let server = Server::new(config, opened.log, opened.state, 1).unwrap();
-        Process { disk: device, server, driver: InlineDriver::new(opened.committer, 1) }
+        let server = Server::new(config, opened.log, opened.state, Time(1)).unwrap();
+        Process { disk: device, server, driver: InlineDriver::new(opened.committer, Time(1)) }
     }
 
     fn run(&mut self, ms: u64) -> Result<(), Fault> {

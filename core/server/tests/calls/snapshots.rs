@@ -9,7 +9,7 @@ use server::{Output, PeerEvent};
 fn a_former_leaders_snapshot_is_refused_when_it_is_announced() {
     let mut cluster = Cluster::start();
     let [from, to] =
-        [LEADER, FOLLOWER].map(|at| Some(cluster.processes[at].server.member().settings().member_id));
+        [LEADER, FOLLOWER].map(|at| Some(cluster.processes[at].server.member().settings().member_id.0));
     let follower = &mut cluster.processes[FOLLOWER];
     let current = follower.server.member().consensus().status().term;
 
@@ -18,7 +18,7 @@ fn a_former_leaders_snapshot_is_refused_when_it_is_announced() {
             r#type: Some(MessageType::MsgSnap as i32),
             from,
             to,
-            term: Some(term),
+            term: Some(term.0),
             ..Message::default()
         };
         follower

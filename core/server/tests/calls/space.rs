@@ -5,6 +5,7 @@ use auto::protocol::{self, Query, Report};
 use call::{HttpRequest, peer::RequestId};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use server::{Config, JobResult, Output, PeerEvent};
+use units::MemberId;
 use upkeep::{DiskSpace, Obstacle, SpaceConfig, SpaceNotice, Usage, Volume};
 
 const QUOTA_BYTES: u64 = 2_000_000;
@@ -40,11 +41,17 @@ fn fill(hosts: &mut Hosts, host: usize) {
     panic!("the database does not fill");
 }
 
-fn alarms(host: &Host) -> Vec<u64> {
-    host.member().state().alarms().list(AlarmType::None as i32).iter().map(|alarm| alarm.member_id).collect()
+fn alarms(host: &Host) -> Vec<MemberId> {
+    host.member()
+        .state()
+        .alarms()
+        .list(AlarmType::None as i32)
+        .iter()
+        .map(|alarm| MemberId(alarm.member_id))
+        .collect()
 }
 
-fn id(host: &Host) -> u64 {
+fn id(host: &Host) -> MemberId {
     host.member().settings().member_id
 }
 
@@ -57,11 +64,15 @@ fn compact(hosts: &mut Hosts) {
     hosts.call(0, "Compact", &pb::CompactionRequest { revision, physical: false });
 }
 
-fn raise(hosts: &mut Hosts, member_id: u64, alarm: AlarmType) {
+fn raise(hosts: &mut Hosts, member_id: MemberId, alarm: AlarmType) {
     hosts.call(
         0,
         "Alarm",
-        &pb::AlarmRequest { action: AlarmAction::Activate as i32, member_id, alarm: alarm as i32 },
+        &pb::AlarmRequest {
+            action: AlarmAction::Activate as i32,
+            member_id: member_id.0,
+            alarm: alarm as i32,
+        },
     );
     hosts.step();
 }
@@ -122,10 +133,11 @@ fn no_alarm_ends_if_disarming_is_switched_off() {
     let mut hosts = Hosts::found("ab", |_| {});
     let follower = id(&hosts.all[1]);
     raise(&mut hosts, follower, AlarmType::Nospace);
-    raise(&mut hosts, 7, AlarmType::Nospace);
+    raise(&mut hosts, MemberId(7), AlarmType::Nospace);
     hosts.pass_seconds(70);
-    assert_eq!(alarms(&hosts.all[0]), [7, follower]);
-    let stays = [7, follower].map(|id| SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff });
+    assert_eq!(alarms(&hosts.all[0]), [MemberId(7), follower]);
+    let stays =
+        [MemberId(7), follower].map(|id| SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff });
     for Host { space_notices, .. } in &hosts.all {
         assert_eq!(space_notices.len(), 2);
         assert!(stays.iter().all(|notice| space_notices.contains(notice)));
@@ -137,15 +149,17 @@ fn the_leader_disarms_only_the_nospace_alarms_of_non_members() {
     let mut hosts = found("abc", None);
     let dead = id(&hosts.all[2]);
     hosts.kill(2);
-    for (id, alarm) in [(7, AlarmType::Nospace), (dead, AlarmType::Nospace), (8, AlarmType::Corrupt)] {
+    for (id, alarm) in
+        [(MemberId(7), AlarmType::Nospace), (dead, AlarmType::Nospace), (MemberId(8), AlarmType::Corrupt)]
+    {
         raise(&mut hosts, id, alarm);
     }
     hosts.pass_seconds(2 * DISARM_S);
-    assert_eq!(alarms(&hosts.all[1]), [dead, 8]);
+    assert_eq!(alarms(&hosts.all[1]), [dead, MemberId(8)]);
     let stays = SpaceNotice::AlarmStays { id: dead, obstacle: Obstacle::Unreachable };
     assert_eq!(
         hosts.all[0].space_notices,
-        [SpaceNotice::Disarming { id: 7, is_member: false }, stays.clone()]
+        [SpaceNotice::Disarming { id: MemberId(7), is_member: false }, stays.clone()]
     );
     assert_eq!(hosts.all[1].space_notices, [stays]);
 }
@@ -235,13 +249,13 @@ fn the_next_leader_reclaims_under_the_alarm_once_the_history_is_old() {
 fn a_follower_does_not_forward_the_decisions_of_a_leader() {
     let mut hosts = Hosts::found("abc", |_| {});
     hosts.put(0, "value");
-    raise(&mut hosts, 7, AlarmType::Nospace);
+    raise(&mut hosts, MemberId(7), AlarmType::Nospace);
     let follower = hosts.all[1].server.member_mut();
     follower.compact_as_leader(2);
-    follower.disarm_no_space(7);
+    follower.disarm_no_space(MemberId(7));
     hosts.pass_seconds(1);
     assert_eq!(hosts.all[0].member().state().mvcc().compact_revision(), -1);
-    assert_eq!(alarms(&hosts.all[0]), [7]);
+    assert_eq!(alarms(&hosts.all[0]), [MemberId(7)]);
 }
 
 #[test]

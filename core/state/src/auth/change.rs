@@ -18,6 +18,7 @@ use proto::{
     etcdserverpb as pb,
 };
 use sha1::{Digest, Sha1};
+use units::Index;
 
 /// bcrypt cost for a plaintext password that a member older than 3.5 put into the log. The cost must be the same on all
 /// members.
@@ -32,7 +33,7 @@ impl Auth {
     pub(crate) fn apply(
         &mut self,
         buffer: &mut Buffer,
-        index: u64,
+        index: Index,
         cluster: Option<Version>,
         caller: &Caller,
         request: Request,
@@ -174,7 +175,12 @@ impl Auth {
         Ok((Response::Done, Some(Event::AllLoggedOut)))
     }
 
-    fn log_in(&self, index: u64, cluster: Option<Version>, request: pb::InternalAuthenticateRequest) -> Done {
+    fn log_in(
+        &self,
+        index: Index,
+        cluster: Option<Version>,
+        request: pb::InternalAuthenticateRequest,
+    ) -> Done {
         let pb::InternalAuthenticateRequest { name: user, simple_token, .. } = request;
         self.password(&user).map_err(|refusal| match refusal {
             Refusal::NoPassword => Refusal::Failed,
@@ -188,7 +194,7 @@ impl Auth {
         Ok((Response::LoggedIn { user, token }, event))
     }
 
-    fn add_user(&mut self, buffer: &mut Buffer, index: u64, request: pb::AuthUserAddRequest) -> Done {
+    fn add_user(&mut self, buffer: &mut Buffer, index: Index, request: pb::AuthUserAddRequest) -> Done {
         let pb::AuthUserAddRequest { name, password, options, hashed_password } = request;
         if name.is_empty() {
             return Err(Refusal::UserEmpty);
@@ -237,7 +243,7 @@ impl Auth {
     fn change_password(
         &mut self,
         buffer: &mut Buffer,
-        index: u64,
+        index: Index,
         request: pb::AuthUserChangePasswordRequest,
     ) -> Done {
         let pb::AuthUserChangePasswordRequest { name: user, password, hashed_password } = request;
@@ -411,12 +417,12 @@ fn without_role(user: &User, role: &str) -> User {
 
 /// The password hash to store for a request. Members before 3.5 log plaintext passwords; only those are hashed here,
 /// with a salt that every member derives identically.
-fn stored_password(index: u64, password: &str, hashed: &str) -> Result<Bytes, Refusal> {
+fn stored_password(index: Index, password: &str, hashed: &str) -> Result<Bytes, Refusal> {
     if password.is_empty() || !hashed.is_empty() {
         return STANDARD.decode(hashed).map(Bytes::from).map_err(|_| Refusal::NoPassword);
     }
 
-    let digest = Sha1::new().chain_update(index.to_be_bytes()).chain_update(password).finalize();
+    let digest = Sha1::new().chain_update(index.0.to_be_bytes()).chain_update(password).finalize();
     let salt = digest[..16].try_into().expect("a digest has 20 bytes");
     let hash = bcrypt::hash_with_salt(password, OLD_PASSWORD_COST, salt).map_err(|_| Refusal::NoPassword)?;
     Ok(hash.format_for_version(bcrypt::Version::TwoA).into())

@@ -7,24 +7,25 @@ use bytes::{BufMut, Bytes, BytesMut};
 use mvcc::KeyInfo;
 use prost::{DecodeError, encoding::encoded_len_varint};
 use proto::{Message, etcdserverpb::ResponseHeader, mvccpb::KeyValue, put_varint};
+use units::{MemberId, Term};
 
 /// The header fields that the API layer supplies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderFields {
     pub cluster_id: u64,
-    pub member_id: u64,
-    pub raft_term: u64,
+    pub member_id: MemberId,
+    pub raft_term: Term,
 }
 
 impl HeaderFields {
     pub fn with_revision(self, revision: i64) -> ResponseHeader {
-        let HeaderFields { cluster_id, member_id, raft_term } = self;
+        let HeaderFields { cluster_id, member_id: MemberId(member_id), raft_term: Term(raft_term) } = self;
         ResponseHeader { cluster_id, member_id, revision, raft_term }
     }
 
     /// Appends the `header` field of a response, several times faster than prost. The other fields follow it.
     pub fn encode(self, revision: i64, out: &mut BytesMut) {
-        let HeaderFields { cluster_id, member_id, raft_term } = self;
+        let HeaderFields { cluster_id, member_id: MemberId(member_id), raft_term: Term(raft_term) } = self;
         out.put_slice(&[HEADER_TAG, 0]);
         let start = out.len();
 
@@ -196,7 +197,7 @@ mod tests {
     /// Both forms of `Body` encode to the same bytes as prost.
     #[test]
     fn bytes_equal_the_message() {
-        let header = HeaderFields { cluster_id: u64::MAX, member_id: 1, raft_term: 300 };
+        let header = HeaderFields { cluster_id: u64::MAX, member_id: MemberId(1), raft_term: Term(300) };
         for value_len in [0, 100, 300] {
             let kv = KeyValue { key: "k".into(), value: vec![7; value_len].into(), ..KeyValue::default() };
             let message = RangeResponse {

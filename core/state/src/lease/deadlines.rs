@@ -5,6 +5,7 @@
 
 use super::{Event, Lease, Leases};
 use std::collections::{BTreeSet, HashMap};
+use units::Time;
 
 /// Maximum number of leases that one call of [`Deadlines::expired`] returns.
 pub const EXPIRED_MAX: usize = 500;
@@ -57,11 +58,11 @@ struct Deadline {
     /// Seconds granted.
     ttl: i64,
     /// When the lease expires.
-    at_ms: u64,
+    at_ms: Time,
     /// When `expired` next examines the lease: at or before its expiry, then at each retry.
-    wake_ms: u64,
+    wake_ms: Time,
     /// When its next checkpoint is due.
-    checkpoint_ms: Option<u64>,
+    checkpoint_ms: Option<Time>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -72,9 +73,9 @@ pub struct Deadlines {
     /// Clients choose the IDs, so the hasher is randomly keyed. Iterating over this map would break determinism.
     by_id: HashMap<i64, Deadline>,
     /// Pairs of `wake_ms` and lease ID, earliest first.
-    by_time: BTreeSet<(u64, i64)>,
+    by_time: BTreeSet<(Time, i64)>,
     /// Pairs of `checkpoint_ms` and lease ID, earliest first.
-    checkpoints: BTreeSet<(u64, i64)>,
+    checkpoints: BTreeSet<(Time, i64)>,
 }
 
 impl Deadlines {
@@ -88,7 +89,7 @@ impl Deadlines {
 
     /// Called on becoming leader. Every lease expires after its full or checkpointed TTL plus `extend_ms` (the election
     /// timeout), or later if too many would expire together.
-    pub fn promote(&mut self, leases: &Leases, now_ms: u64, extend_ms: u64) {
+    pub fn promote(&mut self, leases: &Leases, now_ms: Time, extend_ms: u64) {
         self.demote();
         self.primary = true;
 
@@ -109,7 +110,7 @@ impl Deadlines {
     }
 
     /// Updates the deadlines for an applied grant, revocation or checkpoint. `leases` is the state after it.
-    pub fn observe(&mut self, event: &Event, leases: &Leases, now_ms: u64) {
+    pub fn observe(&mut self, event: &Event, leases: &Leases, now_ms: Time) {
         match event {
             Event::Granted { id, .. } => {
                 if let Some(lease) = leases.get(*id)
@@ -130,7 +131,7 @@ impl Deadlines {
     }
 
     /// Handles a keep-alive.
-    pub fn renew(&mut self, leases: &Leases, id: i64, now_ms: u64) -> Renewal {
+    pub fn renew(&mut self, leases: &Leases, id: i64, now_ms: Time) -> Renewal {
         if !self.primary {
             return Renewal::NotPrimary;
         }
@@ -158,7 +159,7 @@ impl Deadlines {
     }
 
     /// Gives a lease at least its full TTL from now, unless it has expired: its revocation may be in the log already.
-    pub fn extend(&mut self, id: i64, now_ms: u64) {
+    pub fn extend(&mut self, id: i64, now_ms: Time) {
         if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at_ms > now_ms) {
             // An early item in `by_time` is harmless, because `expired` moves it.
             deadline.at_ms = deadline.at_ms.max(now_ms.saturating_add(ms(deadline.ttl)));
@@ -166,19 +167,19 @@ impl Deadlines {
     }
 
     /// Seconds left, truncated toward zero and negative after expiry. `None` for an unknown lease or on a non-leader.
-    pub fn remaining(&self, id: i64, now_ms: u64) -> Option<i64> {
-        self.by_id.get(&id).map(|deadline| (deadline.at_ms as i64 - now_ms as i64) / 1000)
+    pub fn remaining(&self, id: i64, now_ms: Time) -> Option<i64> {
+        self.by_id.get(&id).map(|deadline| (deadline.at_ms.0 as i64 - now_ms.0 as i64) / 1000)
     }
 
     /// All lease IDs, ordered by expiry on the leader and by ID elsewhere.
     pub fn by_remaining(&self, leases: &Leases) -> Vec<i64> {
         let mut ids: Vec<i64> = leases.iter().map(|lease| lease.id).collect();
-        ids.sort_by_key(|id| self.by_id.get(id).map_or(u64::MAX, |deadline| deadline.at_ms));
+        ids.sort_by_key(|id| self.by_id.get(id).map_or(Time::MAX, |deadline| deadline.at_ms));
         ids
     }
 
     /// Up to [`EXPIRED_MAX`] expired leases to revoke. Each is reported again after the retry period.
-    pub fn expired(&mut self, now_ms: u64) -> Vec<i64> {
+    pub fn expired(&mut self, now_ms: Time) -> Vec<i64> {
         let mut ids = Vec::new();
         for _ in 0..EXAMINED_MAX {
             let Some(&(wake_ms, id)) = self.by_time.first() else { break };
@@ -202,7 +203,7 @@ impl Deadlines {
 
     /// Takes up to [`CHECKPOINTS_PER_ENTRY_MAX`] checkpoints that are due. A lease's next checkpoint is scheduled when
     /// the returned checkpoint is applied.
-    pub fn checkpoints_due(&mut self, leases: &Leases, now_ms: u64) -> CheckpointPlan {
+    pub fn checkpoints_due(&mut self, leases: &Leases, now_ms: Time) -> CheckpointPlan {
         let mut plan = Vec::new();
         while plan.len() < CHECKPOINTS_PER_ENTRY_MAX {
             let Some(&(due_ms, id)) = self.checkpoints.first() else { break };
@@ -214,7 +215,7 @@ impl Deadlines {
             let deadline = self.by_id.get_mut(&id).expect("only known leases have checkpoints");
             deadline.checkpoint_ms = None;
 
-            let left_ms = deadline.at_ms.saturating_sub(now_ms);
+            let left_ms = deadline.at_ms.since(now_ms);
             let remaining = left_ms.div_ceil(1000) as i64;
             let ttl = leases.get(id).map_or(0, |lease| lease.ttl);
             if left_ms > 0 && remaining < ttl {
@@ -225,20 +226,20 @@ impl Deadlines {
     }
 
     /// The next time at which [`Deadlines::expired`] or [`Deadlines::checkpoints_due`] has work, if any.
-    pub fn next_ms(&self) -> Option<u64> {
+    pub fn next_ms(&self) -> Option<Time> {
         let expiry = self.by_time.first().map(|(at, _)| *at);
         let checkpoint = self.checkpoints.first().map(|(at, _)| *at);
         expiry.into_iter().chain(checkpoint).min()
     }
 
-    fn set(&mut self, lease: &Lease, now_ms: u64, at_ms: u64) {
+    fn set(&mut self, lease: &Lease, now_ms: Time, at_ms: Time) {
         self.remove(lease.id);
         self.by_id.insert(lease.id, Deadline { ttl: lease.ttl, at_ms, wake_ms: at_ms, checkpoint_ms: None });
         self.by_time.insert((at_ms, lease.id));
         self.plan_checkpoint(lease, now_ms);
     }
 
-    fn move_end(&mut self, id: i64, at_ms: u64) {
+    fn move_end(&mut self, id: i64, at_ms: Time) {
         let deadline = self.by_id.get_mut(&id).expect("only known leases are moved");
         self.by_time.remove(&(deadline.wake_ms, id));
         deadline.at_ms = at_ms;
@@ -255,7 +256,7 @@ impl Deadlines {
     }
 
     /// Schedules the lease's next checkpoint, unless the lease would expire first.
-    fn plan_checkpoint(&mut self, lease: &Lease, now_ms: u64) {
+    fn plan_checkpoint(&mut self, lease: &Lease, now_ms: Time) {
         let Some(period_ms) = self.timing.checkpoint_ms else { return };
         let Some(deadline) = self.by_id.get_mut(&lease.id) else { return };
 
@@ -275,9 +276,9 @@ impl Deadlines {
     /// Deadlines are grouped into windows, each initially one second long. The first [`SPREAD_PER_S`] leases of a
     /// window keep their deadlines. After those, the n-th lease expires no earlier than n / [`SPREAD_PER_S`] seconds
     /// after the window's start.
-    fn spread(&mut self, leases: &Leases, now_ms: u64, extend_ms: u64) {
-        let order: Vec<(u64, i64)> = self.by_time.iter().copied().collect();
-        let mut window_ms = order.first().map_or(0, |(at, _)| *at);
+    fn spread(&mut self, leases: &Leases, now_ms: Time, extend_ms: u64) {
+        let order: Vec<(Time, i64)> = self.by_time.iter().copied().collect();
+        let mut window_ms = order.first().map_or(Time::ZERO, |(at, _)| *at);
         let mut window_end_ms = window_ms + 1000;
         let mut ends = 0;
 
@@ -303,7 +304,7 @@ impl Deadlines {
 }
 
 /// The expiry of a lease whose TTL starts at `from_ms`.
-fn end_of(lease: &Lease, from_ms: u64) -> u64 {
+fn end_of(lease: &Lease, from_ms: Time) -> Time {
     from_ms.saturating_add(ms(lease.effective_ttl()))
 }
 

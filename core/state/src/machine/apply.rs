@@ -20,6 +20,7 @@ use proto::{
     etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction},
     raftpb,
 };
+use units::{Index, MemberId};
 
 /// The result and side effects of a command.
 struct Outcome {
@@ -75,13 +76,13 @@ impl State {
         context: &Context,
         keys_max: Option<usize>,
     ) -> Result<Applied, Stop> {
-        let index = entry.index();
+        let index = entry.raft_index();
         let fresh = index > self.index;
-        if fresh && self.index != 0 && index != self.index + 1 {
+        if fresh && self.index != Index::ZERO && index != self.index + 1 {
             return Err(Error::Gap { index, applied: self.index }.into());
         }
 
-        self.applied_term = entry.term();
+        self.applied_term = entry.raft_term();
         self.store.mvcc.clear_changes();
         let (request_id, outcome) = match entry.r#type() {
             raftpb::EntryType::EntryNormal => self.apply_normal(entry, fresh, context, keys_max)?,
@@ -93,7 +94,7 @@ impl State {
 
         if fresh {
             self.index = index;
-            self.term = entry.term();
+            self.term = entry.raft_term();
         }
 
         let Outcome { op, result, effect, lease } = outcome;
@@ -116,7 +117,7 @@ impl State {
             return Ok((0, done));
         }
 
-        let index = entry.index();
+        let index = entry.raft_index();
         let command::Request { id, caller, command } =
             command::read(data).map_err(|reason| Error::Entry { index, reason })?;
         let op = command.op();
@@ -223,7 +224,7 @@ impl State {
 
     fn execute(
         &mut self,
-        index: u64,
+        index: Index,
         caller: &Caller,
         command: Command<'_>,
         context: &Context,
@@ -278,7 +279,7 @@ impl State {
 
     fn change_auth(
         &mut self,
-        index: u64,
+        index: Index,
         caller: &Caller,
         request: auth::Request,
         checks: ApplyChecks,
@@ -326,11 +327,11 @@ impl State {
             Ok(AlarmAction::Get) => self.alarms.list(alarm),
             Ok(AlarmAction::Activate) if alarm == AlarmType::None as i32 => Vec::new(),
             Ok(AlarmAction::Activate) => {
-                self.alarms.activate(&mut self.store.buffer, member_id, alarm);
+                self.alarms.activate(&mut self.store.buffer, MemberId(member_id), alarm);
                 this()
             }
             Ok(AlarmAction::Deactivate) => {
-                let was_active = self.alarms.deactivate(&mut self.store.buffer, member_id, alarm);
+                let was_active = self.alarms.deactivate(&mut self.store.buffer, MemberId(member_id), alarm);
                 if was_active { this() } else { Vec::new() }
             }
             Err(_) => return Outcome::refused(Reject::UnknownAlarmAction),
@@ -339,7 +340,7 @@ impl State {
         Outcome::reply(Reply::Alarm(pb::AlarmResponse { header: header(self.store.mvcc.revision()), alarms }))
     }
 
-    fn set_cluster_version(&mut self, index: u64, text: String) -> Result<Outcome, Error> {
+    fn set_cluster_version(&mut self, index: Index, text: String) -> Result<Outcome, Error> {
         let version = Version::parse(&text).map_err(|error| Error::Entry { index, reason: error.into() })?;
         let server = self.options.release;
         if server.minor_only() < version {
@@ -353,7 +354,7 @@ impl State {
     }
 
     fn apply_conf_change(&mut self, entry: &raftpb::Entry, fresh: bool) -> Result<(u64, Outcome), Error> {
-        let index = entry.index();
+        let index = entry.raft_index();
         let fault = |reason| Error::Entry { index, reason };
         let data = entry.data.clone().unwrap_or_default();
         let mut conf_change = raftpb::ConfChange::decode(data).map_err(|e| fault(e.into()))?;

@@ -6,6 +6,7 @@ use crate::{
 use backend::{Bucket, Buffer, ReadTx, meta};
 use bytes::Bytes;
 use mvcc::{Indexer, Mvcc, Restored};
+use units::{Index, Term};
 
 /// The member's settings, and the point from which its log is replayed.
 #[derive(Clone, Debug)]
@@ -28,7 +29,7 @@ pub struct Options {
     /// The feature gate `LeaseCheckpointPersist`: persists checkpoints even below cluster version 3.6.
     pub checkpoint_persist: bool,
     /// The index of the log's snapshot, or 0 without a snapshot. The replay starts with the following entry.
-    pub replay_from: u64,
+    pub replay_from: Index,
     /// The v2 store of that snapshot's `.snap` file. Needed only if [`is_legacy`].
     pub v2_store: Option<Bytes>,
 }
@@ -45,7 +46,7 @@ impl Default for Options {
             row_cache_bytes: 32 << 20,
             txn_keys_max: 1000,
             checkpoint_persist: false,
-            replay_from: 0,
+            replay_from: Index::ZERO,
             v2_store: None,
         }
     }
@@ -67,8 +68,8 @@ impl State {
 
     /// Like [`State::open`], with the rows of the `key` bucket, which have been read already.
     pub fn open_with(read_tx: ReadTx, rows: Indexer, options: Options) -> Result<State, Error> {
-        let index = meta::number(&read_tx, meta::CONSISTENT_INDEX)?;
-        let term = meta::number(&read_tx, meta::TERM)?;
+        let index = Index(meta::number(&read_tx, meta::CONSISTENT_INDEX)?);
+        let term = Term(meta::number(&read_tx, meta::TERM)?);
         let storage_version = read_storage_version(&read_tx)?;
 
         let Restored { mut mvcc, leases, resume_compaction } =
@@ -94,7 +95,7 @@ impl State {
             options,
             index,
             term,
-            applied_term: 0,
+            applied_term: Term::ZERO,
             sealed_index: index,
             conf_state_changed: false,
             replay_members,
@@ -143,7 +144,7 @@ fn open_members(
             })?
         }
         // Without a snapshot, the replay begins at the first entry and adds every member.
-        None if legacy && options.replay_from == 0 => Membership::new(options.learners_max),
+        None if legacy && options.replay_from == Index::ZERO => Membership::new(options.learners_max),
         _ => return Ok((stored, false)),
     };
 

@@ -8,16 +8,17 @@ use crate::{Reject, Unreadable};
 use backend::{Bucket, Buffer};
 use bytes::Bytes;
 use proto::raftpb::{ConfChange, ConfChangeType};
+use units::MemberId;
 
 /// A decoded configuration change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     Add(Member),
-    Promote(u64),
-    Remove(u64),
+    Promote(MemberId),
+    Remove(MemberId),
     /// Only peer URLs change.
     Update {
-        id: u64,
+        id: MemberId,
         peer_urls: Vec<String>,
     },
 }
@@ -28,19 +29,19 @@ pub fn add_context(member: &Member) -> Bytes {
 }
 
 /// The `context` field of a `ConfChange` that promotes a learner to a voter.
-pub fn promote_context(id: u64) -> Bytes {
+pub fn promote_context(id: MemberId) -> Bytes {
     Member { id, ..Member::default() }.to_json_with(",\"isPromote\":true").into()
 }
 
 /// The `context` field of a `ConfChange` that updates a member's peer URLs.
-pub fn update_context(id: u64, peer_urls: Vec<String>) -> Bytes {
+pub fn update_context(id: MemberId, peer_urls: Vec<String>) -> Bytes {
     Member { id, peer_urls, ..Member::default() }.to_json()
 }
 
 impl Change {
     /// Decodes a change. Fails for content that no release of etcd writes.
     pub fn read(change: &ConfChange) -> Result<Change, Unreadable> {
-        let id = change.node_id();
+        let id = change.member_id();
         let kind = ConfChangeType::try_from(change.r#type.unwrap_or_default())
             .map_err(|unknown| Unreadable::ChangeType(unknown.0))?;
         if kind == ConfChangeType::ConfChangeRemoveNode {
@@ -108,7 +109,7 @@ impl Membership {
         Ok(())
     }
 
-    fn urls_free(&self, urls: &[String], except: Option<u64>) -> Result<(), Reject> {
+    fn urls_free(&self, urls: &[String], except: Option<MemberId>) -> Result<(), Reject> {
         let taken =
             |url| self.iter().any(|member| Some(member.id) != except && member.peer_urls.contains(url));
         if urls.iter().any(taken) { Err(Reject::PeerUrlExists) } else { Ok(()) }
@@ -132,7 +133,7 @@ impl Membership {
         }
     }
 
-    fn edit(&mut self, buffer: &mut Buffer, id: u64, edit: impl FnOnce(&mut Member)) {
+    fn edit(&mut self, buffer: &mut Buffer, id: MemberId, edit: impl FnOnce(&mut Member)) {
         let member = self.members.get_mut(&id).expect("the change was validated");
         edit(member);
         save(buffer, member);

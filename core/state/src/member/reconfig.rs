@@ -2,6 +2,7 @@
 //! as *started* once it has published its name. The caller checks separately that the voters are connected.
 
 use super::Membership;
+use units::MemberId;
 
 /// After the change, the started voters would not form a quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +18,7 @@ impl Membership {
     }
 
     /// Checks that a member can be removed. A learner always can.
-    pub fn ready_to_remove(&self, id: u64) -> Result<(), NotEnoughStarted> {
+    pub fn ready_to_remove(&self, id: MemberId) -> Result<(), NotEnoughStarted> {
         if self.get(id).is_some_and(|member| member.is_learner) {
             return Ok(());
         }
@@ -32,7 +33,7 @@ impl Membership {
 }
 
 fn quorum(voters: usize, started: usize) -> Result<(), NotEnoughStarted> {
-    if started > voters / 2 { Ok(()) } else { Err(NotEnoughStarted) }
+    if started >= units::quorum(voters) { Ok(()) } else { Err(NotEnoughStarted) }
 }
 
 #[cfg(test)]
@@ -43,7 +44,7 @@ mod tests {
     fn cluster(members: &str) -> Membership {
         // One letter per member: S started voter, u unstarted voter, l learner.
         let mut membership = Membership::default();
-        for (id, kind) in (1..).zip(members.chars()) {
+        for (id, kind) in (1..).map(MemberId).zip(members.chars()) {
             let name = if kind == 'S' { "started" } else { "" };
             let attributes = Attributes { name: name.into(), ..Attributes::default() };
             let member = Member { id, is_learner: kind == 'l', attributes, ..Member::default() };
@@ -67,7 +68,7 @@ mod tests {
         ] {
             let membership = cluster(members);
             assert_eq!(membership.ready_to_add_voter().is_ok(), add, "add to {members}");
-            assert_eq!(membership.ready_to_remove(1).is_ok(), remove, "remove from {members}");
+            assert_eq!(membership.ready_to_remove(MemberId(1)).is_ok(), remove, "remove from {members}");
             assert_eq!(membership.ready_to_promote().is_ok(), promote, "promote in {members}");
         }
     }

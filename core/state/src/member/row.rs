@@ -7,15 +7,18 @@ use backend::Bucket;
 use bytes::Bytes;
 use proto::raftpb::ConfState;
 use std::fmt::Write;
+use units::MemberId;
 
 /// An ID as etcd prints it: lower-case hex without leading zeros. Also the row's key.
-pub(super) fn id(id: u64) -> Bytes {
+pub(super) fn id(id: MemberId) -> Bytes {
     format!("{id:x}").into()
 }
 
-pub(super) fn parse_id(bucket: Bucket, key: &[u8]) -> Result<u64, Error> {
+pub(super) fn parse_id(bucket: Bucket, key: &[u8]) -> Result<MemberId, Error> {
     let text = rows::text(bucket, key)?;
-    u64::from_str_radix(text, 16).map_err(|_| Error::row(bucket, Unreadable::MemberId(text.to_owned())))
+    u64::from_str_radix(text, 16)
+        .map(MemberId)
+        .map_err(|_| Error::row(bucket, Unreadable::MemberId(text.to_owned())))
 }
 
 impl Member {
@@ -42,7 +45,7 @@ impl Member {
     pub(super) fn from_json(bytes: &[u8]) -> Result<Member, JsonError> {
         let object = json::Object::parse(bytes)?;
         Ok(Member {
-            id: object.u64("id")?,
+            id: MemberId(object.u64("id")?),
             peer_urls: object.strings("peerURLs")?,
             is_learner: object.bool("isLearner")?,
             attributes: Attributes::from_object(&object)?,
@@ -133,9 +136,9 @@ mod tests {
     fn members_round_trip() {
         let text = r#"{"id":10276657743932975437,"peerURLs":["http://localhost:2380"],"name":"default","clientURLs":["http://localhost:2379"]}"#;
         let member = Member::from_json(text.as_bytes()).unwrap();
-        assert_eq!(member.id, 0x8e9e05c52164694d);
+        assert_eq!(member.id, MemberId(0x8e9e05c52164694d));
         assert_eq!(member.to_json(), text.as_bytes());
-        let learner = Member { id: 1, is_learner: true, ..Member::default() };
+        let learner = Member { id: MemberId(1), is_learner: true, ..Member::default() };
         assert_eq!(learner.to_json(), r#"{"id":1,"peerURLs":null,"isLearner":true}"#.as_bytes());
         assert_eq!(Member::from_json(&learner.to_json()), Ok(learner));
     }
@@ -145,7 +148,7 @@ mod tests {
         let downgrade = Downgrade { enabled: true, target: "3.6.0".into() };
         assert_eq!(downgrade.to_json(), r#"{"target-version":"3.6.0","enabled":true}"#.as_bytes());
         assert_eq!(Downgrade::from_json(&downgrade.to_json()), Ok(downgrade));
-        let conf = ConfState::simple(vec![1, u64::MAX], vec![]);
+        let conf = ConfState::simple(vec![MemberId(1), MemberId(u64::MAX)], vec![]);
         assert_eq!(conf_state(&conf), r#"{"voters":[1,18446744073709551615],"auto_leave":false}"#.as_bytes());
         let attributes = Attributes {
             name: "a".into(),

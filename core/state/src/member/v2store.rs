@@ -14,6 +14,7 @@ use super::{Attributes, Member, Membership, json};
 use crate::{Unreadable, Version};
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
+use units::MemberId;
 
 /// Go's zero time. As an `ExpireTime`, it means that the node never expires.
 const NEVER: &str = "0001-01-01T00:00:00Z";
@@ -98,8 +99,8 @@ fn read_member(name: &str, node: &Value) -> Result<Member, Unreadable> {
     Ok(Member { id: parse_id(name)?, attributes, ..member })
 }
 
-fn parse_id(name: &str) -> Result<u64, Unreadable> {
-    u64::from_str_radix(name, 16).map_err(|_| Unreadable::V2MemberId(name.to_owned()))
+fn parse_id(name: &str) -> Result<MemberId, Unreadable> {
+    u64::from_str_radix(name, 16).map(MemberId).map_err(|_| Unreadable::V2MemberId(name.to_owned()))
 }
 
 fn children(node: &Value) -> impl Iterator<Item = (&str, &Value)> {
@@ -168,15 +169,20 @@ mod tests {
             client_urls: vec!["http://a:1".into()],
             ..Attributes::default()
         };
-        let voter = Member { id: 0x1f, peer_urls: vec!["http://a:2".into()], attributes, is_learner: false };
+        let voter = Member {
+            id: MemberId(0x1f),
+            peer_urls: vec!["http://a:2".into()],
+            attributes,
+            is_learner: false,
+        };
         let learner = Member {
-            id: u64::MAX,
+            id: MemberId(u64::MAX),
             peer_urls: vec!["http://b:2".into()],
             is_learner: true,
             ..Member::default()
         };
         membership.members.extend([(voter.id, voter), (learner.id, learner)]);
-        membership.removed.insert(7);
+        membership.removed.insert(MemberId(7));
         assert_eq!(Membership::from_v2(&membership.to_v2(), 1), Ok(membership));
     }
 
@@ -187,13 +193,13 @@ mod tests {
         let text = include_bytes!("../../golden/etcd-3.4.23.v2store.json");
         let membership = Membership::from_v2(text, 1).unwrap();
         assert_eq!(membership.version(), Some(Version::new(3, 4)));
-        let members: Vec<(u64, bool, &str)> =
+        let members: Vec<(MemberId, bool, &str)> =
             membership.iter().map(|m| (m.id, m.is_learner, m.peer_urls[0].as_str())).collect();
-        let voter = (0x8e9e05c52164694d, false, "http://localhost:2380");
-        assert_eq!(members, [voter, (0xb44574a5dec2655f, true, "http://127.0.0.1:2")]);
+        let voter = (MemberId(0x8e9e05c52164694d), false, "http://localhost:2380");
+        assert_eq!(members, [voter, (MemberId(0xb44574a5dec2655f), true, "http://127.0.0.1:2")]);
         let attributes = &membership.get(voter.0).unwrap().attributes;
         assert_eq!(attributes.to_json(), r#"{"name":"default","clientURLs":["http://127.0.0.1:21500"]}"#);
-        assert_eq!(membership.removed().collect::<Vec<_>>(), [0xed14db9acd3eb028]);
+        assert_eq!(membership.removed().collect::<Vec<_>>(), [MemberId(0xed14db9acd3eb028)]);
     }
 
     #[test]

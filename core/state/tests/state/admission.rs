@@ -6,9 +6,10 @@ use proptest::{collection::vec, option, prelude::*};
 use proto::{Message, etcdserverpb as pb, membershippb, raftpb};
 use raftpb::{EntryType, EntryType::EntryConfChange, EntryType::EntryNormal};
 use state::Options;
+use units::{Index, MemberId, Term};
 
 fn entry(kind: EntryType, data: impl Into<Bytes>) -> raftpb::Entry {
-    raftpb::Entry::new(kind, 1, 1, data.into())
+    raftpb::Entry::new(kind, Term(1), Index(1), data.into())
 }
 
 fn request(build: impl FnOnce(&mut pb::InternalRaftRequest)) -> Vec<u8> {
@@ -18,9 +19,9 @@ fn request(build: impl FnOnce(&mut pb::InternalRaftRequest)) -> Vec<u8> {
     request.encode_to_vec()
 }
 
-fn change(kind: i32, node_id: u64, context: &str) -> Vec<u8> {
+fn change(kind: i32, node_id: MemberId, context: &str) -> Vec<u8> {
     let context = (!context.is_empty()).then(|| Bytes::copy_from_slice(context.as_bytes()));
-    raftpb::ConfChange { id: Some(7), r#type: Some(kind), node_id: Some(node_id), context }.encode_to_vec()
+    raftpb::ConfChange { id: Some(7), r#type: Some(kind), node_id: Some(node_id.0), context }.encode_to_vec()
 }
 
 /// Each of these would stop every member that applies it.
@@ -54,12 +55,12 @@ fn entries_that_cannot_be_applied_are_refused() {
         // A request to add a user, whose name declares more bytes than follow.
         (EntryNormal, [request(|_| {}), b"\xe2\x44\x02\x0a\x05".to_vec()].concat()),
         (EntryConfChange, b"\xff".to_vec()),
-        (EntryConfChange, change(0, 5, "")),
-        (EntryConfChange, change(0, 5, r#"{"id":6,"peerURLs":["http://a:1"]}"#)),
-        (EntryConfChange, change(0, 5, r#"{"id":5,"peerURLs":["nonsense"]}"#)),
-        (EntryConfChange, change(0, 5, r#"{"id":5,"peerURLs":null}"#)),
-        (EntryConfChange, change(0, 0, r#"{"id":0,"peerURLs":["http://a:1"]}"#)),
-        (EntryConfChange, change(9, 5, r#"{"id":5,"peerURLs":["http://a:1"]}"#)),
+        (EntryConfChange, change(0, MemberId(5), "")),
+        (EntryConfChange, change(0, MemberId(5), r#"{"id":6,"peerURLs":["http://a:1"]}"#)),
+        (EntryConfChange, change(0, MemberId(5), r#"{"id":5,"peerURLs":["nonsense"]}"#)),
+        (EntryConfChange, change(0, MemberId(5), r#"{"id":5,"peerURLs":null}"#)),
+        (EntryConfChange, change(0, MemberId::NONE, r#"{"id":0,"peerURLs":["http://a:1"]}"#)),
+        (EntryConfChange, change(9, MemberId(5), r#"{"id":5,"peerURLs":["http://a:1"]}"#)),
         (EntryType::EntryConfChangeV2, Vec::new()),
     ];
     for (kind, data) in refused {
@@ -70,9 +71,9 @@ fn entries_that_cannot_be_applied_are_refused() {
     let admitted = [
         (EntryNormal, request(|r| r.put = Some(put))),
         (EntryNormal, version("3.7.0")),
-        (EntryConfChange, change(0, 5, r#"{"id":5,"peerURLs":["http://a:1"]}"#)),
-        (EntryConfChange, change(0, 5, r#"{"id":5,"peerURLs":null,"isPromote":true}"#)),
-        (EntryConfChange, change(1, 5, "")),
+        (EntryConfChange, change(0, MemberId(5), r#"{"id":5,"peerURLs":["http://a:1"]}"#)),
+        (EntryConfChange, change(0, MemberId(5), r#"{"id":5,"peerURLs":null,"isPromote":true}"#)),
+        (EntryConfChange, change(1, MemberId(5), "")),
     ];
     for (kind, data) in admitted {
         assert_eq!(world.state.admits(&entry(kind, data)), Ok(()));
@@ -189,7 +190,7 @@ fn any_change() -> impl Strategy<Value = Vec<u8>> {
         )),
         Just(String::new()),
     ];
-    (-1..5i32, 0..4u64, context).prop_map(|(kind, id, context)| change(kind, id, &context))
+    (-1..5i32, 0..4u64, context).prop_map(|(kind, id, context)| change(kind, MemberId(id), &context))
 }
 
 /// Generates a proposal, sometimes with one corrupted byte.

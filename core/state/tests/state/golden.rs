@@ -6,6 +6,7 @@ use bytes::{Buf, Bytes};
 use proto::{Message, raftpb};
 use state::{Error, Options, State, Version};
 use std::{path::Path, sync::Arc};
+use units::Index;
 
 /// Number of steps within which a test's compaction must finish.
 const STEPS_MAX: usize = 1000;
@@ -85,7 +86,7 @@ fn a_database_of_3_7_is_opened() {
     let image = open(include_bytes!("../../golden/etcd-3.7.1.db"));
     let before = image.reader();
     let mut world = World::open(image, Options::default());
-    assert_eq!(world.state.consistent_index(), 40);
+    assert_eq!(world.state.consistent_index(), Index(40));
     assert_eq!(world.state.storage_version(), Some(Version::new(3, 7)));
     assert_eq!(hash(&mut world), (2350383833, 8));
     let leases: Vec<(i64, usize)> = world.state.leases().iter().map(|l| (l.ttl, l.keys.len())).collect();
@@ -114,7 +115,7 @@ fn a_database_of_3_4_is_opened() {
     let image = open(include_bytes!("../../golden/etcd-3.4.23.db"));
     assert!(state::is_legacy(&image.reader()).unwrap());
     let v2_store = Some(Bytes::from_static(include_bytes!("../../golden/etcd-3.4.23.v2store.json")));
-    let mut world = World::open(image, Options { replay_from: 11, v2_store, ..Options::default() });
+    let mut world = World::open(image, Options { replay_from: Index(11), v2_store, ..Options::default() });
     let entries = entries(include_bytes!("../../golden/etcd-3.4.23.log"));
     apply(&mut world, &entries[11..]);
     let mut replayed = World::new(Options::default());
@@ -132,5 +133,5 @@ fn a_gap_in_the_log_is_a_fault() {
     let mut state = State::open(crate::world::new_committer().reader(), Options::default()).unwrap();
     let context = World::new(Options::default()).context;
     state.apply(&entries[0], &context).unwrap();
-    assert!(matches!(state.apply(&entries[2], &context), Err(Error::Gap { index: 3, .. })));
+    assert!(matches!(state.apply(&entries[2], &context), Err(Error::Gap { index: Index(3), .. })));
 }

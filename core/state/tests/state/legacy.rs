@@ -5,10 +5,11 @@ use backend::{Batch, Bucket, meta};
 use bytes::Bytes;
 use proto::{Message, raftpb};
 use state::{Options, Reply, Version, member};
+use units::{Index, MemberId, Term};
 
-const VOTER: u64 = 0x8e9e05c52164694d;
-const LEARNER: u64 = 0xb44574a5dec2655f;
-const REMOVED: u64 = 0xed14db9acd3eb028;
+const VOTER: MemberId = MemberId(0x8e9e05c52164694d);
+const LEARNER: MemberId = MemberId(0xb44574a5dec2655f);
+const REMOVED: MemberId = MemberId(0xed14db9acd3eb028);
 
 fn v2_store() -> Option<Bytes> {
     Some(Bytes::from_static(include_bytes!("../../golden/etcd-3.4.23.v2store.json")))
@@ -31,15 +32,15 @@ fn damaged() -> backend::Committer {
     committer
 }
 
-fn entry(index: u64, kind: raftpb::EntryType, data: Vec<u8>) -> raftpb::Entry {
-    raftpb::Entry::new(kind, 2, index, data.into())
+fn entry(index: Index, kind: raftpb::EntryType, data: Vec<u8>) -> raftpb::Entry {
+    raftpb::Entry::new(kind, Term(2), index, data.into())
 }
 
-fn promote(id: u64) -> Vec<u8> {
+fn promote(id: MemberId) -> Vec<u8> {
     let change = raftpb::ConfChange {
         id: Some(1),
         r#type: Some(raftpb::ConfChangeType::ConfChangeAddNode as i32),
-        node_id: Some(id),
+        node_id: Some(id.0),
         context: Some(member::promote_context(id)),
     };
     change.encode_to_vec()
@@ -61,18 +62,18 @@ fn v2_put(path: &str, value: &str) -> Vec<u8> {
 #[test]
 fn v2_keys_are_no_wrong_row() {
     let store = r#"{"Root":{"Children":{"1":{"Children":{"key":{}}}}}}"#;
-    let options = Options { replay_from: 11, v2_store: Some(store.into()), ..Options::default() };
+    let options = Options { replay_from: Index(11), v2_store: Some(store.into()), ..Options::default() };
     let error = state::State::open(damaged().reader(), options).err();
     assert!(matches!(&error, Some(state::Error::V2UserData(directory)) if directory == "1"), "{error:?}");
 }
 
 #[test]
 fn the_v2_store_and_the_log_decide() {
-    let options = Options { replay_from: 11, v2_store: v2_store(), ..Options::default() };
+    let options = Options { replay_from: Index(11), v2_store: v2_store(), ..Options::default() };
     let mut world = World::open(damaged(), options);
     assert!(state::is_legacy(world.state.read_tx()).unwrap());
     let learners = |world: &World| world.state.members().conf_state().learners;
-    assert_eq!(learners(&world), [LEARNER]);
+    assert_eq!(learners(&world), [LEARNER.0]);
     assert!(world.state.members().is_removed(REMOVED));
 
     // Entries 12 and 13 are replays, but still change the membership.
@@ -85,7 +86,7 @@ fn the_v2_store_and_the_log_decide() {
             raftpb::EntryType::EntryNormal,
         ),
     ] {
-        let applied = world.state.apply(&entry(index, kind, data), &world.context).unwrap();
+        let applied = world.state.apply(&entry(Index(index), kind, data), &world.context).unwrap();
         assert_eq!(applied.fresh, index > 13);
         assert!(applied.result.is_ok());
     }
@@ -121,17 +122,17 @@ fn later_releases_trust_their_rows() {
     let mut batch = Batch::default();
     batch.put(Bucket::Meta, Bytes::from_static(meta::STORAGE_VERSION), "3.6.0".into());
     committer.commit(&batch).unwrap();
-    let options = Options { replay_from: 11, v2_store: v2_store(), ..Options::default() };
+    let options = Options { replay_from: Index(11), v2_store: v2_store(), ..Options::default() };
     let mut world = World::open(committer, options);
     assert!(!state::is_legacy(world.state.read_tx()).unwrap());
-    assert_eq!(world.state.members().conf_state().voters, [LEARNER]);
+    assert_eq!(world.state.members().conf_state().voters, [LEARNER.0]);
     // A replayed change has no effect, and is a no-op for raft.
-    let replayed = entry(12, raftpb::EntryType::EntryConfChange, promote(LEARNER));
+    let replayed = entry(Index(12), raftpb::EntryType::EntryConfChange, promote(LEARNER));
     let applied = world.state.apply(&replayed, &world.context).unwrap();
     assert!(matches!(applied.result, Ok(Reply::Members(_))));
     let Some(state::Effect::ConfChange(change)) = applied.effect else { panic!("no configuration change") };
     assert_eq!(change.node_id(), 0);
-    assert_eq!(world.state.members().conf_state().learners, [REMOVED]);
+    assert_eq!(world.state.members().conf_state().learners, [REMOVED.0]);
 }
 
 #[test]

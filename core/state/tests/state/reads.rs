@@ -7,6 +7,7 @@ use crate::{
 use proptest::{prelude::*, sample::select};
 use proto::etcdserverpb as pb;
 use state::{Bounds, Failure, Fetched, KvResponse, Options, RangeStart, RangeStep, Reject, Reply, Stop};
+use units::Index;
 
 fn request(text: &str) -> pb::InternalRaftRequest {
     let (name, rest) = text.split_once(' ').unwrap();
@@ -109,7 +110,7 @@ fn try_apply_stops_at_cold_rows() {
             Err(Stop::Cold(cold)) => {
                 assert_eq!(
                     (world.state.revision(), world.state.consistent_index()),
-                    (revision, 200),
+                    (revision, Index(200)),
                     "{text}"
                 );
                 cold.warm().unwrap();
@@ -118,7 +119,7 @@ fn try_apply_stops_at_cold_rows() {
             }
         };
         assert_eq!(stopped, rows, "{text}");
-        assert_eq!(world.state.consistent_index(), 201, "{text}");
+        assert_eq!(world.state.consistent_index(), Index(201), "{text}");
     }
 }
 
@@ -143,7 +144,11 @@ fn try_apply_leaves_a_long_entry_unapplied() {
         if keys > 0 {
             let stopped = world.state.try_apply(&entry, &world.context, keys);
             assert!(matches!(stopped, Err(Stop::LongEntry)), "{text}");
-            assert_eq!((world.state.revision(), world.state.consistent_index()), (revision, 200), "{text}");
+            assert_eq!(
+                (world.state.revision(), world.state.consistent_index()),
+                (revision, Index(200)),
+                "{text}"
+            );
         }
         let applied = world.state.try_apply(&entry, &world.context, keys + 1);
         assert!(applied.is_ok_and(|applied| applied.result.is_ok()), "{text}");

@@ -15,6 +15,7 @@ use proto::{
 };
 use state::{Options, Version, kv::check, member};
 use std::fmt::Write;
+use units::MemberId;
 
 /// etcd's default for `--max-txn-ops`.
 const TXN_OPS_MAX: usize = 128;
@@ -246,7 +247,8 @@ fn member_change(world: &mut World, rest: &str) -> String {
     let is_learner = words.word(0) == "learner";
     let (kind, context) = match words.word(0) {
         "add" | "learner" => {
-            let member = member::Member { id, peer_urls, is_learner, ..member::Member::default() };
+            let member =
+                member::Member { id: MemberId(id), peer_urls, is_learner, ..member::Member::default() };
             let kind = if is_learner {
                 ConfChangeType::ConfChangeAddLearnerNode
             } else {
@@ -254,8 +256,10 @@ fn member_change(world: &mut World, rest: &str) -> String {
             };
             (kind, Some(member::add_context(&member)))
         }
-        "promote" => (ConfChangeType::ConfChangeAddNode, Some(member::promote_context(id))),
-        "update" => (ConfChangeType::ConfChangeUpdateNode, Some(member::update_context(id, peer_urls))),
+        "promote" => (ConfChangeType::ConfChangeAddNode, Some(member::promote_context(MemberId(id)))),
+        "update" => {
+            (ConfChangeType::ConfChangeUpdateNode, Some(member::update_context(MemberId(id), peer_urls)))
+        }
         "remove" => (ConfChangeType::ConfChangeRemoveNode, None),
         other => panic!("change {other:?}"),
     };

@@ -8,6 +8,7 @@ use state::{
     RangeStep, State,
 };
 use std::{collections::VecDeque, path::Path, sync::Arc};
+use units::{Index, MemberId, Term};
 
 /// Number of turns within which a test's range must finish.
 const TURNS_MAX: usize = 1000;
@@ -19,7 +20,7 @@ pub struct World {
     options: Options,
     sealed: VecDeque<Batch>,
     log: Vec<raftpb::Entry>,
-    term: u64,
+    term: Term,
 }
 
 pub fn new_committer() -> Committer {
@@ -38,8 +39,8 @@ impl World {
 
     pub fn open(committer: Committer, options: Options) -> World {
         let state = State::open(committer.reader(), options.clone()).unwrap();
-        let context = Context { member_id: 1, ..Context::default() };
-        World { committer, state, context, options, sealed: VecDeque::new(), log: Vec::new(), term: 2 }
+        let context = Context { member_id: MemberId(1), ..Context::default() };
+        World { committer, state, context, options, sealed: VecDeque::new(), log: Vec::new(), term: Term(2) }
     }
 
     pub fn apply(&mut self, request: pb::InternalRaftRequest) -> Result<Applied, Error> {
@@ -58,7 +59,7 @@ impl World {
     }
 
     fn log(&mut self, kind: raftpb::EntryType, data: Bytes) -> raftpb::Entry {
-        let entry = raftpb::Entry::new(kind, self.term, self.log.len() as u64 + 1, data);
+        let entry = raftpb::Entry::new(kind, self.term, Index(self.log.len() as u64 + 1), data);
         self.log.push(entry.clone());
         entry
     }
@@ -83,7 +84,7 @@ impl World {
         let consistent = self.state.consistent_index();
         for entry in &self.log {
             let applied = self.state.apply(entry, &self.context).unwrap();
-            assert_eq!(applied.fresh, entry.index() > consistent);
+            assert_eq!(applied.fresh, entry.raft_index() > consistent);
         }
     }
 

@@ -16,6 +16,7 @@ use mvcc::{HashJob, HashKv};
 use notation::hex;
 use rounds::{Kind, NOBODY, PeerHashes, Query, Rounds, Step};
 use std::mem;
+use units::{MemberId, Time};
 
 /// Identifies a check's linearizable read and its hash job.
 pub const TOKEN: u64 = TOKENS[2];
@@ -30,7 +31,7 @@ pub struct CorruptionCheck {
 }
 
 impl CorruptionCheck {
-    pub fn new(intervals: Intervals, member: &Member, now_ms: u64) -> CorruptionCheck {
+    pub fn new(intervals: Intervals, member: &Member, now_ms: Time) -> CorruptionCheck {
         let rounds = Rounds::new(member.settings().member_id, intervals, now_ms);
         CorruptionCheck { rounds, requests: HashRequests::default(), hashes: PeerHashes::new() }
     }
@@ -121,7 +122,7 @@ impl CorruptionCheck {
     }
 }
 
-fn log_verdict(kind: Kind, checked: usize, corrupt: &[u64]) {
+fn log_verdict(kind: Kind, checked: usize, corrupt: &[MemberId]) {
     match kind {
         Kind::Periodic => log::info!("number-of-peers-checked" = checked; "finished peer corruption check"),
         Kind::Compaction => {

@@ -11,6 +11,7 @@ use std::{
     collections::BTreeMap,
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
 };
+use units::MemberId;
 
 /// A peer is assumed to hash at least this many bytes of its database per millisecond, also on a slow and busy disk.
 const HASHED_BYTES_PER_MS_MIN: u64 = 10_000;
@@ -78,13 +79,13 @@ pub fn majority(hashes: &[u32], quorum: usize) -> Option<u32> {
 pub struct HashRequests {
     revision: i64,
     /// The peers that have not responded, by the token of their request.
-    pending: BTreeMap<u64, u64>,
+    pending: BTreeMap<u64, MemberId>,
 }
 
 impl HashRequests {
     /// Asks the members with these IDs and peer URLs.
     pub fn send<'a>(
-        peers: impl Iterator<Item = (u64, &'a [String])>,
+        peers: impl Iterator<Item = (MemberId, &'a [String])>,
         revision: i64,
         options: RequestOptions,
         cx: &Context<'_>,
@@ -95,7 +96,7 @@ impl HashRequests {
     }
 
     /// If the response belongs to one of these requests, returns the peer's ID and the hash, if it has sent one.
-    pub fn on_response(&mut self, token: u64, response: &Response) -> Option<(u64, Option<HashKv>)> {
+    pub fn on_response(&mut self, token: u64, response: &Response) -> Option<(MemberId, Option<HashKv>)> {
         let peer = self.pending.remove(&token)?;
         Some((peer, parse(response, self.revision)))
     }
@@ -112,7 +113,7 @@ pub struct HashPoll {
     pub compact_revision: i64,
     requests: HashRequests,
     /// The comparable hashes, by member ID.
-    pub hashes: BTreeMap<u64, u32>,
+    pub hashes: BTreeMap<MemberId, u32>,
     /// True if a peer has responded without a comparable hash.
     pub has_gaps: bool,
 }
@@ -120,7 +121,7 @@ pub struct HashPoll {
 impl HashPoll {
     /// Asks the members with these IDs and peer URLs.
     pub fn start<'a>(
-        peers: impl Iterator<Item = (u64, &'a [String])>,
+        peers: impl Iterator<Item = (MemberId, &'a [String])>,
         revision: i64,
         compact_revision: i64,
         options: RequestOptions,
@@ -158,7 +159,7 @@ impl HashPoll {
     /// Changes the hash of a peer that had applied the same entries as `reference`, but with another result. The hashes
     /// alone do not show that: they cover only keys, only up to the lower revision, and are not comparable at all if
     /// the compact revisions differ. `hash` is that of `reference`.
-    pub fn mix_in(&mut self, statuses: &BTreeMap<u64, Status>, reference: &Status, hash: u32) {
+    pub fn mix_in(&mut self, statuses: &BTreeMap<MemberId, Status>, reference: &Status, hash: u32) {
         for (id, peer) in
             statuses.iter().filter(|(_, peer)| peer.index == reference.index && !peer.is_repairing)
         {

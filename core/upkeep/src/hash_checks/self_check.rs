@@ -20,6 +20,7 @@ use messages::process::Status;
 use mvcc::{HashJob, HashKv};
 use seeded::Rng;
 use std::collections::{BTreeMap, BTreeSet};
+use units::{MemberId, Time};
 
 /// Identifies the reader job that computes this member's hash.
 pub const TAG: u64 = crate::TOKENS[0];
@@ -39,13 +40,13 @@ struct Round {
     /// This member's status at the start of the round.
     own: Status,
     /// The peers whose status is awaited, by the token of the request.
-    pending: BTreeMap<u64, u64>,
+    pending: BTreeMap<u64, MemberId>,
     /// The members' statuses by ID, this member's included. Go etcd and earlier builds have none.
-    statuses: BTreeMap<u64, Status>,
+    statuses: BTreeMap<MemberId, Status>,
     /// The round says nothing about a database that has arrived since.
     snapshots_installed: u64,
     poll: Option<HashPoll>,
-    hashing_since_ms: u64,
+    hashing_since_ms: Time,
     own_hash: Option<u32>,
 }
 
@@ -60,10 +61,18 @@ impl Round {
 
         let statuses = [(own.member_id, own.clone())].into();
         let snapshots_installed = cx.member.snapshots_installed();
-        Round { own, pending, statuses, snapshots_installed, poll: None, hashing_since_ms: 0, own_hash: None }
+        Round {
+            own,
+            pending,
+            statuses,
+            snapshots_installed,
+            poll: None,
+            hashing_since_ms: Time::ZERO,
+            own_hash: None,
+        }
     }
 
-    fn on_status(&mut self, peer: u64, response: &Response) {
+    fn on_status(&mut self, peer: MemberId, response: &Response) {
         let is_peer = |status: &Status| (status.cluster_id, status.member_id) == (self.own.cluster_id, peer);
         self.statuses.extend(status::parse(response).filter(is_peer).map(|status| (peer, status)));
     }
@@ -117,15 +126,15 @@ impl Round {
 pub struct SelfCheck {
     interval_ms: u64,
     /// `None` until the first tick.
-    next_round_ms: Option<u64>,
+    next_round_ms: Option<Time>,
     round: Option<Round>,
     retries: u32,
     /// The time that this member's own hashes have taken since the last long pause, without their rests.
     busy_ms: u64,
     /// The peers whose last comparable hash differed from this member's.
-    suspects: BTreeSet<u64>,
+    suspects: BTreeSet<MemberId>,
     /// The suspects whose hash before that differed too.
-    differing: BTreeSet<u64>,
+    differing: BTreeSet<MemberId>,
     /// True if a majority agreed on another hash than this member's in the last round.
     was_minority: bool,
     is_outvoted: bool,
@@ -138,7 +147,7 @@ impl SelfCheck {
     pub fn new(interval_ms: u64, is_outvoted: bool) -> SelfCheck {
         SelfCheck {
             interval_ms,
-            next_round_ms: is_outvoted.then_some(0),
+            next_round_ms: is_outvoted.then_some(Time::ZERO),
             round: None,
             retries: 0,
             busy_ms: 0,
@@ -162,7 +171,7 @@ impl SelfCheck {
     }
 
     /// Makes the next round begin at this time, unless it is due earlier.
-    pub fn compare_by(&mut self, at_ms: u64) {
+    pub fn compare_by(&mut self, at_ms: Time) {
         self.next_round_ms = Some(self.next_round_ms.map_or(at_ms, |planned_ms| planned_ms.min(at_ms)));
     }
 

@@ -25,6 +25,7 @@ use indirect::IndirectCheck;
 use member::Member;
 use messages::process::Status;
 use notation::hex;
+use units::{MemberId, Time};
 
 /// Election timeouts between two checks that raise no suspicion. Each check opens a connection.
 const PAUSE_TIMEOUTS: u64 = 10;
@@ -75,7 +76,7 @@ pub struct CloneCheck {
     /// The registered URLs according to the peers, for a member under repair whose state does not list it.
     reported_urls: Option<Vec<String>>,
     in_flight: Option<(u64, Question)>,
-    next_check_ms: u64,
+    next_check_ms: Time,
     /// True if this process has served a member list since the check asked for one.
     has_served_members: bool,
     /// Checks in a row that have not found this process, while it advertises other URLs.
@@ -263,7 +264,7 @@ impl CloneCheck {
     }
 }
 
-fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: u64) {
+fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: MemberId) {
     let advertised = process.peer_urls.join(",");
     // The default of --initial-advertise-peer-urls is no address for peers.
     let urls = if advertised == "http://localhost:2380" { "NEW_URL" } else { &advertised };

@@ -8,22 +8,23 @@
 use crate::{Context, Outputs, Response, members, status};
 use member::{Fault, Member};
 use std::collections::{BTreeMap, BTreeSet};
+use units::{MemberId, Time};
 
 #[derive(Debug, Default)]
 pub struct PriorRunCheck {
     /// The peers by the token of their request.
-    pending: BTreeMap<u64, u64>,
-    next_ask_ms: u64,
+    pending: BTreeMap<u64, MemberId>,
+    next_ask_ms: Time,
     /// The peers in whose cluster this member has never run.
-    unused_at: BTreeSet<u64>,
+    unused_at: BTreeSet<MemberId>,
     /// The peers in whose cluster it has run before the restore.
-    used_at: BTreeSet<u64>,
+    used_at: BTreeSet<MemberId>,
 }
 
 impl PriorRunCheck {
     /// True if raft may get the messages of this peer.
     /// A member that was added after the restore is known only through the other peers.
-    pub fn accepts_from(&self, id: u64, member: &Member) -> bool {
+    pub fn accepts_from(&self, id: MemberId, member: &Member) -> bool {
         self.unused_at.contains(&id)
             || !self.unused_at.is_empty() && member.state().members().get(id).is_none()
     }

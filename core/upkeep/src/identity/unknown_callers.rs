@@ -15,6 +15,7 @@ use crate::{
 use member::Member;
 use notation::hex;
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// Maximum number of callers that are remembered. Anyone who reaches the peer port can invent one.
 const CALLERS_MAX: usize = 16;
@@ -30,29 +31,29 @@ const LINEARIZABLE_PATH: &str = "/downgrade/enabled";
 struct Caller {
     /// The peer URLs that the caller claims to have.
     urls: Vec<String>,
-    first_ms: u64,
-    last_ms: u64,
-    probed_ms: Option<u64>,
+    first_ms: Time,
+    last_ms: Time,
+    probed_ms: Option<Time>,
 }
 
 /// The request in flight.
 #[derive(Clone, Copy, Debug)]
 struct Probe {
     token: u64,
-    caller: u64,
+    caller: MemberId,
     /// True once the caller's member list has shown this member.
     is_listed: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct UnknownCallers {
-    callers: BTreeMap<u64, Caller>,
+    callers: BTreeMap<MemberId, Caller>,
     probe: Option<Probe>,
     reported: usize,
-    next_report_ms: u64,
+    next_report_ms: Time,
     is_stray: bool,
     /// A former stray serves only from this time on, so that the callers can prove it again first.
-    waits_until_ms: Option<u64>,
+    waits_until_ms: Option<Time>,
 }
 
 /// True if the member has founded its cluster alone, and has never had another voter. A restore forgets former members.
@@ -67,7 +68,7 @@ fn may_be_stray(process: &Process, member: &Member) -> bool {
 }
 
 impl UnknownCallers {
-    pub fn new(process: &Process, member: &Member, now_ms: u64) -> UnknownCallers {
+    pub fn new(process: &Process, member: &Member, now_ms: Time) -> UnknownCallers {
         let until_ms = now_ms + GRACE_TIMEOUTS * member.settings().election_ms;
         UnknownCallers { waits_until_ms: process.was_stray.then_some(until_ms), ..UnknownCallers::default() }
     }
@@ -85,7 +86,7 @@ impl UnknownCallers {
         self.reported
     }
 
-    pub fn on_call(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
+    pub fn on_call(&mut self, id: MemberId, urls: Vec<String>, now_ms: Time) {
         if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&id) {
             let new = Caller { urls, first_ms: now_ms, last_ms: now_ms, probed_ms: None };
             self.callers.entry(id).or_insert(new).last_ms = now_ms;

@@ -28,6 +28,7 @@ use call::peer;
 use messages::log::EntryId;
 use proto::raftpb::{Message, MessageType};
 use std::collections::{BTreeMap, BTreeSet};
+use units::{Index, MemberId, Term, Time};
 
 /// A leader without a quorum steps down within this many election timeouts.
 const QUORUM_CHECK_TIMEOUTS: u64 = 2;
@@ -44,16 +45,16 @@ struct SilentVoters(Vec<String>);
 /// The heartbeats of the highest term so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Heartbeats {
-    leader: u64,
-    term: u64,
-    first_ms: u64,
-    last_ms: u64,
+    leader: MemberId,
+    term: Term,
+    first_ms: Time,
+    last_ms: Time,
 }
 
 /// The result of either proof. See [`Admission`] for the fields.
 struct Proof {
-    term: u64,
-    barrier: Option<u64>,
+    term: Term,
+    barrier: Option<Index>,
     members: Vec<peer::Member>,
 }
 
@@ -62,29 +63,31 @@ pub(super) struct Wait {
     barrier: Option<EntryId>,
     heartbeats: Heartbeats,
     /// The term that each member has reported since `poll_from_ms`.
-    terms: BTreeMap<u64, u64>,
-    poll_from_ms: u64,
+    terms: BTreeMap<MemberId, Term>,
+    poll_from_ms: Time,
     /// The members that have reported term 0.
-    emptied: BTreeSet<u64>,
+    emptied: BTreeSet<MemberId>,
     /// 0 until the poll has sent a probe.
-    next_probe_ms: u64,
+    next_probe_ms: Time,
 }
 
 impl Wait {
-    pub fn observe(&mut self, message: &Message, now_ms: u64) {
-        let leader = message.from();
-        let term = message.term();
+    pub fn observe(&mut self, message: &Message, now_ms: Time) {
+        let leader = message.sender();
+        let term = message.raft_term();
         match message.r#type() {
             MessageType::MsgHeartbeat if term > self.heartbeats.term => {
                 self.heartbeats = Heartbeats { leader, term, first_ms: now_ms, last_ms: now_ms };
             }
             MessageType::MsgHeartbeat if term == self.heartbeats.term => self.heartbeats.last_ms = now_ms,
-            MessageType::MsgPreVoteResp if self.next_probe_ms > 0 => self.note_term(message.from(), term),
+            MessageType::MsgPreVoteResp if self.next_probe_ms > Time::ZERO => {
+                self.note_term(message.sender(), term)
+            }
             _ => {}
         }
     }
 
-    fn note_term(&mut self, id: u64, term: u64) {
+    fn note_term(&mut self, id: MemberId, term: Term) {
         let known = self.terms.entry(id).or_default();
         *known = term.max(*known);
     }
@@ -92,9 +95,9 @@ impl Wait {
     /// Takes the terms from the contacts' answers, and starts the poll again for each member that has forgotten its own.
     fn note_answers(&mut self, contacts: &Contacts, cx: &Context<'_>) {
         for answer in contacts.answers() {
-            if answer.term == 0 && self.emptied.insert(answer.member_id) {
+            if answer.term == Term::ZERO && self.emptied.insert(answer.member_id) {
                 self.terms.clear();
-                self.next_probe_ms = 0;
+                self.next_probe_ms = Time::ZERO;
                 // A response does not name its probe, so those in flight get time to arrive and be ignored.
                 self.poll_from_ms = cx.now_ms + cx.member.settings().election_ms;
                 self.heartbeats = Heartbeats { first_ms: cx.now_ms, last_ms: cx.now_ms, ..self.heartbeats };
@@ -196,7 +199,7 @@ impl Wait {
 }
 
 /// A request for a pre-vote in the first term. Every member refuses it, names its own term, and changes nothing.
-fn term_probe(from: u64, to: u64) -> Message {
+fn term_probe(from: MemberId, to: MemberId) -> Message {
     let r#type = Some(MessageType::MsgPreVote as i32);
-    Message { r#type, from: Some(from), to: Some(to), term: Some(1), ..Message::default() }
+    Message { r#type, from: Some(from.0), to: Some(to.0), term: Some(1), ..Message::default() }
 }

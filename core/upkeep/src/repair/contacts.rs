@@ -3,6 +3,7 @@
 use super::protocol::{Answer, PATH, Query, Step, Wish};
 use crate::{Context, Event, Outputs, Response, status};
 use call::peer;
+use units::{MemberId, Time};
 
 const POLLS_PER_TIMEOUT: u64 = 4;
 /// Maximum number of contacts. It only bounds what the member lists of others can add.
@@ -34,14 +35,14 @@ pub(super) struct Contact {
     pub member: peer::Member,
     pub reply: Reply,
     /// The time of the request that `reply` answers.
-    pub reply_asked_ms: u64,
+    pub reply_asked_ms: Time,
     /// The wish to send with the next query.
     pub wish: Option<Wish>,
     /// The successor to name in the next query.
-    pub successor: Option<u64>,
+    pub successor: Option<MemberId>,
     in_flight: Option<u64>,
-    asked_ms: u64,
-    next_ms: u64,
+    asked_ms: Time,
+    next_ms: Time,
 }
 
 impl Contact {
@@ -85,11 +86,11 @@ pub(super) fn of_member(member: &state::member::Member) -> peer::Member {
 }
 
 impl Contacts {
-    pub fn get(&self, id: u64) -> Option<&Contact> {
+    pub fn get(&self, id: MemberId) -> Option<&Contact> {
         self.0.iter().find(|contact| contact.member.id == id)
     }
 
-    pub fn get_mut(&mut self, id: u64) -> Option<&mut Contact> {
+    pub fn get_mut(&mut self, id: MemberId) -> Option<&mut Contact> {
         self.0.iter_mut().find(|contact| contact.member.id == id)
     }
 
@@ -103,36 +104,36 @@ impl Contacts {
     }
 
     /// The peer URLs of the member `own`, as a contact lists them.
-    pub fn listed_urls(&self, own: u64) -> Option<&[String]> {
+    pub fn listed_urls(&self, own: MemberId) -> Option<&[String]> {
         let mut listed = self.member_lists().flatten();
         listed.find(|member| member.id == own).map(|member| &member.peer_urls[..])
     }
 
     /// Like [`Contacts::learn`], for a list that may be older than what is known.
-    pub fn learn_new(&mut self, mut members: Vec<peer::Member>, own: u64, out: &mut Outputs) {
+    pub fn learn_new(&mut self, mut members: Vec<peer::Member>, own: MemberId, out: &mut Outputs) {
         members.retain(|member| self.get(member.id).is_none());
         self.learn(members, own, out);
     }
 
     /// Adds or updates contacts, and introduces new ones to the transport.
-    pub fn learn(&mut self, members: Vec<peer::Member>, own: u64, out: &mut Outputs) {
+    pub fn learn(&mut self, members: Vec<peer::Member>, own: MemberId, out: &mut Outputs) {
         let mut introduced = Vec::new();
         for member in members {
             // ID 0 stands for a peer of which only the URLs are known. It gives way to a member with one of those
             // URLs.
             let shares_url =
                 |known: &peer::Member| known.peer_urls.iter().any(|url| member.peer_urls.contains(url));
-            if member.id == 0 && self.0.iter().any(|contact| shares_url(&contact.member)) {
+            if member.id == MemberId::NONE && self.0.iter().any(|contact| shares_url(&contact.member)) {
                 continue;
             }
-            self.0.retain(|contact| contact.member.id != 0 || !shares_url(&contact.member));
+            self.0.retain(|contact| contact.member.id != MemberId::NONE || !shares_url(&contact.member));
 
             let has_room = self.0.len() < CONTACTS_MAX;
-            let known = if member.id == 0 { None } else { self.get_mut(member.id) };
+            let known = if member.id == MemberId::NONE { None } else { self.get_mut(member.id) };
             match known {
                 Some(contact) => contact.member = member,
                 None if member.id != own && has_room => {
-                    if member.id != 0 {
+                    if member.id != MemberId::NONE {
                         introduced.push(member.clone());
                     }
                     self.0.push(Contact { member, ..Contact::default() });
@@ -188,7 +189,7 @@ impl Contacts {
             Ok(received) if received.status == 404 => Some(Reply::Legacy(Vec::new())),
             // A successor may have taken over the address of a removed member.
             _ => status::parse(response)
-                .filter(|answer: &Answer| [0, answer.member_id].contains(&contact.member.id))
+                .filter(|answer: &Answer| [MemberId::NONE, answer.member_id].contains(&contact.member.id))
                 .map(|answer| Reply::Answer(Box::new(answer))),
         };
 

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::Context;
 use call::peer;
+use units::{MemberId, Time};
 
 /// The pause before the next request doubles with each one that brings no database, up to this many election timeouts.
 const PAUSE_TIMEOUTS_MAX: u64 = 16;
@@ -19,12 +20,12 @@ const LEGACY_TIMEOUTS: u64 = 3;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fetch {
     /// The member that was asked last.
-    source: u64,
+    source: MemberId,
     requests: u32,
-    next_request_ms: u64,
+    next_request_ms: Time,
     transfers: usize,
     /// Since when a majority without this member answers, and none of it can offer a database.
-    only_legacy_since_ms: Option<u64>,
+    only_legacy_since_ms: Option<Time>,
 }
 
 impl Fetch {
@@ -86,7 +87,7 @@ impl Fetch {
         let is_intact =
             |contact: &Contact| contact.is_legacy() || contact.answer().is_some_and(|a| a.step.is_none());
         let voters = cx.member.state().members().voters().map(|voter| voter.id);
-        let intact: Vec<u64> = voters.filter(|id| contacts.get(*id).is_some_and(is_intact)).collect();
+        let intact: Vec<MemberId> = voters.filter(|id| contacts.get(*id).is_some_and(is_intact)).collect();
         if let Some(successor) = intact.get(self.transfers % intact.len().max(1)) {
             self.transfers += 1;
             cx.member.transfer_leader(*successor);
@@ -99,7 +100,7 @@ impl Fetch {
         let has_legacy_majority = |members: &[peer::Member]| {
             let voters = || members.iter().filter(|member| !member.is_learner);
             let legacy = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_legacy));
-            legacy.count() > voters().count() / 2
+            legacy.count() >= units::quorum(voters().count())
         };
 
         // The list in the scratch database may be old or empty, because the member applies nothing while it hears a leader.

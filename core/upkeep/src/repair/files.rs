@@ -9,10 +9,15 @@ use call::peer;
 use disk::{Disk, small_file};
 use member::{
     Cause, Fault, Part,
-    restart::{Layout, checks_note, damaged, outvoted_note},
+    restart::{
+        Layout, checks_note,
+        damaged::{self, Ids},
+        outvoted_note,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
+use units::{Index, MemberId, Term};
 
 /// Repairs count towards their limit for this long.
 const HISTORY_MS: u64 = 3_600_000;
@@ -37,23 +42,27 @@ impl fmt::Display for Damage {
 /// The facts with which a member begins a new log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub cluster_id: u64,
     /// The member must acknowledge nothing from an earlier term.
-    pub term: u64,
+    pub term: Term,
     /// The index of the entry of that term that the leader has committed without the member, if it has appended one.
     #[serde(default)]
-    pub barrier: Option<u64>,
+    pub barrier: Option<Index>,
     pub members: Vec<peer::Member>,
 }
 
 impl Admission {
+    pub(super) fn ids(&self) -> Ids {
+        Ids { member_id: self.member_id, cluster_id: self.cluster_id }
+    }
+
     /// The reason why this does not justify giving up a log with these IDs of its member and cluster, if there is one.
-    pub(super) fn flaw(&self, ids: Option<(u64, u64)>) -> Option<&'static str> {
+    pub(super) fn flaw(&self, ids: Option<Ids>) -> Option<&'static str> {
         let is_own = |member: &peer::Member| member.id == self.member_id;
-        if ids.is_some_and(|ids| ids != (self.member_id, self.cluster_id)) {
+        if ids.is_some_and(|ids| ids != self.ids()) {
             Some("they belong to another member or cluster")
-        } else if self.term == 0 || !self.members.iter().any(is_own) {
+        } else if self.term == Term::ZERO || !self.members.iter().any(is_own) {
             Some("no leader has admitted this member")
         } else if self.members.iter().all(|member| member.is_learner || is_own(member)) {
             Some("no other voter has a copy")

@@ -4,6 +4,7 @@ use call::peer;
 use messages::process::Status;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use units::{Index, MemberId, Term};
 
 pub const PATH: &str = "/quorate/repair";
 
@@ -55,22 +56,22 @@ pub enum Wish {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Query {
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub step: Step,
     pub wish: Option<Wish>,
     /// The receiver, if it leads, should hand over to this voter, because the other members contradict its data.
     #[serde(default)]
-    pub successor: Option<u64>,
+    pub successor: Option<MemberId>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Answer {
-    pub member_id: u64,
-    pub term: u64,
-    pub leader: u64,
-    pub commit: u64,
-    pub applied: u64,
+    pub member_id: MemberId,
+    pub term: Term,
+    pub leader: MemberId,
+    pub commit: Index,
+    pub applied: Index,
     pub members: Vec<peer::Member>,
     pub is_sender_removed: bool,
     /// Set if the answering member is being repaired itself.
@@ -80,7 +81,7 @@ pub struct Answer {
     /// True while a snapshot is on its way to the sender.
     pub is_sending: bool,
     /// The index of the empty entry that the leader has appended for this query.
-    pub barrier: Option<u64>,
+    pub barrier: Option<Index>,
     /// `None` in the answer of an earlier build.
     pub status: Option<Status>,
 }

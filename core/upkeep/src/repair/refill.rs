@@ -14,6 +14,7 @@ use crate::Context;
 use member::{Member, raft::LostEntries};
 use messages::log::EntryId;
 use proto::raftpb::{Message, MessageType};
+use units::Index;
 
 #[derive(Clone, Debug)]
 pub(super) struct Refill {
@@ -27,19 +28,19 @@ impl Refill {
     pub fn new(admission: &Admission) -> Refill {
         let floor = match admission.barrier {
             Some(index) => EntryId { term: admission.term, index },
-            None => EntryId { term: admission.term + 1, index: 0 },
+            None => EntryId { term: admission.term + 1, index: Index::ZERO },
         };
         Refill { floor, lost: None }
     }
 
     pub fn limit_votes(&self, member: &mut Member) {
-        member.node_mut().set_vote_floor((self.floor.term, self.floor.index));
+        member.node_mut().set_vote_floor(self.floor);
         member.node_mut().set_abstaining(false);
     }
 
     /// The member may have acknowledged any entry of that leader, also one after the barrier.
     pub fn on_lost_entries(&mut self, lost: LostEntries, member: &mut Member) {
-        self.floor = self.floor.max(EntryId { term: lost.term + 1, index: 0 });
+        self.floor = self.floor.max(EntryId { term: lost.term + 1, index: Index::ZERO });
         self.lost = Some(lost);
         self.limit_votes(member);
     }
@@ -53,14 +54,14 @@ impl Refill {
     pub fn passes(&mut self, message: &Message, member: &Member) -> bool {
         let Some(lost) = self.lost else { return true };
         match message.r#type() {
-            MessageType::MsgHeartbeat if message.term() >= lost.term => {
-                if message.commit() <= member.consensus().node().last_index() {
+            MessageType::MsgHeartbeat if message.raft_term() >= lost.term => {
+                if message.commit_index() <= member.consensus().node().last_index() {
                     self.lost = None;
                 }
                 true
             }
             // This leader would repeat a rejected append at once, without end.
-            MessageType::MsgApp => message.term() != lost.term,
+            MessageType::MsgApp => message.raft_term() != lost.term,
             _ => true,
         }
     }

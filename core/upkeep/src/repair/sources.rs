@@ -11,6 +11,7 @@ use crate::{
 };
 use messages::process::Status;
 use std::collections::{BTreeMap, BTreeSet};
+use units::{MemberId, Time};
 
 /// The fewest sources among which two can outvote another.
 const SOURCES_MIN: usize = 3;
@@ -22,7 +23,7 @@ const PAUSE_TIMEOUTS: u64 = 30;
 #[derive(Debug)]
 struct Comparison {
     poll: HashPoll,
-    statuses: BTreeMap<u64, Status>,
+    statuses: BTreeMap<MemberId, Status>,
     /// The source whose revisions were asked for.
     reference: Status,
     asked: usize,
@@ -31,20 +32,20 @@ struct Comparison {
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     /// The sources that have been up so far.
-    seen: BTreeSet<u64>,
+    seen: BTreeSet<MemberId>,
     /// Until this time, the contacts that are no source yet may become one. `None` before the first tick.
-    gathers_until_ms: Option<u64>,
+    gathers_until_ms: Option<Time>,
     comparison: Option<Comparison>,
     attempts: usize,
-    next_ms: u64,
+    next_ms: Time,
     is_decided: bool,
-    confirmed: BTreeSet<u64>,
-    contradicted: BTreeSet<u64>,
+    confirmed: BTreeSet<MemberId>,
+    contradicted: BTreeSet<MemberId>,
 }
 
 impl Sources {
     /// True if the member may take data from this one now.
-    pub fn allows(&self, id: u64) -> bool {
+    pub fn allows(&self, id: MemberId) -> bool {
         self.is_decided && !self.contradicted.contains(&id)
     }
 
@@ -52,7 +53,7 @@ impl Sources {
         self.comparison.is_some() && !self.is_decided
     }
 
-    pub fn is_confirmed(&self, id: u64) -> bool {
+    pub fn is_confirmed(&self, id: MemberId) -> bool {
         self.confirmed.contains(&id)
     }
 
@@ -76,14 +77,17 @@ impl Sources {
         }
 
         // A source that is up for the first time may change the result, so the comparison starts again.
-        let up: Vec<&Contact> =
-            contacts.0.iter().filter(|contact| contact.member.id != 0 && contact.is_intact()).collect();
+        let up: Vec<&Contact> = contacts
+            .0
+            .iter()
+            .filter(|contact| contact.member.id != MemberId::NONE && contact.is_intact())
+            .collect();
         let seen = self.seen.len();
         self.seen.extend(up.iter().map(|source| source.member.id));
         if self.seen.len() > seen || self.gathers_until_ms.is_none() {
             self.is_decided = false;
             self.attempts = 0;
-            self.next_ms = 0;
+            self.next_ms = Time::ZERO;
             self.gathers_until_ms = Some(cx.now_ms + election_ms);
         }
 
@@ -101,7 +105,7 @@ impl Sources {
     /// Returns `None` if too few sources are up, or if none tells its revision, as Go etcd does not.
     fn compare(&self, up: &[&Contact], cx: &Context<'_>, out: &mut Outputs) -> Option<Comparison> {
         let status = |source: &&Contact| Some((source.member.id, source.answer()?.status.clone()?));
-        let statuses: BTreeMap<u64, Status> = up.iter().filter_map(status).collect();
+        let statuses: BTreeMap<MemberId, Status> = up.iter().filter_map(status).collect();
         let mut by_revision: Vec<&Status> = statuses.values().collect();
         if up.len() < SOURCES_MIN || by_revision.is_empty() {
             return None;
@@ -156,7 +160,7 @@ impl Sources {
 
     /// If the leader is contradicted, asks it to hand over, and returns the reason for waiting. The leader alone can
     /// bring a log up to date, and may send its database for that.
-    pub fn replace_leader(&self, leader: u64, contacts: &mut Contacts) -> Option<String> {
+    pub fn replace_leader(&self, leader: MemberId, contacts: &mut Contacts) -> Option<String> {
         if !self.contradicted.contains(&leader) {
             return None;
         }

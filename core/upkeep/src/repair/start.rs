@@ -11,7 +11,11 @@ use super::{
 use call::peer;
 use member::{
     Fault, Part,
-    restart::{self, Bootstrap, Opened, checks_note, damaged, outvoted_note},
+    restart::{
+        self, Bootstrap, Opened, checks_note,
+        damaged::{self, Ids},
+        outvoted_note,
+    },
 };
 use proto::raftpb::HardState;
 use wal::Wal;
@@ -94,7 +98,7 @@ pub fn open(
     files: &Files,
     options: &StartOptions,
     beginning: impl FnMut() -> Result<Bootstrap, restart::Error>,
-    identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
+    identify: impl FnOnce(&[String]) -> Result<Ids, Obstacle>,
 ) -> Result<(Opened, Findings), StartError> {
     let (opened, repair) = open_or_plan(files, options, beginning, identify)?;
 
@@ -124,7 +128,7 @@ fn open_or_plan(
     files: &Files,
     options: &StartOptions,
     mut beginning: impl FnMut() -> Result<Bootstrap, restart::Error>,
-    identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
+    identify: impl FnOnce(&[String]) -> Result<Ids, Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let disk = &files.disk;
     let layout = &files.layout;
@@ -205,7 +209,7 @@ fn begin(
     options: &StartOptions,
     mut damage: Damage,
     admission: Option<Admission>,
-    identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
+    identify: impl FnOnce(&[String]) -> Result<Ids, Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let disk = &files.disk;
     let layout = &files.layout;
@@ -294,7 +298,7 @@ fn record_log_damage(files: &Files, damage: &Damage) -> Result<(), Fault> {
 /// The membership, as far as the damaged files, an earlier admission and the flags tell it.
 struct KnownMembers {
     /// The IDs of this member and of its cluster.
-    ids: Option<(u64, u64)>,
+    ids: Option<Ids>,
     contacts: Vec<peer::Member>,
     /// True if the stored members show that no other voter exists.
     is_alone: bool,
@@ -302,12 +306,12 @@ struct KnownMembers {
 
 fn known_members(files: &Files, options: &StartOptions, admission: Option<Admission>) -> KnownMembers {
     let salvage = damaged::salvage(&*files.disk, &files.layout);
-    let ids = salvage.ids.or(admission.as_ref().map(|admission| (admission.member_id, admission.cluster_id)));
+    let ids = salvage.ids.or(admission.as_ref().map(Admission::ids));
     let mut members: Vec<peer::Member> = salvage.members.iter().map(of_member).collect();
     members.extend(admission.into_iter().flat_map(|admission| admission.members));
 
     let is_alone = match ids {
-        Some((own, _)) => {
+        Some(Ids { member_id: own, .. }) => {
             !members.is_empty() && members.iter().all(|member| member.is_learner || member.id == own)
         }
         None => members.len() == 1,
@@ -377,9 +381,9 @@ fn open_for_refill(
     };
     let mut opened = restart::open(disk, layout, options.bolt.clone(), options.state.clone(), beginning)?;
 
-    if opened.log.hard_state.term() < term {
+    if opened.log.hard_state.raft_term() < term {
         // A vote for itself keeps the member from voting in this term, in which it may have voted before.
-        opened.log.hard_state = HardState::new(term, member_id, opened.log.hard_state.commit());
+        opened.log.hard_state = HardState::new(term, member_id, opened.log.hard_state.commit_index());
         opened.wal.append_state(&opened.log.hard_state);
         opened.wal.sync()?;
     }

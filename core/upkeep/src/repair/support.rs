@@ -10,6 +10,7 @@ use crate::Context;
 use call::{HttpRequest, HttpResponse, http};
 use messages::process::Status;
 use std::collections::BTreeMap;
+use units::{Index, MemberId, Time};
 
 /// Election timeouts after which a member's last step is forgotten. A damaged member reports several times in one.
 const REPORT_TIMEOUTS: u64 = 2;
@@ -17,19 +18,19 @@ const REPORT_TIMEOUTS: u64 = 2;
 #[derive(Clone, Copy, Debug)]
 struct Report {
     step: Step,
-    at_ms: u64,
+    at_ms: Time,
     /// The member's next wish is granted from this time on, so that requests cannot cause unbounded work.
-    next_wish_ms: u64,
+    next_wish_ms: Time,
 }
 
 #[derive(Debug, Default)]
 pub struct Support {
     /// Only current members are recorded.
-    reports: BTreeMap<u64, Report>,
+    reports: BTreeMap<MemberId, Report>,
 }
 
 impl Support {
-    pub fn steps(&self) -> impl Iterator<Item = (u64, Step)> {
+    pub fn steps(&self) -> impl Iterator<Item = (MemberId, Step)> {
         self.reports.iter().map(|(id, report)| (*id, report.step))
     }
 
@@ -74,7 +75,7 @@ impl Support {
     }
 
     /// Records the sender's step and grants its wish. Returns the index of the barrier, if one was appended.
-    fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<u64> {
+    fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<Index> {
         let Query { member_id: id, step, .. } = *query;
         let at_ms = cx.now_ms;
         if id == cx.member.settings().member_id {
@@ -86,7 +87,7 @@ impl Support {
         if before.is_none_or(|before| before.step != step) {
             log::warn!("member-id":% = notation::hex(id), name, step = step.label(); "a member repairs itself: {step}");
         }
-        let next_wish_ms = before.map_or(0, |before| before.next_wish_ms);
+        let next_wish_ms = before.map_or(Time::ZERO, |before| before.next_wish_ms);
         let report = self.reports.entry(id).or_insert(Report { step, at_ms, next_wish_ms });
         report.step = step;
         report.at_ms = at_ms;

@@ -12,6 +12,7 @@ use messages::process::Status;
 use proto::etcdserverpb::AlarmType;
 use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// The longest wait before the alarm of a non-member is disarmed. Tools that test alarms raise and list such alarms.
 const NON_MEMBER_MS: u64 = 10_000;
@@ -51,8 +52,8 @@ impl Obstacle {
 #[derive(Debug)]
 struct Alarm {
     /// When this member proposes to disarm the alarm. `None` while it has no reason or no right to.
-    disarm_ms: Option<u64>,
-    check_ms: u64,
+    disarm_ms: Option<Time>,
+    check_ms: Time,
     /// The token of the request that asks the alarm's member whether it disarms.
     question: Option<u64>,
 }
@@ -61,7 +62,7 @@ struct Alarm {
 pub(super) struct Alarms {
     disarm_after_ms: Option<u64>,
     /// The active NOSPACE alarms, by member ID.
-    active: BTreeMap<u64, Alarm>,
+    active: BTreeMap<MemberId, Alarm>,
 }
 
 impl Alarms {
@@ -71,9 +72,9 @@ impl Alarms {
 
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         let listed = cx.member.state().alarms().list(AlarmType::Nospace as i32);
-        self.active.retain(|id, _| listed.iter().any(|alarm| alarm.member_id == *id));
+        self.active.retain(|id, _| listed.iter().any(|alarm| MemberId(alarm.member_id) == *id));
 
-        for id in listed.iter().map(|alarm| alarm.member_id) {
+        for id in listed.iter().map(|alarm| MemberId(alarm.member_id)) {
             let new = Alarm { disarm_ms: None, check_ms: cx.now_ms + FIRST_CHECK_MS, question: None };
             let alarm = self.active.entry(id).or_insert(new);
             if let Some(after_ms) = self.disarm_after_ms {
@@ -101,7 +102,7 @@ impl Alarms {
 }
 
 impl Alarm {
-    fn disarm_if_due(&mut self, id: u64, after_ms: u64, cx: &mut Context<'_>, out: &mut Outputs) {
+    fn disarm_if_due(&mut self, id: MemberId, after_ms: u64, cx: &mut Context<'_>, out: &mut Outputs) {
         let settings = cx.member.settings();
         let state = cx.member.state();
         let is_member = state.members().get(id).is_some();
@@ -113,7 +114,7 @@ impl Alarm {
 
         self.disarm_ms = may_disarm.then(|| self.disarm_ms.unwrap_or(cx.now_ms + wait_ms));
         if self.disarm_ms.is_some_and(|due_ms| cx.now_ms >= due_ms)
-            && cx.member.consensus().status().leader != 0
+            && cx.member.consensus().status().leader != MemberId::NONE
         {
             // The proposal may be lost.
             self.disarm_ms = Some(cx.now_ms + settings.request_timeout_ms);
@@ -122,7 +123,7 @@ impl Alarm {
         }
     }
 
-    fn check(&mut self, id: u64, disarms: bool, cx: &Context<'_>, out: &mut Outputs) {
+    fn check(&mut self, id: MemberId, disarms: bool, cx: &Context<'_>, out: &mut Outputs) {
         self.check_ms = cx.now_ms + CHECK_INTERVAL_MS;
         let settings = cx.member.settings();
 

@@ -7,6 +7,7 @@ use super::{SpaceNotice, notify};
 use crate::{Event, Outputs};
 use disk::{Disk, Space};
 use member::restart::Layout;
+use units::Time;
 
 /// The time between two measurements.
 const INTERVAL_MS: u64 = 1000;
@@ -56,11 +57,11 @@ pub struct Disks {
     /// The lowest threshold that was logged for each volume.
     reported: [Option<u64>; 2],
     is_measuring: bool,
-    due_ms: u64,
+    due_ms: Time,
 }
 
 impl Disks {
-    pub(super) fn tick(&mut self, now_ms: u64, out: &mut Outputs) {
+    pub(super) fn tick(&mut self, now_ms: Time, out: &mut Outputs) {
         if !self.is_measuring && now_ms >= self.due_ms {
             self.is_measuring = true;
             self.due_ms = now_ms + INTERVAL_MS;

@@ -9,6 +9,7 @@ use super::{SpaceNotice, WARNING_PERCENT, has_alarm, notify};
 use crate::{Context, Outputs};
 use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::VecDeque;
+use units::Time;
 
 /// Maximum number of samples. They are a second apart unless the retention is too long or too short for that.
 const SAMPLES_MAX: u64 = 10_000;
@@ -23,14 +24,14 @@ const ALARM_PAUSE_MS: u64 = 5000;
 /// The revision that was current at a time.
 #[derive(Debug)]
 struct Sample {
-    at_ms: u64,
+    at_ms: Time,
     revision: i64,
 }
 
 #[derive(Debug)]
 struct LastCompaction {
     /// When it was proposed, or last seen running.
-    at_ms: u64,
+    at_ms: Time,
     /// The fewest bytes that have been in use since.
     lowest_bytes: u64,
 }
@@ -87,7 +88,7 @@ impl Reclaim {
     }
 
     /// Notes the current revision. Returns the newest revision that was current a whole retention ago.
-    fn sample(&mut self, revision: i64, now_ms: u64) -> Option<i64> {
+    fn sample(&mut self, revision: i64, now_ms: Time) -> Option<i64> {
         let step_ms = (self.retention_ms / 10).min(1000).max(self.retention_ms / SAMPLES_MAX);
         if self.samples.back().is_none_or(|last| last.revision != revision && now_ms >= last.at_ms + step_ms)
         {

@@ -9,6 +9,7 @@ use member::{Member, reader::ReadJob};
 use mvcc::Census;
 use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::VecDeque;
+use units::Time;
 
 /// Bytes that a census reads per heartbeat interval.
 const SLICE_BYTES: u64 = 16 << 20;
@@ -49,7 +50,7 @@ enum Step {
 /// The bytes that were in use at a time.
 #[derive(Debug)]
 struct Sample {
-    at_ms: u64,
+    at_ms: Time,
     bytes: u64,
 }
 
@@ -62,7 +63,7 @@ pub(super) struct UsageMonitor {
     /// The percentage in the last log line.
     reported_percent: u64,
     /// Until this time, only a higher percentage is logged.
-    next_report_ms: u64,
+    next_report_ms: Time,
 }
 
 impl UsageMonitor {
@@ -114,7 +115,7 @@ impl UsageMonitor {
         }
     }
 
-    pub fn usage(&self, member: &Member, now_ms: u64) -> Usage {
+    pub fn usage(&self, member: &Member, now_ms: Time) -> Usage {
         let read_tx = member.state().read_tx();
         let quota = member.settings().quota_bytes;
         let size = read_tx.size();
@@ -128,7 +129,7 @@ impl UsageMonitor {
                 return Some(0);
             }
             let lowest = lowest.filter(|lowest| used > lowest.bytes)?;
-            let ms_per_byte = now_ms.saturating_sub(lowest.at_ms) as f64 / (used - lowest.bytes) as f64;
+            let ms_per_byte = now_ms.since(lowest.at_ms) as f64 / (used - lowest.bytes) as f64;
             Some((quota.saturating_sub(used) as f64 * ms_per_byte) as u64)
         });
 

@@ -17,8 +17,9 @@ use disk::{Disk, OpenMode};
 use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use std::{io, path::Path, sync::Arc};
+use units::Index;
 
-const FIRST: SegmentName = SegmentName { seq: 0, index: 0 };
+const FIRST: SegmentName = SegmentName { seq: 0, index: Index::ZERO };
 
 impl Wal {
     /// True if `dir` exists and holds at least one segment.
@@ -64,7 +65,7 @@ impl Wal {
             segment_bytes,
             metadata,
             state: raftpb::HardState::default(),
-            last_index: 0,
+            last_index: Index::ZERO,
             encoder,
             zeroing: Zeroing::new(&*first.file, offset)?,
             segments: vec![first],

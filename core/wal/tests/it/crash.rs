@@ -4,6 +4,7 @@ use super::*;
 use disk::sim::{Crash, Fault, FaultOn, SimDisk};
 use proptest::prelude::*;
 use proto::raftpb::HardState;
+use units::{Index, MemberId, Term};
 use wal::{Error, PENDING_MAX_BYTES, Wal};
 
 const SEGMENT: u64 = 8192;
@@ -81,7 +82,8 @@ fn play(disk: &SimDisk, steps: &[Step]) -> Run {
                 run.models.push(model);
             }
             Step::State => {
-                model.state = HardState::new(term as u64 + 1, 7, model.entries.len() as u64);
+                model.state =
+                    HardState::new(Term(term as u64 + 1), MemberId(7), Index(model.entries.len() as u64));
                 wal.append_state(&model.state);
                 run.models.push(model);
             }
@@ -320,7 +322,7 @@ fn a_batch_costs_one_write_and_one_sync() {
     for index in 1..=10 {
         wal.append_entry(&entry(1, index, vec![1; 300]));
     }
-    wal.append_state(&HardState::new(1, 7, 9));
+    wal.append_state(&HardState::new(Term(1), MemberId(7), Index(9)));
     wal.append_state(&HardState::default());
     let calls = disk.changes();
     wal.sync().unwrap();

@@ -3,6 +3,7 @@
 use super::*;
 use disk::sim::SimDisk;
 use std::{io, sync::Mutex};
+use units::{Index, MemberId, Term};
 use wal::{Error, Wal};
 
 const SEGMENT: u64 = 16384;
@@ -219,7 +220,7 @@ fn with_sync_points(disk: &SimDisk, dir: &Path) -> (Vec<u8>, usize) {
         last_write = used();
         wal.append_sync_point();
         wal.append_entry(&entry(2, index, vec![index as u8; 30 * index as usize]));
-        wal.append_state(&proto::raftpb::HardState::new(2, 7, index - 1));
+        wal.append_state(&proto::raftpb::HardState::new(Term(2), MemberId(7), Index(index - 1)));
         wal.sync().unwrap();
     }
     (read(disk, &dir.join(FIRST)), last_write)

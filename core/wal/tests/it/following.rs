@@ -3,6 +3,7 @@
 use super::{entry, metadata};
 use disk::{Disk, sim::SimDisk};
 use std::{path::Path, sync::Arc};
+use units::Index;
 use wal::{Followed, Follower, Record, Wal};
 
 const DIR: &str = "member/wal";
@@ -28,7 +29,7 @@ fn read(follower: &mut Follower, disk: &Arc<dyn Disk>, bytes_max: usize) -> (Fol
 }
 
 fn before(disk: &Arc<dyn Disk>, index: u64) -> Option<Follower> {
-    Follower::before(&**disk, Path::new(DIR), index).unwrap()
+    Follower::before(&**disk, Path::new(DIR), Index(index)).unwrap()
 }
 
 #[test]
@@ -57,7 +58,7 @@ fn a_purged_place_is_lost() {
     let mut follower = before(&disk, 1).unwrap();
     read(&mut follower, &disk, usize::MAX);
     append(&mut wal, 1..=40, 1);
-    wal.release_to(40).unwrap();
+    wal.release_to(Index(40)).unwrap();
     assert!(!wal::purge(&*disk, Path::new(DIR), "wal", 2).unwrap().is_empty());
     assert_eq!(read(&mut follower, &disk, usize::MAX), (Followed::Lost, vec![]));
     assert!(before(&disk, 1).is_none());

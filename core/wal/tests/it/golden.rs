@@ -2,6 +2,7 @@
 
 use super::*;
 use proto::raftpb::{self, ConfState, HardState, SnapshotMetadata};
+use units::{Index, MemberId, Term};
 use wal::{Wal, snap};
 
 /// Describes a golden log that a running Go etcd server wrote.
@@ -94,11 +95,12 @@ fn play(dir: &Path) {
         match word {
             "entry" => {
                 let kind = EntryType::try_from(n[0] as i32).unwrap();
-                wal.append_entry(&Entry::new(kind, n[1], n[2], Bytes::from(data(n[3], n[4]))));
+                wal.append_entry(&Entry::new(kind, Term(n[1]), Index(n[2]), Bytes::from(data(n[3], n[4]))));
             }
-            "state" => wal.append_state(&HardState::new(n[0], n[1], n[2])),
+            "state" => wal.append_state(&HardState::new(Term(n[0]), MemberId(n[1]), Index(n[2]))),
             "snapshot" => {
-                let conf_state = ConfState::simple(vec![n[2], n[2] + 1], vec![n[2] + 2]);
+                let conf_state =
+                    ConfState::simple(vec![MemberId(n[2]), MemberId(n[2] + 1)], vec![MemberId(n[2] + 2)]);
                 save_snap(dir, n[0], n[1], conf_state.clone());
                 let index = Some(n[0]);
                 let term = Some(n[1]);

@@ -20,6 +20,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use units::{Index, Term};
 
 fn real() -> Arc<dyn Disk> {
     Arc::new(RealDisk)
@@ -59,7 +60,7 @@ fn metadata() -> etcdserverpb::Metadata {
 }
 
 fn entry(term: u64, index: u64, data: Vec<u8>) -> Entry {
-    Entry::new(EntryType::EntryNormal, term, index, Bytes::from(data))
+    Entry::new(EntryType::EntryNormal, Term(term), Index(index), Bytes::from(data))
 }
 
 fn snapshot(index: u64, term: u64) -> walpb::Snapshot {

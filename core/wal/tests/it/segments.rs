@@ -3,6 +3,7 @@
 use super::*;
 use disk::LockKind;
 use proto::raftpb::HardState;
+use units::{Index, MemberId, Term};
 use wal::{Error, Wal, purge};
 
 const SEGMENT: u64 = 8192;
@@ -105,12 +106,12 @@ fn released_segments_are_purged_oldest_first() {
     assert_eq!(purge(&RealDisk, &dir, "wal", 2).unwrap(), [""; 0], "all are locked");
     // Segments begin at entries 0, 6, 11, 16 and 21. The last one that begins below 11 stays locked, so only the first
     // segment can be purged.
-    wal.release_to(11).unwrap();
+    wal.release_to(Index(11)).unwrap();
     assert_eq!(purge(&RealDisk, &dir, "wal", 1).unwrap(), [name(0, 0)]);
-    wal.release_to(17).unwrap();
+    wal.release_to(Index(17)).unwrap();
     assert_eq!(purge(&RealDisk, &dir, "wal", 3).unwrap(), [name(1, 6)], "no more than asked");
     assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), [name(2, 11)]);
-    wal.release_to(u64::MAX).unwrap();
+    wal.release_to(Index::MAX).unwrap();
     assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), [name(3, 16)], "the last is being written");
     wal.append_entry(&entry(1, 21, vec![]));
     wal.append_snapshot(&snapshot(21, 1));
@@ -181,13 +182,13 @@ fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
     let temporary = scratch();
     let dir = temporary.path().join("wal");
     let mut wal = full(&dir, 1);
-    wal.append_state(&HardState::new(1, 7, 3));
+    wal.append_state(&HardState::new(Term(1), MemberId(7), Index(3)));
     wal.append_snapshot(&snapshot(5, 1));
     wal.sync().unwrap();
     assert_eq!(Wal::valid_snapshots(&RealDisk, &dir).unwrap().last(), Some(&snapshot(5, 1)));
     assert_eq!(Wal::newest_snapshot(&RealDisk, &dir).unwrap(), Some(snapshot(5, 1)));
     let replay = Wal::read(&RealDisk, &dir, &snapshot(5, 1)).unwrap();
-    assert_eq!(replay.hard_state, HardState::new(1, 7, 5));
+    assert_eq!(replay.hard_state, HardState::new(Term(1), MemberId(7), Index(5)));
 }
 
 /// The indexes and terms of the entries replayed from the snapshot (`index`, `term`).

@@ -2,11 +2,12 @@
 
 use super::*;
 use proto::raftpb::{self, ConfState, SnapshotMetadata};
+use units::MemberId;
 use wal::snap;
 
 fn save(dir: &Path, term: u64, index: u64) -> raftpb::Snapshot {
     let metadata = SnapshotMetadata {
-        conf_state: Some(ConfState::simple(vec![1, 2, 3], vec![])),
+        conf_state: Some(ConfState::simple(vec![MemberId(1), MemberId(2), MemberId(3)], vec![])),
         index: Some(index),
         term: Some(term),
     };

@@ -17,6 +17,7 @@ use std::{
     os::fd::{AsRawFd, RawFd},
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 /// Size of one socket read, in bytes.
 const READ_BYTES: usize = 256 << 10;
@@ -144,7 +145,7 @@ impl Connections {
 
     /// Counts a connection against the limit of `pool`, as the pool's newest connection. `pool` is a member's ID or
     /// `NON_MEMBERS`. If the pool was full, returns the key of its oldest connection, which the caller must close.
-    pub(super) fn assign_slot(&mut self, key: usize, pool: u64) -> Option<usize> {
+    pub(super) fn assign_slot(&mut self, key: usize, pool: MemberId) -> Option<usize> {
         self.release_slot(key);
         let (slot, evicted) = self.slots.acquire(pool, key);
         self.open[key].slot = Some(slot);

@@ -15,6 +15,7 @@ use std::{
     net::SocketAddr,
     thread,
 };
+use units::MemberId;
 
 /// Limit on outgoing TLS handshakes in flight. Each member needs only a few.
 const HANDSHAKES_MAX: usize = 1024;
@@ -204,7 +205,7 @@ impl Dials {
     }
 
     /// Drops the attempts for a member's streams, pipeline and probes, without reporting a result.
-    pub(super) fn cancel(&mut self, id: u64) {
+    pub(super) fn cancel(&mut self, id: MemberId) {
         for waiting in self.lookups.values_mut() {
             waiting.retain(|attempt| attempt.peer() != Some(id));
         }

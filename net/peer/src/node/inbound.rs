@@ -28,8 +28,8 @@ pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Op
         return Some(rejected);
     }
 
-    let from = message.from();
-    let to = message.to();
+    let from = message.sender();
+    let to = message.receiver();
     let kind = message.r#type();
     if batch.push(message, cx.config.queued_bytes_max) {
         return None;
@@ -48,24 +48,24 @@ pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Op
 /// Checks the sender and the recipient of a message.
 pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), Rejected> {
     let local = cx.identity.member_id;
-    if cx.peers.is_removed(message.from()) {
+    if cx.peers.is_removed(message.sender()) {
         throttled!(
             cx.identity.throttle,
-            message.from(),
+            message.sender(),
             warn!(
-                "local-member-id":% = hex(local), "removed-member-id":% = hex(message.from());
+                "local-member-id":% = hex(local), "removed-member-id":% = hex(message.sender());
                 "rejected Raft message from removed member"
             )
         );
         return Err(Rejected::Removed);
     }
 
-    if message.to() != local {
+    if message.receiver() != local {
         throttled!(
             cx.identity.throttle,
-            message.from(),
+            message.sender(),
             warn!(
-                "local-member-id":% = hex(local), "mismatch-member-id":% = hex(message.to());
+                "local-member-id":% = hex(local), "mismatch-member-id":% = hex(message.receiver());
                 "rejected Raft message to mismatch member"
             )
         );
@@ -75,15 +75,15 @@ pub(super) fn check_members(cx: &mut Context, message: &Message) -> Result<(), R
     // A proposal or ReadIndex request may name the local member as its sender. This happens when the local member
     // forwards the request to a former leader, which forwards it back.
     let forwarded = matches!(message.r#type(), MessageType::MsgProp | MessageType::MsgReadIndex);
-    if cx.peers.contains(message.from()) || (forwarded && message.from() == local) {
+    if cx.peers.contains(message.sender()) || (forwarded && message.sender() == local) {
         return Ok(());
     }
 
     throttled!(
         cx.identity.throttle,
-        message.from(),
+        message.sender(),
         warn!(
-            "local-member-id":% = hex(local), "remote-peer-id":% = hex(message.from());
+            "local-member-id":% = hex(local), "remote-peer-id":% = hex(message.sender());
             "rejected Raft message from unknown member"
         )
     );

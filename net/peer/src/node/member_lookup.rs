@@ -15,6 +15,7 @@ use bytes::BytesMut;
 use call::peer::Member;
 use link::http1::{Framing, put_request};
 use std::time::{Duration, Instant};
+use units::MemberId;
 
 /// Minimum time between lookups, and the timeout of each.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -24,13 +25,13 @@ pub(super) struct MemberLookup {
     /// The URLs to use while no member is known.
     seeds: Option<Picker>,
     /// Members are queried in round-robin order, continuing after this ID.
-    last_member: u64,
+    last_member: MemberId,
     next_at: Instant,
 }
 
 impl MemberLookup {
     pub(super) fn new(seed_urls: &[String], now: Instant) -> MemberLookup {
-        MemberLookup { seeds: Picker::parse(seed_urls).ok(), last_member: 0, next_at: now }
+        MemberLookup { seeds: Picker::parse(seed_urls).ok(), last_member: MemberId::NONE, next_at: now }
     }
 
     /// Starts a lookup, unless the previous one started less than [`INTERVAL`] ago.

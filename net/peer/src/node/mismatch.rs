@@ -7,11 +7,12 @@
 use super::{context::Context, peers::PeerCounts};
 use crate::{
     Mode,
-    identity::{TOKEN, hex, parse_id},
+    identity::{TOKEN, hex, parse_id, parse_member_id},
     throttle::throttled,
 };
 use link::http1::RequestHead;
 use std::time::Duration;
+use units::MemberId;
 
 /// How long advice is delayed after a peer's first rejection. The other peers can respond in this time, so that one
 /// rejection alone does not decide which side is wrong.
@@ -43,7 +44,7 @@ impl WrongSide {
 
 /// Records that the peer `id` has refused a stream because the peer belongs to the cluster `cluster_id`. Logs advice
 /// once the mismatch has lasted for [`SETTLE_TIME`].
-pub(super) fn refused_by_other_cluster(cx: &mut Context, id: u64, cluster_id: u64) {
+pub(super) fn refused_by_other_cluster(cx: &mut Context, id: MemberId, cluster_id: u64) {
     let Some(since) = cx.peers.record_mismatch(id, cluster_id, cx.now) else { return };
     if cx.now < since + SETTLE_TIME {
         return;
@@ -69,7 +70,8 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
         WrongSide::Remote => "a peer runs with the data of another cluster",
         WrongSide::Unknown => "this member and a peer belong to different clusters",
     };
-    if !cx.identity.throttle.allows(message, cluster_id, cx.now) {
+    // This line is throttled by cluster, so the cluster ID takes the place of a member ID.
+    if !cx.identity.throttle.allows(message, MemberId(cluster_id), cx.now) {
         return;
     }
 
@@ -105,7 +107,7 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
 /// True if a caller with this cluster's ID has another token, and is not at its registered URLs.
 pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
     let digests = cx.config.token_digest.zip(head.header(TOKEN).and_then(parse_id));
-    let sender = head.header("X-Server-From").and_then(parse_id).unwrap_or_default();
+    let sender = head.header("X-Server-From").and_then(parse_member_id).unwrap_or_default();
     let urls = head.header("X-PeerURLs").unwrap_or_default();
     let is_copy = digests.is_some_and(|(own, other)| own != other) && !cx.peers.is_at(sender, urls);
 

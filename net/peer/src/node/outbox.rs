@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 /// Maximum number of [`Event::Stranger`] per second. Anyone who reaches the peer port can cause them.
 const STRANGERS_PER_SECOND: u32 = 50;
@@ -16,7 +17,7 @@ pub(super) struct Outbox {
     counts: Arc<Counts>,
     events: Vec<Event>,
     /// The members to which messages were dropped in this iteration.
-    unreachable: BTreeSet<u64>,
+    unreachable: BTreeSet<MemberId>,
     removal_reported: bool,
     strangers: Option<RateWindow>,
 }
@@ -49,12 +50,12 @@ impl Outbox {
         }
     }
 
-    pub(super) fn peer_active(&mut self, id: u64) {
+    pub(super) fn peer_active(&mut self, id: MemberId) {
         self.counts.peer(id, |totals| totals.active = Some(true));
         self.push(Event::Active(id));
     }
 
-    pub(super) fn peer_disconnected(&mut self, id: u64, reason: String) {
+    pub(super) fn peer_disconnected(&mut self, id: MemberId, reason: String) {
         self.counts.peer(id, |totals| {
             totals.active = Some(false);
             totals.disconnects += 1;
@@ -62,7 +63,7 @@ impl Outbox {
         self.push(Event::Inactive { id, reason });
     }
 
-    pub(super) fn active_peer_removed(&mut self, id: u64) {
+    pub(super) fn active_peer_removed(&mut self, id: MemberId) {
         self.counts.peer(id, |totals| totals.active = Some(false));
         self.push(Event::Inactive { id, reason: "removed".to_owned() });
     }
@@ -75,7 +76,7 @@ impl Outbox {
     }
 
     /// `urls` is the caller's header `X-PeerURLs`. Only its first URL is reported.
-    pub(super) fn stranger(&mut self, id: u64, urls: &str, now: Instant) {
+    pub(super) fn stranger(&mut self, id: MemberId, urls: &str, now: Instant) {
         self.strangers.take_if(|window| now >= window.start + Duration::from_secs(1));
         let window = self.strangers.get_or_insert(RateWindow { start: now, count: 0 });
         if window.count < STRANGERS_PER_SECOND {
@@ -84,23 +85,23 @@ impl Outbox {
         }
     }
 
-    pub(super) fn is_unreachable(&self, id: u64) -> bool {
+    pub(super) fn is_unreachable(&self, id: MemberId) -> bool {
         self.unreachable.contains(&id)
     }
 
-    pub(super) fn mark_unreachable(&mut self, id: u64) {
+    pub(super) fn mark_unreachable(&mut self, id: MemberId) {
         self.unreachable.insert(id);
     }
 
     /// Counts undelivered messages and reports their recipient as unreachable.
-    pub(super) fn send_failed(&mut self, to: u64, count: u64) {
+    pub(super) fn send_failed(&mut self, to: MemberId, count: u64) {
         self.mark_unreachable(to);
         self.counts.peer(to, |totals| totals.sent_failures += count);
     }
 
     /// Reports one undelivered message. For a `MsgSnap`, also reports the snapshot as failed, because raft waits for
     /// that result.
-    pub(super) fn message_dropped(&mut self, to: u64, kind: MessageType) {
+    pub(super) fn message_dropped(&mut self, to: MemberId, kind: MessageType) {
         self.send_failed(to, 1);
         if kind == MessageType::MsgSnap {
             self.push(Event::SnapshotSent { to, delivered: false, took: Duration::ZERO });

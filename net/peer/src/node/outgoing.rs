@@ -6,11 +6,12 @@ use crate::{Request, RequestError, endpoint::Endpoint, wire::StreamKind};
 use bytes::Bytes;
 use proto::raftpb::MessageType;
 use std::{fmt, time::Instant};
+use units::MemberId;
 
 /// The intended use of a new connection.
 #[derive(Debug)]
 pub(super) enum Target {
-    Stream { peer: u64, kind: StreamKind },
+    Stream { peer: MemberId, kind: StreamKind },
     Exchange(Box<Exchange>),
 }
 
@@ -29,7 +30,7 @@ pub(super) struct Exchange {
 
 impl Exchange {
     /// Returns the member whose removal cancels this exchange.
-    pub(super) fn peer(&self) -> Option<u64> {
+    pub(super) fn peer(&self) -> Option<MemberId> {
         match &self.purpose {
             Purpose::Post(post) => Some(post.peer),
             Purpose::Probe(probe) => Some(probe.peer),
@@ -50,9 +51,9 @@ pub(super) enum Purpose {
 /// A raft message in flight as a POST request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Post {
-    pub(super) peer: u64,
+    pub(super) peer: MemberId,
     /// The sender that the message names. A forwarded message names the member that sent it first.
-    pub(super) from: u64,
+    pub(super) from: MemberId,
     pub(super) kind: MessageType,
     pub(super) bytes: u64,
     /// True for a proposal with a term tag.
@@ -68,7 +69,7 @@ impl Post {
 /// A probe in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Probe {
-    pub(super) peer: u64,
+    pub(super) peer: MemberId,
     pub(super) prober: usize,
     pub(super) started: Instant,
 }

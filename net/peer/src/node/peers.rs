@@ -14,14 +14,15 @@ use std::{
     sync::Arc,
     time::Instant,
 };
+use units::MemberId;
 
 /// Limit on the number of remotes. It bounds how many entries another member's member list can add.
 const REMOTES_MAX: usize = 128;
 
 pub(super) struct Peers {
-    local_id: u64,
-    known: BTreeMap<u64, Peer>,
-    removed: BTreeSet<u64>,
+    local_id: MemberId,
+    known: BTreeMap<MemberId, Peer>,
+    removed: BTreeSet<MemberId>,
 }
 
 struct Peer {
@@ -55,7 +56,7 @@ impl Peer {
 }
 
 impl Peers {
-    pub(super) fn new(local_id: u64) -> Peers {
+    pub(super) fn new(local_id: MemberId) -> Peers {
         Peers { local_id, known: BTreeMap::new(), removed: BTreeSet::new() }
     }
 
@@ -64,52 +65,52 @@ impl Peers {
     }
 
     /// True for any known member, including a remote.
-    pub(super) fn contains(&self, id: u64) -> bool {
+    pub(super) fn contains(&self, id: MemberId) -> bool {
         self.known.contains_key(&id)
     }
 
     /// True for a member that the local state lists.
-    pub(super) fn is_listed(&self, id: u64) -> bool {
+    pub(super) fn is_listed(&self, id: MemberId) -> bool {
         self.known.get(&id).is_some_and(|peer| !peer.is_remote)
     }
 
-    pub(super) fn is_active(&self, id: u64) -> bool {
+    pub(super) fn is_active(&self, id: MemberId) -> bool {
         self.known.get(&id).is_some_and(|peer| peer.active)
     }
 
-    pub(super) fn is_removed(&self, id: u64) -> bool {
+    pub(super) fn is_removed(&self, id: MemberId) -> bool {
         self.removed.contains(&id)
     }
 
-    pub(super) fn backlog(&self, id: u64) -> Option<Arc<Backlog>> {
+    pub(super) fn backlog(&self, id: MemberId) -> Option<Arc<Backlog>> {
         self.known.get(&id).map(|peer| peer.backlog.clone())
     }
 
     /// True if one of these URLs, which commas separate, is the member's.
-    pub(super) fn is_at(&self, id: u64, urls: &str) -> bool {
+    pub(super) fn is_at(&self, id: MemberId, urls: &str) -> bool {
         self.known.get(&id).is_some_and(|peer| urls.split(',').any(|url| peer.urls.contains(url)))
     }
 
     /// Returns the member's current URL.
-    pub(super) fn endpoint(&self, id: u64) -> Option<Endpoint> {
+    pub(super) fn endpoint(&self, id: MemberId) -> Option<Endpoint> {
         self.known.get(&id).map(|peer| peer.urls.pick().clone())
     }
 
     /// Switches to the member's next URL if `endpoint` is still the current one.
-    pub(super) fn endpoint_failed(&mut self, id: u64, endpoint: &Endpoint) {
+    pub(super) fn endpoint_failed(&mut self, id: MemberId, endpoint: &Endpoint) {
         if let Some(peer) = self.known.get_mut(&id) {
             peer.urls.unreachable(endpoint);
         }
     }
 
     /// Returns the member with the next higher ID, wrapping around, and its current URL.
-    pub(super) fn next_after(&self, id: u64) -> Option<(u64, Endpoint)> {
-        let (id, peer) = self.known.range(id.saturating_add(1)..).chain(&self.known).next()?;
+    pub(super) fn next_after(&self, id: MemberId) -> Option<(MemberId, Endpoint)> {
+        let (id, peer) = self.known.range(MemberId(id.0.saturating_add(1))..).chain(&self.known).next()?;
         Some((*id, peer.urls.pick().clone()))
     }
 
     /// Adds a listed member, replacing a remote with the same ID. Returns false if nothing changed.
-    pub(super) fn add(&mut self, id: u64, urls: &[String]) -> bool {
+    pub(super) fn add(&mut self, id: MemberId, urls: &[String]) -> bool {
         if id == self.local_id || self.is_listed(id) {
             return false;
         }
@@ -124,7 +125,7 @@ impl Peers {
         true
     }
 
-    pub(super) fn add_remote(&mut self, id: u64, urls: &[String]) {
+    pub(super) fn add_remote(&mut self, id: MemberId, urls: &[String]) {
         let remotes = self.known.values().filter(|peer| peer.is_remote).count();
         if id == self.local_id || self.contains(id) || remotes >= REMOTES_MAX {
             return;
@@ -139,7 +140,7 @@ impl Peers {
     }
 
     /// Replaces the URLs of a listed member. Returns false if it is not listed or the URLs are invalid.
-    pub(super) fn update(&mut self, id: u64, urls: &[String]) -> bool {
+    pub(super) fn update(&mut self, id: MemberId, urls: &[String]) -> bool {
         let Some(peer) = self.known.get_mut(&id).filter(|peer| !peer.is_remote) else { return false };
         let Some(picker) = parse_urls(id, urls) else { return false };
 
@@ -152,11 +153,11 @@ impl Peers {
         true
     }
 
-    pub(super) fn mark_removed(&mut self, ids: Vec<u64>) {
+    pub(super) fn mark_removed(&mut self, ids: Vec<MemberId>) {
         self.removed.extend(ids);
     }
 
-    pub(super) fn remove(&mut self, outbox: &mut Outbox, id: u64) {
+    pub(super) fn remove(&mut self, outbox: &mut Outbox, id: MemberId) {
         self.removed.insert(id);
         let Some(peer) = self.known.remove(&id) else {
             log::warn!(
@@ -175,7 +176,7 @@ impl Peers {
         );
     }
 
-    pub(super) fn activate(&mut self, outbox: &mut Outbox, id: u64) {
+    pub(super) fn activate(&mut self, outbox: &mut Outbox, id: MemberId) {
         let Some(peer) = self.known.get_mut(&id) else { return };
         peer.mismatch = None;
         if !std::mem::replace(&mut peer.active, true) {
@@ -187,7 +188,7 @@ impl Peers {
     pub(super) fn deactivate(
         &mut self,
         outbox: &mut Outbox,
-        id: u64,
+        id: MemberId,
         source: &str,
         action: &str,
         reason: &str,
@@ -203,7 +204,7 @@ impl Peers {
     }
 
     /// Records that a member responds with another cluster's ID. Returns the time at which the mismatch began.
-    pub(super) fn record_mismatch(&mut self, id: u64, cluster_id: u64, now: Instant) -> Option<Instant> {
+    pub(super) fn record_mismatch(&mut self, id: MemberId, cluster_id: u64, now: Instant) -> Option<Instant> {
         let peer = self.known.get_mut(&id)?;
         let since = peer.mismatch.map_or(now, |mismatch| mismatch.since);
         peer.mismatch = Some(Mismatch { cluster_id, since });
@@ -219,7 +220,7 @@ impl Peers {
     }
 }
 
-fn parse_urls(id: u64, urls: &[String]) -> Option<Picker> {
+fn parse_urls(id: MemberId, urls: &[String]) -> Option<Picker> {
     let parsed = Picker::parse(urls);
     if let Err(error) = &parsed {
         log::error!("remote-peer-id":% = hex(id), urls:? = urls, error = error.as_str(); "failed NewURLs");

@@ -17,6 +17,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,
 };
+use units::MemberId;
 
 /// Limit on messages queued for one member.
 const QUEUED_MAX: usize = 64;
@@ -29,7 +30,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct Pipelines {
-    by_peer: BTreeMap<u64, Pipeline>,
+    by_peer: BTreeMap<MemberId, Pipeline>,
 }
 
 #[derive(Default)]
@@ -41,7 +42,7 @@ struct Pipeline {
 impl Pipelines {
     /// Queues a message for a known member. Returns false if the queue is full.
     pub(super) fn push(&mut self, message: Message) -> bool {
-        let queue = &mut self.by_peer.entry(message.to()).or_default().queue;
+        let queue = &mut self.by_peer.entry(message.receiver()).or_default().queue;
         if queue.len() >= QUEUED_MAX {
             return false;
         }
@@ -49,7 +50,7 @@ impl Pipelines {
         true
     }
 
-    pub(super) fn remove(&mut self, id: u64) {
+    pub(super) fn remove(&mut self, id: MemberId) {
         self.by_peer.remove(&id);
     }
 
@@ -117,7 +118,8 @@ impl Pipelines {
 fn post(cx: &mut Context, message: &Message, endpoint: Endpoint) {
     let bytes = message.encoded_len() as u64;
     let is_tagged = message.term_tag().is_some();
-    let post = Post { peer: message.to(), from: message.from(), kind: message.r#type(), bytes, is_tagged };
+    let post =
+        Post { peer: message.receiver(), from: message.sender(), kind: message.r#type(), bytes, is_tagged };
 
     let mut request = BytesMut::new();
     let headers = ["Content-Type: application/protobuf\r\n", &cx.identity.headers];

@@ -13,6 +13,7 @@ use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 /// Time between two probes of one prober.
 const INTERVAL: Duration = Duration::from_secs(4);
@@ -31,7 +32,7 @@ const NAMES: [&str; 2] = ["ROUND_TRIPPER_SNAPSHOT", "ROUND_TRIPPER_RAFT_MESSAGE"
 
 #[derive(Default)]
 pub(super) struct Probes {
-    by_peer: BTreeMap<u64, [Prober; 2]>,
+    by_peer: BTreeMap<MemberId, [Prober; 2]>,
 }
 
 struct Prober {
@@ -56,11 +57,11 @@ struct Health {
 
 impl Probes {
     /// Starts probing a new member, or discards the results for a member whose URLs have changed.
-    pub(super) fn reset(&mut self, id: u64, now: Instant) {
+    pub(super) fn reset(&mut self, id: MemberId, now: Instant) {
         self.by_peer.insert(id, [Prober::new(now), Prober::new(now)]);
     }
 
-    pub(super) fn remove(&mut self, id: u64) {
+    pub(super) fn remove(&mut self, id: MemberId) {
         self.by_peer.remove(&id);
     }
 
@@ -138,7 +139,7 @@ impl Prober {
     }
 
     /// Logs a warning if the member is unhealthy or its clock drifts, and schedules the next report.
-    fn report(&mut self, id: u64, name: &str, now: Instant) {
+    fn report(&mut self, id: MemberId, name: &str, now: Instant) {
         if !self.healthy {
             log::warn!(
                 "round-tripper-name" = name, "remote-peer-id":% = hex(id), rtt:? = self.smoothed,

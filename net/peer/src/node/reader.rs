@@ -23,6 +23,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 /// Minimum time between two dials of the same stream.
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
@@ -34,10 +35,10 @@ const HEARTBEAT_BYTES: u64 = 2;
 
 #[derive(Default)]
 pub(super) struct Readers {
-    schedules: BTreeMap<(u64, StreamKind), DialSchedule>,
-    open: BTreeSet<(u64, StreamKind)>,
+    schedules: BTreeMap<(MemberId, StreamKind), DialSchedule>,
+    open: BTreeSet<(MemberId, StreamKind)>,
     /// The members that have closed a stream, and for which [`Event::Refused`] has not been reported since.
-    closed: BTreeSet<u64>,
+    closed: BTreeSet<MemberId>,
 }
 
 struct DialSchedule {
@@ -57,14 +58,14 @@ enum Step {
 }
 
 impl Readers {
-    pub(super) fn add(&mut self, cx: &mut Context, id: u64) {
+    pub(super) fn add(&mut self, cx: &mut Context, id: MemberId) {
         for kind in StreamKind::ALL {
             self.schedules.insert((id, kind), DialSchedule { next: Some(cx.now), last: cx.now });
         }
         cx.wake_at(cx.now);
     }
 
-    pub(super) fn remove(&mut self, id: u64) {
+    pub(super) fn remove(&mut self, id: MemberId) {
         self.schedules.retain(|(peer, _), _| *peer != id);
         self.open.retain(|(peer, _)| *peer != id);
         self.closed.remove(&id);
@@ -152,7 +153,7 @@ impl Readers {
     pub(super) fn on_open_failed(
         &mut self,
         cx: &mut Context,
-        id: u64,
+        id: MemberId,
         kind: StreamKind,
         endpoint: &Endpoint,
         error: &OpenError,
@@ -173,7 +174,7 @@ impl Readers {
         self.schedule_dial(cx, id, kind);
     }
 
-    fn schedule_dial(&mut self, cx: &mut Context, id: u64, kind: StreamKind) {
+    fn schedule_dial(&mut self, cx: &mut Context, id: MemberId, kind: StreamKind) {
         if let Some(schedule) = self.schedules.get_mut(&(id, kind)) {
             let at = cx.now.max(schedule.last + REDIAL_INTERVAL);
             schedule.next = Some(at);
@@ -183,7 +184,13 @@ impl Readers {
 }
 
 /// Sends the request for a stream on a newly established connection.
-pub(super) fn request_stream(cx: &mut Context, key: usize, peer: u64, kind: StreamKind, endpoint: Endpoint) {
+pub(super) fn request_stream(
+    cx: &mut Context,
+    key: usize,
+    peer: MemberId,
+    kind: StreamKind,
+    endpoint: Endpoint,
+) {
     let connection = &mut cx.connections[key];
     let path = format!("{}/{:x}", kind.path(), cx.identity.member_id);
     let to = format!("X-Raft-To: {peer:x}\r\n{}: 1\r\n", term_tags::HEADER);
@@ -277,7 +284,7 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
 }
 
 /// Logs the cause of a 412 response.
-fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) -> OpenError {
+fn explain_refusal(cx: &mut Context, id: MemberId, head: &ResponseHead, text: &[u8]) -> OpenError {
     let text = String::from_utf8_lossy(text);
     let line = text.strip_suffix('\n').unwrap_or(&text);
 
@@ -341,7 +348,7 @@ fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReaso
         // A request from before a partition may fail after the streams are back. Go etcd then keeps the peer inactive.
         cx.peers.activate(&mut cx.outbox, reading.peer);
         // A link heartbeat names no sender, so it is counted under the ID 0.
-        cx.counts.peer(0, |totals| totals.received_bytes += heartbeats);
+        cx.counts.peer(MemberId::NONE, |totals| totals.received_bytes += heartbeats);
     }
 
     cx.outbox.push_messages(batch);

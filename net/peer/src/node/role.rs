@@ -16,13 +16,14 @@ use std::{
     fmt, io,
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 #[derive(Debug)]
 pub(super) enum Role {
     /// An accepted connection that serves requests.
     Serving(Serving),
     /// An accepted connection that carries an outgoing stream.
-    Writing { peer: u64, kind: StreamKind },
+    Writing { peer: MemberId, kind: StreamKind },
     /// A dialled connection that is not established yet.
     Dialling(Dialling),
     /// A dialled connection that requests or carries an incoming stream.
@@ -41,7 +42,7 @@ impl Role {
     }
 
     /// Returns the member whose removal closes this connection.
-    pub(super) fn peer(&self) -> Option<u64> {
+    pub(super) fn peer(&self) -> Option<MemberId> {
         match self {
             Role::Writing { peer, .. } => Some(*peer),
             Role::Dialling(dialling) => dialling.peer(),
@@ -143,7 +144,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn peer(&self) -> Option<u64> {
+    pub(super) fn peer(&self) -> Option<MemberId> {
         match &self.target {
             Target::Stream { peer, .. } => Some(*peer),
             Target::Exchange(exchange) => exchange.peer(),
@@ -160,7 +161,7 @@ pub(super) struct Dialling {
 }
 
 impl Dialling {
-    pub(super) fn peer(&self) -> Option<u64> {
+    pub(super) fn peer(&self) -> Option<MemberId> {
         self.attempt.peer()
     }
 }
@@ -168,7 +169,7 @@ impl Dialling {
 /// The state of the connection of an incoming stream.
 #[derive(Debug)]
 pub(super) struct Reading {
-    pub(super) peer: u64,
+    pub(super) peer: MemberId,
     pub(super) kind: StreamKind,
     pub(super) endpoint: Endpoint,
     pub(super) state: StreamState,
@@ -208,7 +209,7 @@ pub(super) enum ResponseState {
 }
 
 impl Requesting {
-    pub(super) fn peer(&self) -> Option<u64> {
+    pub(super) fn peer(&self) -> Option<MemberId> {
         self.exchange.peer()
     }
 

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     BODY_BYTES_MAX, Event, Mode, RequestId,
     batch::Batch,
-    identity::{Incompatible, hex, parse_id},
+    identity::{Incompatible, hex, parse_id, parse_member_id},
     snapshot::Question,
     throttle::throttled,
     wire::{FRAME_BYTES_MAX, StreamKind},
@@ -40,6 +40,7 @@ use std::{
     sync::mpsc::SyncSender,
     time::Duration,
 };
+use units::MemberId;
 
 /// Limit on the bytes that a client may send while a response is pending.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
@@ -69,8 +70,8 @@ enum Responder {
 
 /// A validated request whose connection another component must take over.
 pub(super) enum Handover {
-    Stream { peer: u64, kind: StreamKind, honors_tags: bool },
-    Snapshot { head: RequestHead, sender: u64 },
+    Stream { peer: MemberId, kind: StreamKind, honors_tags: bool },
+    Snapshot { head: RequestHead, sender: MemberId },
 }
 
 impl Server {
@@ -228,7 +229,7 @@ pub(super) fn add_connection(cx: &mut Context, socket: Stream, remote: Option<So
 
 /// Counts a connection against the limit of `pool`, as the pool's newest connection. `pool` is a member's ID or
 /// [`NON_MEMBERS`]. If the pool was full, closes its oldest connection.
-fn assign_slot(cx: &mut Context, key: usize, pool: u64) {
+fn assign_slot(cx: &mut Context, key: usize, pool: MemberId) {
     if let Some(oldest) = cx.connections.assign_slot(key, pool) {
         let remote = remote_text(cx.connections[oldest].remote);
         log::warn!("remote-addr" = remote; "too many peer connections; closed the oldest");
@@ -280,7 +281,7 @@ fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Hando
 }
 
 /// Returns the member that posts a message or snapshot, or the response that rejects the request.
-fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpResponse> {
+fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<MemberId, HttpResponse> {
     if head.method != "POST" {
         return Err(method_not_allowed("POST"));
     }
@@ -288,7 +289,7 @@ fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpRespons
         return Err(response);
     }
 
-    let sender = head.header(SENDER).and_then(parse_id).unwrap_or_default();
+    let sender = head.header(SENDER).and_then(parse_member_id).unwrap_or_default();
     let rejected = if cx.peers.is_removed(sender) {
         Rejected::Removed
     } else if cx.peers.contains(sender) {
@@ -368,13 +369,13 @@ struct StreamRefusal {
 }
 
 /// Returns the requesting member and the stream type.
-fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind), StreamRefusal> {
+fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(MemberId, StreamKind), StreamRefusal> {
     let (directory, last) = head.path.rsplit_once('/').unwrap_or_default();
     let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == directory);
     let kind = kind.ok_or(StreamRefusal { status: 404, text: "invalid path" })?;
 
     let local = hex(cx.identity.member_id);
-    let Some(from) = parse_id(last) else {
+    let Some(from) = parse_member_id(last) else {
         log::warn!(
             "local-member-id" = local, "remote-peer-id-stream-handler" = local, path = last;
             "failed to parse path into ID"
@@ -446,12 +447,12 @@ fn receive_message(cx: &mut Context, key: usize, head: &RequestHead, body: Bytes
         }
     };
 
-    let sender = head.header(SENDER).and_then(parse_id).unwrap_or_default();
+    let sender = head.header(SENDER).and_then(parse_member_id).unwrap_or_default();
     cx.counts.peer(sender, |totals| totals.received_bytes += bytes);
     let backlog = cx.peers.backlog(sender);
     let mut batch = Batch::new(backlog.unwrap_or_default());
 
-    let is_forwarded = message.from() != sender && inbound::may_be_forwarded(message.r#type());
+    let is_forwarded = message.sender() != sender && inbound::may_be_forwarded(message.r#type());
     let rejected = match inbound::admit(cx, message, &mut batch) {
         // Drop a removed member's forwarded message silently. A 403 would make a Go member that forwarded it stop.
         Some(Rejected::Removed) if is_forwarded => None,

@@ -4,16 +4,17 @@
 //! clients are therefore evicted first, and a member can always reconnect.
 
 use std::collections::BTreeMap;
+use units::MemberId;
 
 /// Limit on connections from one member, excluding its streams.
 const MEMBER_MAX: usize = 64;
 
 /// The ID of the non-members' pool. No member has this ID.
-pub(super) const NON_MEMBERS: u64 = 0;
+pub(super) const NON_MEMBERS: MemberId = MemberId::NONE;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Slot {
-    pool: u64,
+    pool: MemberId,
     sequence: u64,
 }
 
@@ -21,7 +22,7 @@ pub(super) struct Slot {
 pub(super) struct Slots {
     non_members_max: usize,
     /// The connection keys of each pool, ordered by sequence number.
-    assigned: BTreeMap<u64, BTreeMap<u64, usize>>,
+    assigned: BTreeMap<MemberId, BTreeMap<u64, usize>>,
     last_sequence: u64,
 }
 
@@ -32,7 +33,7 @@ impl Slots {
     }
 
     /// Assigns the newest slot of a pool. If the pool was full, also returns the connection that the caller must close.
-    pub(super) fn acquire(&mut self, pool: u64, key: usize) -> (Slot, Option<usize>) {
+    pub(super) fn acquire(&mut self, pool: MemberId, key: usize) -> (Slot, Option<usize>) {
         self.last_sequence += 1;
         let slots = self.assigned.entry(pool).or_default();
         let slots_max = if pool == NON_MEMBERS { self.non_members_max } else { MEMBER_MAX };
@@ -65,7 +66,7 @@ mod tests {
     fn a_full_pool_evicts_its_oldest_connection() {
         let mut slots = Slots::new(10);
         let assigned: Vec<Slot> = (0..10).map(|key| slots.acquire(NON_MEMBERS, key).0).collect();
-        assert_eq!(slots.acquire(7, 5000).1, None, "a member has its own pool");
+        assert_eq!(slots.acquire(MemberId(7), 5000).1, None, "a member has its own pool");
         // The first connection starts another request.
         slots.release(assigned[0]);
         assert_eq!(slots.acquire(NON_MEMBERS, 0).1, None);
@@ -74,8 +75,8 @@ mod tests {
         slots.release(assigned[1]);
         assert_eq!(slots.acquire(NON_MEMBERS, 6001).1, Some(2), "an evicted slot is not released twice");
         for key in 0..MEMBER_MAX - 1 {
-            assert_eq!(slots.acquire(7, key).1, None);
+            assert_eq!(slots.acquire(MemberId(7), key).1, None);
         }
-        assert_eq!(slots.acquire(7, 9).1, Some(5000));
+        assert_eq!(slots.acquire(MemberId(7), 9).1, Some(5000));
     }
 }

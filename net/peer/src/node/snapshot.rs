@@ -20,6 +20,7 @@ use std::{
     thread,
     time::Duration,
 };
+use units::MemberId;
 
 /// Limit on concurrent outgoing snapshots. Each has its own thread.
 const SENT_MAX: usize = 16;
@@ -35,7 +36,7 @@ pub(super) struct Snapshots {
 struct SnapshotThread {
     /// Setting this flag makes the thread's socket operations fail.
     stop: Arc<AtomicBool>,
-    peer: u64,
+    peer: MemberId,
     direction: Direction,
 }
 
@@ -51,7 +52,7 @@ impl Snapshots {
     }
 
     pub(super) fn send(&mut self, cx: &mut Context, message: Message, image: Image) {
-        let to = message.to();
+        let to = message.receiver();
         let has_room = self.count(Direction::Outgoing) < SENT_MAX;
         let endpoint = if has_room && cx.peers.is_listed(to) { cx.peers.endpoint(to) } else { None };
         let Some(endpoint) = endpoint else {
@@ -125,7 +126,7 @@ impl Snapshots {
         cx: &mut Context,
         key: usize,
         head: &RequestHead,
-        sender: u64,
+        sender: MemberId,
     ) -> Result<(), HttpResponse> {
         // Cancel any earlier transfer from this sender. A member sends one snapshot at a time, so it has abandoned that
         // transfer.
@@ -182,7 +183,7 @@ impl Snapshots {
         &mut self,
         cx: &mut Context,
         thread: u64,
-        from: u64,
+        from: MemberId,
         took: Option<Duration>,
     ) {
         self.remove_thread(cx, thread);
@@ -192,7 +193,7 @@ impl Snapshots {
     }
 
     /// Cancels all transfers to and from a member.
-    pub(super) fn cancel(&self, id: u64) {
+    pub(super) fn cancel(&self, id: MemberId) {
         self.cancel_if(|thread| thread.peer == id);
     }
 
@@ -211,7 +212,7 @@ impl Snapshots {
     }
 
     /// Returns the ID and the stop flag for a new thread.
-    fn add_thread(&mut self, peer: u64, direction: Direction) -> (u64, Arc<AtomicBool>) {
+    fn add_thread(&mut self, peer: MemberId, direction: Direction) -> (u64, Arc<AtomicBool>) {
         self.last_id += 1;
         let stop = Arc::new(AtomicBool::new(false));
         self.threads.insert(self.last_id, SnapshotThread { stop: stop.clone(), peer, direction });

@@ -19,6 +19,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     time::{Duration, Instant},
 };
+use units::MemberId;
 
 /// Limit on messages queued for one stream.
 const QUEUED_MAX: usize = 4096;
@@ -35,17 +36,17 @@ const SIZE_LINE: &[u8; 10] = b"00000000\r\n";
 #[derive(Default)]
 pub(super) struct Writers {
     /// The open streams to each member, indexed by [`StreamKind`].
-    by_peer: BTreeMap<u64, [Option<Writer>; 2]>,
+    by_peer: BTreeMap<MemberId, [Option<Writer>; 2]>,
     /// The streams that may have output and room for it. Every other stream is idle, or waits for its socket.
     due: Due,
 }
 
 /// Lists each stream at most once. A failed write closes the stream's connection, so it must not be visited again.
 #[derive(Default)]
-struct Due(Vec<(u64, StreamKind)>);
+struct Due(Vec<(MemberId, StreamKind)>);
 
 impl Due {
-    fn add(&mut self, peer: u64, kind: StreamKind) {
+    fn add(&mut self, peer: MemberId, kind: StreamKind) {
         if !self.0.contains(&(peer, kind)) {
             self.0.push((peer, kind));
         }
@@ -54,7 +55,7 @@ impl Due {
 
 /// One open stream.
 pub(super) struct Writer {
-    peer: u64,
+    peer: MemberId,
     kind: StreamKind,
     key: usize,
     encoder: Encoder,
@@ -70,7 +71,7 @@ impl Writers {
     /// Returns the best open stream for a message, or `None` if the message must be sent as a POST request (the
     /// pipeline).
     pub(super) fn select(&mut self, sent: &Message) -> Option<&mut Writer> {
-        let [append, message] = self.by_peer.get_mut(&sent.to())?;
+        let [append, message] = self.by_peer.get_mut(&sent.receiver())?;
         let writer = match sent.r#type() {
             MessageType::MsgSnap => None,
             MessageType::MsgApp => append.as_mut().or(message.as_mut()),
@@ -86,7 +87,7 @@ impl Writers {
         &mut self,
         cx: &mut Context,
         key: usize,
-        id: u64,
+        id: MemberId,
         kind: StreamKind,
         honors_tags: bool,
     ) {
@@ -124,7 +125,7 @@ impl Writers {
     fn insert(
         &mut self,
         key: usize,
-        peer: u64,
+        peer: MemberId,
         kind: StreamKind,
         honors_tags: bool,
         now: Instant,
@@ -143,11 +144,11 @@ impl Writers {
         self.by_peer.entry(peer).or_default()[kind as usize].replace(writer)
     }
 
-    pub(super) fn remove(&mut self, id: u64) {
+    pub(super) fn remove(&mut self, id: MemberId) {
         self.by_peer.remove(&id);
     }
 
-    pub(super) fn on_writable(&mut self, peer: u64, kind: StreamKind) {
+    pub(super) fn on_writable(&mut self, peer: MemberId, kind: StreamKind) {
         self.due.add(peer, kind);
     }
 
@@ -181,7 +182,7 @@ impl Writers {
         &mut self,
         cx: &mut Context,
         key: usize,
-        id: u64,
+        id: MemberId,
         kind: StreamKind,
         reason: &CloseReason,
     ) {
@@ -281,11 +282,11 @@ mod tests {
     #[test]
     fn a_stream_is_due_at_most_once() {
         let mut writers = Writers::default();
-        writers.insert(0, 2, StreamKind::Message, false, Instant::now());
-        writers.on_writable(2, StreamKind::Message);
+        writers.insert(0, MemberId(2), StreamKind::Message, false, Instant::now());
+        writers.on_writable(MemberId(2), StreamKind::Message);
         let message = Message { to: Some(2), ..Message::default() };
         assert!(writers.select(&message).is_some());
-        assert_eq!(writers.due.0, [(2, StreamKind::Message)]);
+        assert_eq!(writers.due.0, [(MemberId(2), StreamKind::Message)]);
     }
 
     #[test]
@@ -294,7 +295,7 @@ mod tests {
         let selected = |open: &[StreamKind]| {
             let mut writers = Writers::default();
             for (key, kind) in open.iter().enumerate() {
-                writers.insert(key, 2, *kind, false, Instant::now());
+                writers.insert(key, MemberId(2), *kind, false, Instant::now());
             }
             [MessageType::MsgApp, MessageType::MsgProp, MessageType::MsgSnap]
                 .map(|kind| proto::raftpb::Message {
@@ -313,7 +314,7 @@ mod tests {
     #[test]
     fn a_stream_that_is_full_of_entries_still_takes_heartbeats() {
         let mut writers = Writers::default();
-        writers.insert(0, 2, StreamKind::Message, false, Instant::now());
+        writers.insert(0, MemberId(2), StreamKind::Message, false, Instant::now());
         let heartbeat = Message { to: Some(2), ..Message::default() };
         let entry = proto::raftpb::Entry { data: Some(vec![0; 60].into()), ..Default::default() };
         let append = Message { entries: vec![entry], ..heartbeat.clone() };

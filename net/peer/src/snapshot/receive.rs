@@ -37,6 +37,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+use units::{Index, MemberId};
 
 /// Maximum size of the message that precedes the database image, in bytes. The image itself is unlimited.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
@@ -53,7 +54,7 @@ pub(crate) struct Receiver {
     pub(crate) stream: Option<Blocking>,
     pub(crate) remote: Option<SocketAddr>,
     /// The member ID in the request's `X-Server-From` header.
-    pub(crate) sender: u64,
+    pub(crate) sender: MemberId,
     pub(crate) framing: Framing,
     /// Bytes that the peer thread read after the request head.
     pub(crate) input: BytesMut,
@@ -130,14 +131,14 @@ impl Receiver {
             Ok(incoming) => incoming,
             Err(error) => {
                 log::warn!("remote-addr" = remote_text(self.remote), error = error; "lost a snapshot's connection");
-                self.count(0, false);
+                self.count(MemberId::NONE, false);
                 return None;
             }
         };
 
         let (counted, response) = match incoming.message() {
             Ok(message) => (self.sender, self.receive(&mut incoming, message, start, post)),
-            Err(error) => (0, self.reject_unreadable(&error)),
+            Err(error) => (MemberId::NONE, self.reject_unreadable(&error)),
         };
 
         let took = (response.status == 204).then(|| start.elapsed());
@@ -148,7 +149,7 @@ impl Receiver {
 
     /// Counts the snapshot as received or failed in the metrics of the member `from`. As in etcd, `from` is 0 if the
     /// message could not be read.
-    fn count(&self, from: u64, accepted: bool) {
+    fn count(&self, from: MemberId, accepted: bool) {
         self.counts.peer(from, |totals| {
             let total =
                 if accepted { &mut totals.snapshots_received } else { &mut totals.snapshot_receive_failures };
@@ -199,10 +200,10 @@ impl Receiver {
             );
             return text_error(400, "wrong raft message type");
         }
-        if message.from() != from {
+        if message.sender() != from {
             log::warn!(
                 "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
-                "from":% = hex(message.from()); "refused a snapshot in another member's name"
+                "from":% = hex(message.sender()); "refused a snapshot in another member's name"
             );
             return text_error(400, "snapshot of another member");
         }
@@ -241,7 +242,7 @@ impl Receiver {
         start: Instant,
     ) -> Result<CheckResult, HttpResponse> {
         let local = hex(self.identity.member_id);
-        let from = message.from();
+        let from = message.sender();
         let index = index_of(message);
         log::info!(
             "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
@@ -297,7 +298,7 @@ fn ask(message: Message, checked: Option<CheckResult>, post: impl Fn(Question)) 
     response.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
 }
 
-fn saved_path(directory: &Path, index: u64) -> PathBuf {
+fn saved_path(directory: &Path, index: Index) -> PathBuf {
     directory.join(format!("{index:016x}.snap.db"))
 }
 
@@ -312,7 +313,7 @@ struct Saved {
 fn save(
     incoming: &mut BodyReader,
     directory: &Path,
-    index: u64,
+    index: Index,
     check: impl FnOnce(&Path) -> Result<CheckResult, String>,
     sync_directory: DirectorySync,
 ) -> Result<Saved, String> {

@@ -16,6 +16,7 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
+use units::{Index, MemberId};
 
 /// Time limit for one blocked write. It is long because the receiver may be flushing to a slow disk. etcd allows the
 /// same time for the whole request.
@@ -47,7 +48,7 @@ pub(crate) struct Sender {
 /// The result of sending a snapshot.
 pub(crate) struct Sent {
     pub(crate) thread: u64,
-    pub(crate) to: u64,
+    pub(crate) to: MemberId,
     pub(crate) endpoint: Endpoint,
     /// The combined size of the message and the image.
     pub(crate) bytes: u64,
@@ -64,7 +65,7 @@ enum WriteError {
 impl Sender {
     pub(crate) fn run(mut self) -> Sent {
         let start = Instant::now();
-        let to = self.message.to();
+        let to = self.message.receiver();
         let index = index_of(&self.message);
         let mut head = BytesMut::new();
         encode_message(&self.message, &mut head);
@@ -108,7 +109,7 @@ impl Sender {
         };
 
         // The receiver has responded, so this is a refusal and not a failed connection. The body names the cause.
-        match PostError::check(&response, &self.endpoint, PATH, self.message.to(), &self.identity) {
+        match PostError::check(&response, &self.endpoint, PATH, self.message.receiver(), &self.identity) {
             Err(PostError::Failed(error)) => {
                 let reason =
                     String::from_utf8_lossy(&response.body[..response.body.len().min(REASON_BYTES_MAX)]);
@@ -151,9 +152,9 @@ impl Sender {
     }
 }
 
-pub(super) fn index_of(message: &Message) -> u64 {
+pub(super) fn index_of(message: &Message) -> Index {
     let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
-    metadata.map_or(0, |metadata| metadata.index())
+    metadata.map_or(Index::ZERO, |metadata| metadata.raft_index())
 }
 
 fn put_chunk(out: &mut BytesMut, bytes: &[u8]) {

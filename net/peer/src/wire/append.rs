@@ -11,6 +11,7 @@
 use super::{FRAME_BYTES_MAX, Frame, FrameError, message, protobuf};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::raftpb::{Entry, Message, MessageType};
+use units::{Index, MemberId, Term};
 
 const HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
@@ -22,14 +23,14 @@ const ENTRIES_START: usize = 1 + U64_BYTES;
 /// The term and index that the next append has if it is consecutive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Position {
-    term: u64,
-    index: u64,
+    term: Term,
+    index: Index,
 }
 
 impl Position {
     fn after(message: &Message) -> Position {
-        let index = message.entries.last().map_or_else(|| message.index(), Entry::index);
-        Position { term: message.term(), index }
+        let index = message.entries.last().map_or_else(|| message.raft_index(), Entry::raft_index);
+        Position { term: message.raft_term(), index }
     }
 }
 
@@ -44,9 +45,9 @@ pub(crate) struct AppendEncoder {
 
 impl AppendEncoder {
     pub(super) fn encode(&mut self, message: &Message, out: &mut BytesMut) {
-        let follows = self.position.index == message.index()
-            && self.position.term == message.log_term()
-            && message.log_term() == message.term();
+        let follows = self.position.index == message.raft_index()
+            && self.position.term == message.entry_term()
+            && message.entry_term() == message.raft_term();
 
         if follows {
             out.put_u8(ENTRIES);
@@ -66,8 +67,8 @@ impl AppendEncoder {
 
 #[derive(Debug)]
 pub(crate) struct AppendDecoder {
-    local: u64,
-    remote: u64,
+    local: MemberId,
+    remote: MemberId,
     position: Position,
     /// Progress through an incomplete frame, so that each entry length is scanned only once.
     scan: Option<Scan>,
@@ -81,7 +82,7 @@ struct Scan {
 }
 
 impl AppendDecoder {
-    pub(super) fn new(local: u64, remote: u64) -> AppendDecoder {
+    pub(super) fn new(local: MemberId, remote: MemberId) -> AppendDecoder {
         AppendDecoder { local, remote, position: Position::default(), scan: None }
     }
 
@@ -141,14 +142,14 @@ impl AppendDecoder {
 
         let Position { term, index } = self.position;
         // The index comes from the peer, so it must not be able to cause an overflow panic.
-        self.position.index = self.position.index.wrapping_add(count);
+        self.position.index = Index(index.0.wrapping_add(count));
         Ok(Some(Frame::Message(Box::new(Message {
             r#type: Some(MessageType::MsgApp as i32),
-            to: Some(self.local),
-            from: Some(self.remote),
-            term: Some(term),
-            log_term: Some(term),
-            index: Some(index),
+            to: Some(self.local.0),
+            from: Some(self.remote.0),
+            term: Some(term.0),
+            log_term: Some(term.0),
+            index: Some(index.0),
             entries,
             commit: Some(commit),
             ..Message::default()
@@ -182,7 +183,7 @@ mod tests {
     fn append(term: u64, log_term: u64, index: u64, entries: &[&'static str], commit: u64) -> Message {
         let entry = |(offset, data): (usize, &&'static str)| {
             let index = index + 1 + offset as u64;
-            Entry::new(EntryType::EntryNormal, term, index, Bytes::from_static(data.as_bytes()))
+            Entry::new(EntryType::EntryNormal, Term(term), Index(index), Bytes::from_static(data.as_bytes()))
         };
         Message {
             r#type: Some(MessageType::MsgApp as i32),
@@ -198,7 +199,7 @@ mod tests {
     }
 
     fn decode_all(bytes: &[u8], chunk: usize) -> Result<Vec<Frame>, FrameError> {
-        let mut decoder = AppendDecoder::new(2, 1);
+        let mut decoder = AppendDecoder::new(MemberId(2), MemberId(1));
         let mut input = BytesMut::new();
         let mut frames = Vec::new();
         for bytes in bytes.chunks(chunk) {
@@ -247,7 +248,7 @@ mod tests {
         encoder.encode(&append(1, 1, 1, &["bcd", "efg"], 0), &mut out);
         let start = out.as_ptr();
         let end = out.as_ptr_range().end;
-        let mut decoder = AppendDecoder::new(2, 1);
+        let mut decoder = AppendDecoder::new(MemberId(2), MemberId(1));
         decoder.decode(&mut out).unwrap();
         let Ok(Some(Frame::Message(message))) = decoder.decode(&mut out) else { panic!("no append") };
         assert_eq!(message.entries.len(), 2);
@@ -279,7 +280,7 @@ mod tests {
             }
         }
         let mut many = BytesMut::from(&[&[ENTRIES][..], &u64::MAX.to_be_bytes()].concat()[..]);
-        assert_eq!(AppendDecoder::new(2, 1).decode(&mut many), Ok(None));
+        assert_eq!(AppendDecoder::new(MemberId(2), MemberId(1)).decode(&mut many), Ok(None));
         assert!(many.capacity() < 1024, "nothing is allocated for what has not come");
     }
 }

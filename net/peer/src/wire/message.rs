@@ -41,6 +41,7 @@ mod tests {
     use crate::wire::{Decoder, Encoder, FRAME_BYTES_MAX, Frame, StreamKind};
     use bytes::Bytes;
     use proto::raftpb::{Entry, EntryType, MessageType};
+    use units::{Index, MemberId, Term};
 
     fn sample() -> Message {
         Message {
@@ -48,7 +49,7 @@ mod tests {
             to: Some(2),
             from: Some(1),
             term: Some(7),
-            entries: vec![Entry::new(EntryType::EntryNormal, 7, 8, Bytes::from_static(b"data"))],
+            entries: vec![Entry::new(EntryType::EntryNormal, Term(7), Index(8), Bytes::from_static(b"data"))],
             context: Some(Bytes::from_static(b"ctx")),
             ..Message::default()
         }
@@ -62,7 +63,7 @@ mod tests {
         assert_eq!(out[..], [0, 0, 0, 0, 0, 0, 0, 2, 8, 8]);
         encoder.encode(&sample(), &mut out);
         for chunk in [1, 7, out.len()] {
-            let mut decoder = Decoder::new(StreamKind::Message, 2, 1);
+            let mut decoder = Decoder::new(StreamKind::Message, MemberId(2), MemberId(1));
             let mut input = BytesMut::new();
             let mut frames = Vec::new();
             for bytes in out.chunks(chunk) {
@@ -85,7 +86,10 @@ mod tests {
         let mut input = BytesMut::new();
         input.put_u64(text.len() as u64);
         input.extend_from_slice(&text);
-        assert_eq!(Decoder::new(StreamKind::Message, 1, 2).decode(&mut input), Ok(Some(Frame::Heartbeat)));
+        assert_eq!(
+            Decoder::new(StreamKind::Message, MemberId(1), MemberId(2)).decode(&mut input),
+            Ok(Some(Frame::Heartbeat))
+        );
     }
 
     #[test]

@@ -14,6 +14,7 @@ use std::{
 };
 use tempfile::TempDir;
 use tls::{Acceptor, Connector, Settings};
+use units::MemberId;
 
 /// The time limit of every wait. It is long enough for any machine, and is reached only when a test fails.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +57,7 @@ impl Member {
             (Address::Unix(path), Some(_)) => format!("unixs://{}", path.display()),
         };
         let mut config = Config {
-            member_id: id,
+            member_id: MemberId(id),
             cluster_id: CLUSTER,
             server_version: "3.7.1".into(),
             peer_urls: vec![url.clone()],
@@ -100,7 +101,7 @@ impl Member {
     }
 
     pub fn add_peer(&self, other: &Member) {
-        self.transport.add_peer(other.id, vec![other.url()]);
+        self.transport.add_peer(MemberId(other.id), vec![other.url()]);
     }
 
     /// Waits for the first event that `select` maps to a value. Earlier events are dropped.
@@ -134,7 +135,7 @@ impl Member {
 
     pub fn wait_active(&self, id: u64) {
         self.wait("an active peer", |event| {
-            matches!(event, Event::Active(other) if other == id).then_some(())
+            matches!(event, Event::Active(other) if other == MemberId(id)).then_some(())
         });
     }
 }

@@ -17,6 +17,7 @@ use std::{
     net::{TcpListener, TcpStream},
     time::Instant,
 };
+use units::MemberId;
 
 fn connect(member: &Member, request: &[u8]) -> TcpStream {
     let mut stream = member.connect();
@@ -67,7 +68,7 @@ fn a_non_member_is_rejected_and_never_contacted() {
     exchange(&member, &get("/raft/probing", ""));
     non_member.set_nonblocking(true).unwrap();
     assert!(non_member.accept().is_err(), "it was written to");
-    assert!(member.events.try_iter().all(|event| matches!(event, Event::Stranger { id: 2, .. })));
+    assert!(member.events.try_iter().all(|event| matches!(event, Event::Stranger { id: MemberId(2), .. })));
 }
 
 /// The local member has not yet applied the addition of member 3. It learns of member 3 from the member list of member
@@ -76,7 +77,7 @@ fn a_non_member_is_rejected_and_never_contacted() {
 fn a_member_that_others_know_is_accepted() {
     let member = Member::start(1);
     let other = Member::start(2);
-    member.transport.add_remote(2, vec![other.url()]);
+    member.transport.add_remote(MemberId(2), vec![other.url()]);
     introduce(&member, &other);
 }
 
@@ -123,7 +124,7 @@ fn refused_snapshots_take_no_thread() {
     let member = Member::start(1);
     let members = 2..20;
     for id in members.clone() {
-        member.transport.add_remote(id, vec!["http://127.0.0.1:1".into()]);
+        member.transport.add_remote(MemberId(id), vec!["http://127.0.0.1:1".into()]);
     }
     let upload = |from: u64| {
         let ours = MEMBER_HEADERS.replace("From: 2", &format!("From: {from:x}"));
@@ -143,7 +144,7 @@ fn refused_snapshots_take_no_thread() {
 #[test]
 fn invalid_databases_are_rejected() {
     let member = Member::start(1);
-    member.transport.add_remote(2, vec!["http://127.0.0.1:1".into()]);
+    member.transport.add_remote(MemberId(2), vec!["http://127.0.0.1:1".into()]);
     let send = |from: u64| {
         let metadata = SnapshotMetadata { index: Some(5), term: Some(1), ..Default::default() };
         let snapshot = Some(Snapshot { data: None, metadata: Some(metadata) }.into());
@@ -166,7 +167,7 @@ fn invalid_databases_are_rejected() {
 #[test]
 fn damaged_posts_do_no_harm() {
     let member = Member::start(1);
-    member.transport.add_remote(2, vec!["http://127.0.0.1:1".into()]);
+    member.transport.add_remote(MemberId(2), vec!["http://127.0.0.1:1".into()]);
     let entry = proto::raftpb::Entry { data: Some("data".into()), index: Some(9), ..Default::default() };
     let whole = Message { entries: vec![entry; 2], ..message(MessageType::MsgApp, 2, 1) }.encode_to_vec();
     for at in 0..whole.len() {

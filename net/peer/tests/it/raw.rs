@@ -10,6 +10,7 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
 };
+use units::MemberId;
 
 /// Sends one request on a new connection. Returns the status, head and body of the response.
 pub fn exchange(member: &Member, request: &[u8]) -> (u16, String, Vec<u8>) {
@@ -50,7 +51,7 @@ fn invalid_requests_get_etcds_responses() {
     let member = Member::start(1);
     let other = Member::start(2);
     member.add_peer(&other);
-    member.transport.mark_removed(vec![7]);
+    member.transport.mark_removed(vec![MemberId(7)]);
     let foreign = MEMBER_HEADERS.replace("c0ffee", "bad");
     let old = MEMBER_HEADERS.replace("X-Server-Version: 3.7.1\r\n", "");
     let new = MEMBER_HEADERS.replace("3.0.0", "3.8.0");
@@ -116,7 +117,7 @@ fn invalid_requests_get_etcds_responses() {
 fn requests_on_one_connection() {
     let member = Member::start(1);
     for id in [2, 3, 4] {
-        member.transport.add_remote(id, vec!["http://127.0.0.1:1".into()]);
+        member.transport.add_remote(MemberId(id), vec!["http://127.0.0.1:1".into()]);
     }
     let votes: Vec<Message> =
         [2, 3, 4].map(|from| message(MessageType::MsgVote, from, 1)).into_iter().collect();
@@ -160,20 +161,22 @@ const OK: &[u8] = b"HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\nTransfer-Encod
 fn a_peer_is_active_again_while_its_stream_lives() {
     let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", listener.local_addr().unwrap())]);
     let mut stream = serve_next(&listener, "/raft/stream/msgapp/1", OK);
     drop(listener);
-    member.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
-    assert!(member.transport.totals().dial_faults.contains_key(&2));
+    member.wait("an inactive peer", |event| {
+        matches!(event, Event::Inactive { id: MemberId(2), .. }).then_some(())
+    });
+    assert!(member.transport.totals().dial_faults.contains_key(&MemberId(2)));
     stream.write_all(b"1\r\n\0\r\n").unwrap();
-    member.wait("an active peer", |event| matches!(event, Event::Active(2)).then_some(()));
+    member.wait("an active peer", |event| matches!(event, Event::Active(MemberId(2))).then_some(()));
 }
 
 #[test]
 fn streams_that_break_are_dialled_again() {
     let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", listener.local_addr().unwrap())]);
     let path = "/raft/stream/msgapp/1";
     // Break the stream in four ways: an unknown frame type, an oversized frame, the end of the response, and a dropped
     // connection.
@@ -208,7 +211,7 @@ fn streams_that_break_are_dialled_again() {
         stream.write_all(b"\r\n").unwrap();
     }
     assert_eq!(member.messages(1), [message(MessageType::MsgApp, 2, 1)]);
-    assert_eq!(member.transport.totals().peers[&0].received_bytes, 2, "one heartbeat");
+    assert_eq!(member.transport.totals().peers[&MemberId::NONE].received_bytes, 2, "one heartbeat");
     serve_next(
         &listener,
         "/raft/stream/message/1",
@@ -258,19 +261,20 @@ pub fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Mes
 fn a_slow_reader_is_unreachable_and_loses_the_rest() {
     let member = Member::start(1);
     let unused = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", unused.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", unused.local_addr().unwrap())]);
     let mut reader = open_stream(&member, "/raft/stream/message/2");
     member.wait_active(2);
     let numbered =
         |index: u64| Message { index: Some(index), context: Some(vec![7; 4096].into()), ..heartbeat(1, 2) };
     let mut sent = 0;
-    while member.transport.totals().peers.get(&2).is_none_or(|totals| totals.sent_failures == 0) {
+    while member.transport.totals().peers.get(&MemberId(2)).is_none_or(|totals| totals.sent_failures == 0) {
         assert!(sent < 100_000, "nothing is ever dropped");
         member.transport.send((sent..sent + 64).map(numbered).collect());
         sent += 64;
         std::thread::yield_now();
     }
-    member.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
+    member
+        .wait("an unreachable peer", |event| matches!(event, Event::Unreachable(MemberId(2))).then_some(()));
     // At least one full queue of messages arrives without a gap.
     let messages = read_messages(&mut reader, 4096);
     for (index, message) in messages.iter().enumerate() {
@@ -283,7 +287,7 @@ fn a_slow_reader_is_unreachable_and_loses_the_rest() {
 fn streams_are_replaced() {
     let member = Member::start(1);
     let unused = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", unused.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", unused.local_addr().unwrap())]);
     let mut older = open_stream(&member, "/raft/stream/message/2");
     let mut newer = open_stream(&member, "/raft/stream/message/2");
     member.transport.send(vec![heartbeat(1, 2)]);
@@ -292,7 +296,9 @@ fn streams_are_replaced() {
     older.read_to_string(&mut rest).unwrap();
     assert_eq!(rest, "0\r\n\r\n", "it ends well");
     drop(newer);
-    member.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
+    member.wait("an inactive peer", |event| {
+        matches!(event, Event::Inactive { id: MemberId(2), .. }).then_some(())
+    });
 }
 
 #[test]
@@ -307,7 +313,7 @@ fn a_client_that_reads_no_responses_is_disconnected() {
 fn a_posted_proposal_is_not_sent_again_when_its_connection_breaks() {
     let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_remote(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    member.transport.add_remote(MemberId(2), vec![format!("http://{}", listener.local_addr().unwrap())]);
     let accept = || BufReader::new(listener.accept().unwrap().0);
     let send = |kind| {
         member.transport.send(vec![message(kind, 1, 2)]);
@@ -326,7 +332,7 @@ fn a_posted_proposal_is_not_sent_again_when_its_connection_breaks() {
     member.wait_active(2);
     expect(send(MessageType::MsgProp), &mut first);
     drop(first);
-    member.wait("the failure", |event| matches!(event, Event::Unreachable(2)).then_some(()));
+    member.wait("the failure", |event| matches!(event, Event::Unreachable(MemberId(2))).then_some(()));
     expect(send(MessageType::MsgVote), &mut accept());
 }
 
@@ -336,9 +342,9 @@ const FORWARDED: [MessageType; 3] =
 #[test]
 fn a_peer_that_forwards_for_a_removed_member_is_not_refused() {
     let member = Member::start(1);
-    member.transport.mark_removed(vec![7]);
+    member.transport.mark_removed(vec![MemberId(7)]);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", silent.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", silent.local_addr().unwrap())]);
     // The transport has learned of both members once it dials.
     silent.accept().unwrap();
     for message in FORWARDED.map(|kind| message(kind, 7, 1)).into_iter().chain([heartbeat(2, 1)]) {
@@ -351,7 +357,7 @@ fn a_peer_that_forwards_for_a_removed_member_is_not_refused() {
 fn only_the_refusal_of_an_own_message_means_removal() {
     let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", listener.local_addr().unwrap())]);
     // Sends a message, responds as a Go member does, and waits until the member has read the response.
     let answer = |message: Message, status: &str, body: &str| {
         member.transport.send(vec![message]);
@@ -366,7 +372,7 @@ fn only_the_refusal_of_an_own_message_means_removal() {
     answer(heartbeat(1, 2), "204 No Content", "");
     member.wait("the delivery", |event| {
         assert!(!matches!(event, Event::Removed));
-        matches!(event, Event::Active(2)).then_some(())
+        matches!(event, Event::Active(MemberId(2))).then_some(())
     });
     answer(message(MessageType::MsgProp, 1, 2), "403 Forbidden", removed);
     member.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));

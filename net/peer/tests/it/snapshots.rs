@@ -15,6 +15,7 @@ use std::{
     sync::mpsc::{Receiver, Sender, channel},
     time::Instant,
 };
+use units::MemberId;
 
 const INDEX: u64 = 0x1234;
 const NAME: &str = "0000000000001234.snap.db";
@@ -69,7 +70,7 @@ fn pair() -> (Member, Member) {
 
 pub fn sent(member: &Member) -> bool {
     member.wait("the snapshot's end", |event| match event {
-        Event::SnapshotSent { to: 2, delivered, .. } => Some(delivered),
+        Event::SnapshotSent { to: MemberId(2), delivered, .. } => Some(delivered),
         _ => None,
     })
 }
@@ -115,8 +116,8 @@ fn heartbeats_flow_during_a_large_transfer() {
         assert_eq!(leader.messages(1).len(), 1);
     }
     assert!(!follower.directory.path().join(NAME).exists(), "it appears whole or not at all");
-    assert_eq!(leader.transport.totals().peers[&2].snapshots_sending, Some(1));
-    assert_eq!(follower.transport.totals().peers[&1].snapshots_receiving, Some(1));
+    assert_eq!(leader.transport.totals().peers[&MemberId(2)].snapshots_sending, Some(1));
+    assert_eq!(follower.transport.totals().peers[&MemberId(1)].snapshots_receiving, Some(1));
     resume.send(()).unwrap();
     assert_eq!(receive_admitted(&follower, 204), snapshot(1, 2));
     assert!(sent(&leader));
@@ -124,10 +125,11 @@ fn heartbeats_flow_during_a_large_transfer() {
     assert_eq!(file.len() as u64, BYTES);
     assert!(file.iter().enumerate().all(|(offset, got)| *got == byte(offset as u64)));
     assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 1, "nothing else is left");
-    follower
-        .wait("its own end", |event| matches!(event, Event::SnapshotAccepted { from: 1, .. }).then_some(()));
-    let ours = &leader.transport.totals().peers[&2];
-    let theirs = &follower.transport.totals().peers[&1];
+    follower.wait("its own end", |event| {
+        matches!(event, Event::SnapshotAccepted { from: MemberId(1), .. }).then_some(())
+    });
+    let ours = &leader.transport.totals().peers[&MemberId(2)];
+    let theirs = &follower.transport.totals().peers[&MemberId(1)];
     assert_eq!((ours.snapshots_sent, ours.snapshots_sending, ours.snapshot_send_failures), (1, Some(0), 0));
     assert_eq!((theirs.snapshots_received, theirs.snapshots_receiving), (1, Some(0)));
     assert!(ours.sent_bytes > BYTES && theirs.received_bytes > BYTES);
@@ -159,7 +161,7 @@ fn failed_transfers_are_reported() {
     // The recipient is unknown.
     leader.transport.send_snapshot(snapshot(1, 9), image(1));
     leader.wait("the end", |event| {
-        matches!(event, Event::SnapshotSent { to: 9, delivered: false, .. }).then_some(())
+        matches!(event, Event::SnapshotSent { to: MemberId(9), delivered: false, .. }).then_some(())
     });
     // The snapshot directory is missing. Removal is retried, because the truncated transfer above may still create a
     // file in it.
@@ -170,13 +172,13 @@ fn failed_transfers_are_reported() {
     leader.transport.send_snapshot(snapshot(1, 2), image(10 << 20));
     admit(&follower, 204);
     assert!(!sent(&leader));
-    assert_eq!(leader.transport.totals().peers[&2].snapshot_send_failures, 3);
+    assert_eq!(leader.transport.totals().peers[&MemberId(2)].snapshot_send_failures, 3);
 }
 
 #[test]
 fn a_removed_sender_learns_of_it() {
     let (leader, follower) = pair();
-    follower.transport.remove_peer(1);
+    follower.transport.remove_peer(MemberId(1));
     leader.transport.send_snapshot(snapshot(1, 2), image(10));
     leader.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));
 }
@@ -184,7 +186,7 @@ fn a_removed_sender_learns_of_it() {
 #[test]
 fn malformed_requests_leave_no_files() {
     let member = Member::start(1);
-    member.transport.add_remote(2, vec!["http://127.0.0.1:1".into()]);
+    member.transport.add_remote(MemberId(2), vec!["http://127.0.0.1:1".into()]);
     let post = |message: &[u8], announced: usize| {
         let head =
             format!("POST /raft/snapshot HTTP/1.1\r\n{MEMBER_HEADERS}Content-Length: {announced}\r\n\r\n");
@@ -215,7 +217,7 @@ fn malformed_requests_leave_no_files() {
     stream.read_to_string(&mut response).unwrap();
     assert!(response.ends_with("failed to save KV snapshot (unexpected EOF)\n"), "{response}");
     assert_eq!(fs::read_dir(&member.directory).unwrap().count(), 0);
-    assert_eq!(member.transport.totals().peers[&2].snapshot_receive_failures, 2);
+    assert_eq!(member.transport.totals().peers[&MemberId(2)].snapshot_receive_failures, 2);
 }
 
 #[test]

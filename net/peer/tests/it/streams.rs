@@ -9,6 +9,7 @@ use std::{
     net::TcpListener,
     time::{Duration, Instant},
 };
+use units::{Index, MemberId, Term};
 
 const SENT: [MessageType; 14] = [
     MessageType::MsgProp,
@@ -47,7 +48,7 @@ fn full(kind: MessageType, from: u64, to: u64) -> Message {
         reject: Some(true),
         reject_hint: Some(5),
         context: Some(Bytes::from_static(b"\x01\0\0\0\0\0\0\0")),
-        entries: vec![Entry::new(EntryType::EntryNormal, 9, 9, Bytes::from_static(b"data"))],
+        entries: vec![Entry::new(EntryType::EntryNormal, Term(9), Index(9), Bytes::from_static(b"data"))],
         ..message(kind, from, to)
     }
 }
@@ -95,7 +96,7 @@ fn appends_in_bulk() {
         let first = number * ENTRIES;
         let entries = (1..=ENTRIES).map(|offset| {
             let index = first + offset;
-            Entry::new(EntryType::EntryNormal, 1, index, data(index))
+            Entry::new(EntryType::EntryNormal, Term(1), Index(index), data(index))
         });
         Message {
             log_term: Some(1),
@@ -121,8 +122,11 @@ fn appends_in_bulk() {
         }
     }
     let totals = leader.transport.totals();
-    assert!(totals.peers[&2].sent_bytes > APPENDS * ENTRIES * 20);
-    assert_eq!((totals.peers[&2].sent_failures, totals.peers[&2].active), (0, Some(true)));
+    assert!(totals.peers[&MemberId(2)].sent_bytes > APPENDS * ENTRIES * 20);
+    assert_eq!(
+        (totals.peers[&MemberId(2)].sent_failures, totals.peers[&MemberId(2)].active),
+        (0, Some(true))
+    );
 }
 
 #[test]
@@ -134,7 +138,9 @@ fn a_restarted_member_is_found_again() {
     first.wait_active(2);
     let address = second.address.clone();
     drop(second);
-    first.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
+    first.wait("an inactive peer", |event| {
+        matches!(event, Event::Inactive { id: MemberId(2), .. }).then_some(())
+    });
     let second = Member::start_at(2, &address);
     second.add_peer(&first);
     first.wait_active(2);
@@ -148,9 +154,10 @@ fn a_restarted_member_is_found_again() {
 fn a_stopped_member_is_reported_unreachable() {
     let member = Member::start(1);
     let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    member.transport.add_peer(2, vec![format!("http://{gone}")]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{gone}")]);
     member.transport.send(vec![heartbeat(1, 2)]);
-    member.wait("an unreachable peer", |event| matches!(event, Event::Unreachable(2)).then_some(()));
+    member
+        .wait("an unreachable peer", |event| matches!(event, Event::Unreachable(MemberId(2))).then_some(()));
 }
 
 #[test]
@@ -160,10 +167,10 @@ fn the_end_of_a_connected_member_is_reported() {
     first.add_peer(&second);
     // The second cannot reach the first, so it becomes active only by a stream that the first reads.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    second.transport.add_peer(1, vec![format!("http://{}", silent.local_addr().unwrap())]);
+    second.transport.add_peer(MemberId(1), vec![format!("http://{}", silent.local_addr().unwrap())]);
     first.wait_active(2);
     drop(second);
-    first.wait("the refusal", |event| matches!(event, Event::Refused(2)).then_some(()));
+    first.wait("the refusal", |event| matches!(event, Event::Refused(MemberId(2))).then_some(()));
 }
 
 /// The second URL of a member is tried when the first fails.
@@ -172,11 +179,11 @@ fn the_next_url_is_tried_after_a_failure() {
     let first = Member::start(1);
     let second = Member::start(2);
     let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    first.transport.add_peer(2, vec![format!("http://{gone}"), second.url()]);
+    first.transport.add_peer(MemberId(2), vec![format!("http://{gone}"), second.url()]);
     second.add_peer(&first);
     first.wait_active(2);
     let name = format!("http://localhost:{}", second.address.tcp().unwrap().port());
-    first.transport.update_peer(2, vec![name]);
+    first.transport.update_peer(MemberId(2), vec![name]);
     first.transport.send(vec![heartbeat(1, 2)]);
     assert_eq!(second.messages(1), [heartbeat(1, 2)]);
 }
@@ -188,11 +195,13 @@ fn a_removed_member_is_told() {
     first.add_peer(&second);
     second.add_peer(&first);
     first.wait_active(2);
-    first.transport.remove_peer(2);
-    first.wait("the end of a peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
+    first.transport.remove_peer(MemberId(2));
+    first.wait("the end of a peer", |event| {
+        matches!(event, Event::Inactive { id: MemberId(2), .. }).then_some(())
+    });
     second.wait("the removal event", |event| matches!(event, Event::Removed).then_some(()));
     second.transport.send(vec![heartbeat(2, 1)]);
-    second.wait("a refusal", |event| matches!(event, Event::Unreachable(1)).then_some(()));
+    second.wait("a refusal", |event| matches!(event, Event::Unreachable(MemberId(1))).then_some(()));
     assert!(
         first.events.try_iter().all(|event| !matches!(event, Event::Messages(_))),
         "nothing of a removed member is handed up"
@@ -205,7 +214,7 @@ fn a_removed_member_is_told() {
 fn a_joining_member_is_reached_through_the_pipeline() {
     let leader = Member::start(1);
     let joiner = Member::start(2);
-    joiner.transport.add_remote(1, vec![leader.url()]);
+    joiner.transport.add_remote(MemberId(1), vec![leader.url()]);
     leader.add_peer(&joiner);
     leader.transport.send(vec![heartbeat(1, 2)]);
     assert_eq!(joiner.messages(1), [heartbeat(1, 2)]);
@@ -225,7 +234,8 @@ fn messages_not_taken_are_dropped() {
     let mut batches = Vec::new();
     let mut waiting = 0;
     let end = Instant::now() + TIMEOUT;
-    while second.transport.totals().peers.get(&1).is_none_or(|totals| totals.received_failures == 0) {
+    while second.transport.totals().peers.get(&MemberId(1)).is_none_or(|totals| totals.received_failures == 0)
+    {
         assert!(Instant::now() < end, "nothing is ever dropped");
         first.transport.send(vec![heartbeat(1, 2); 16]);
         for event in second.events.try_iter() {

@@ -10,6 +10,7 @@ use std::{
     io::{BufReader, Write},
     net::TcpListener,
 };
+use units::MemberId;
 
 fn proposal(term_tag: u64, bytes: usize) -> Message {
     let entries = vec![Entry { data: Some(vec![7; bytes].into()), ..Entry::default() }];
@@ -18,7 +19,7 @@ fn proposal(term_tag: u64, bytes: usize) -> Message {
 
 fn next_report(member: &Member) -> bool {
     member.wait("a report on term tags", |event| match event {
-        Event::TermTags { id: 2, honored } => Some(honored),
+        Event::TermTags { id: MemberId(2), honored } => Some(honored),
         _ => None,
     })
 }
@@ -38,8 +39,8 @@ fn members_announce_that_they_honor_tags() {
 fn a_tagged_proposal_of_any_size_is_posted_without_a_stream() {
     let sender = Member::start(1);
     let receiver = Member::start(2);
-    sender.transport.add_remote(2, vec![receiver.url()]);
-    receiver.transport.add_remote(1, vec![sender.url()]);
+    sender.transport.add_remote(MemberId(2), vec![receiver.url()]);
+    receiver.transport.add_remote(MemberId(1), vec![sender.url()]);
     // The receiver knows the sender once it has posted to it.
     receiver.transport.send(vec![heartbeat(2, 1)]);
     sender.messages(1);
@@ -53,7 +54,7 @@ fn a_tagged_proposal_of_any_size_is_posted_without_a_stream() {
 fn a_tagged_proposal_takes_no_route_of_a_process_that_ignores_tags() {
     let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    member.transport.add_peer(MemberId(2), vec![format!("http://{}", listener.local_addr().unwrap())]);
     // The transport has learned of the peer once it dials.
     listener.accept().unwrap();
     let mut stream = open_stream(&member, "/raft/stream/message/2");

@@ -10,6 +10,7 @@ use peer::{Dialer, bootstrap};
 use proto::raftpb::MessageType;
 use std::{fs, os::unix::net::UnixListener, path::Path, sync::Arc, thread};
 use tls::{Connector, Settings};
+use units::MemberId;
 
 #[test]
 fn unix_sockets_carry_everything() {
@@ -37,8 +38,8 @@ fn exchange_everything(directory: &Path, settings: Option<Settings>) {
         Member::start_with(id, &Address::Unix(file), settings.clone(), |_| ())
     });
     let vote = message(MessageType::MsgVote, 2, 1);
-    first.transport.add_remote(2, vec![second.url()]);
-    second.transport.add_remote(1, vec![first.url()]);
+    first.transport.add_remote(MemberId(2), vec![second.url()]);
+    second.transport.add_remote(MemberId(1), vec![first.url()]);
     second.transport.send(vec![vote.clone()]);
     assert_eq!(first.messages(1), [vote], "a post");
 

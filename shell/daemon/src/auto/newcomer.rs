@@ -21,6 +21,7 @@ use std::{
     sync::{Arc, mpsc},
     time::Duration,
 };
+use units::{MemberId, Time};
 
 /// An unchanged reason for waiting is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
@@ -95,8 +96,9 @@ fn run(
     };
     let from_source = send.clone();
     let lookups = Lookups::start(auto, &config.security, move |found| from_source(Input::Source(found)))?;
+    let transport_config = peers::transport_config(config, MemberId::NONE, 0, dialer.clone());
     let transport = Transport::start(
-        peer::Config { mode: Mode::Newcomer, ..peers::transport_config(config, 0, 0, dialer.clone()) },
+        peer::Config { mode: Mode::Newcomer, ..transport_config },
         std::mem::take(listeners),
         Box::new(move |events| send(Input::Peer(events))),
         Arc::new(|_, _| Err("a newcomer accepts no snapshot".to_owned())),
@@ -105,7 +107,7 @@ fn run(
     let clock = Clock::start();
     let mut init = Init::from_environment();
     let mut reason = "looking up the other hosts".to_owned();
-    let mut report_ms = REMINDER_MS;
+    let mut report_ms = Time(REMINDER_MS);
     init.status(&reason);
 
     loop {
@@ -131,13 +133,13 @@ fn run(
             log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
             init.status(&reason);
         }
-        if now_ms >= STARTUP_MS || newcomer.wait_kind() == WaitKind::Spare {
+        if now_ms >= Time(STARTUP_MS) || newcomer.wait_kind() == WaitKind::Spare {
             init.waiting();
         }
         init.turn(now_ms);
 
         // A notification that is still due has found the socket full. Waking for it at once would spin.
-        let watchdog_ms = init.wake_ms().filter(|due_ms| *due_ms > now_ms).unwrap_or(u64::MAX) - now_ms;
+        let watchdog_ms = init.wake_ms().filter(|due_ms| *due_ms > now_ms).unwrap_or(Time::MAX) - now_ms;
         pages.serve(
             config.timing.heartbeat.min(Duration::from_millis(watchdog_ms)),
             newcomer.wait_kind(),

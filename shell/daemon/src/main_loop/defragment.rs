@@ -39,6 +39,7 @@ mod tests {
     use member::restart::{Bootstrap, open};
     use startup::settings;
     use std::sync::Arc;
+    use units::MemberId;
 
     #[test]
     fn a_database_with_enough_free_space_is_defragmented() {
@@ -48,7 +49,7 @@ mod tests {
             let config = config::configure(flags, &[]).expect("no variable is shadowed").expect("valid");
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
             let layout = settings::layout(&config);
-            let begin = || Ok(Bootstrap::Join { member_id: 1, cluster_id: 1 });
+            let begin = || Ok(Bootstrap::Join { member_id: MemberId(1), cluster_id: 1 });
             let mut opened = open(&disk, &layout, bolt::Options::default(), state::Options::default(), begin)
                 .expect("a new member");
             let mut full = Batch::default();

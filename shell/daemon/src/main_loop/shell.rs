@@ -40,6 +40,7 @@ use std::{
     time::Duration,
 };
 use telemetry::metrics::Metrics;
+use units::Time;
 
 /// How many client events ahead the main loop prefetches into the CPU cache. An event may have been written on another
 /// core, so reading it would otherwise miss the cache.
@@ -102,11 +103,11 @@ pub struct Workers {
 
 impl Shell {
     /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_ms`.
-    pub fn wait_until(&mut self, wake_ms: u64) -> io::Result<()> {
+    pub fn wait_until(&mut self, wake_ms: Time) -> io::Result<()> {
         let now_ms = self.clock.now_ms();
         self.init.turn(now_ms);
-        let wake_ms = self.init.wake_ms().unwrap_or(u64::MAX).min(wake_ms);
-        let timeout = Duration::from_millis(wake_ms.saturating_sub(now_ms));
+        let wake_ms = self.init.wake_ms().unwrap_or(Time::MAX).min(wake_ms);
+        let timeout = Duration::from_millis(wake_ms.since(now_ms));
         self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
     }
 
@@ -207,7 +208,7 @@ impl Shell {
 }
 
 impl Driver for Shell {
-    fn now_ms(&self) -> u64 {
+    fn now_ms(&self) -> Time {
         self.clock.now_ms()
     }
 

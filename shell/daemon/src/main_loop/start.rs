@@ -89,11 +89,11 @@ pub(super) fn start(
     let stages = Stages::start(disk, log_writer, backend, &to_main)?;
 
     let id = opened.member_id;
-    let alone = opened.log.conf_state.voters == [opened.member_id];
-    let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
+    let alone = opened.log.conf_state.voter_ids().eq([opened.member_id]);
+    let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms().0));
     let autopilot = auto::autopilot_settings(&config, opened.cluster_id);
     let mut settings =
-        settings::server_config(&config, (id, opened.cluster_id), api, autopilot, budget, rpc.workers())?;
+        settings::server_config(&config, id, opened.cluster_id, api, autopilot, budget, rpc.workers())?;
     settings.root_password = root_password;
     settings.upkeep.findings = findings;
     settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));

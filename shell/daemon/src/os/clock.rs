@@ -1,6 +1,7 @@
 //! The source of time for the server.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use units::Time;
 
 /// Provides monotonic time since startup and wall-clock time, both in milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -14,8 +15,8 @@ impl Clock {
     }
 
     /// Monotonic milliseconds since [`Clock::start`].
-    pub fn now_ms(&self) -> u64 {
-        self.start.elapsed().as_millis() as u64
+    pub fn now_ms(&self) -> Time {
+        Time(self.start.elapsed().as_millis() as u64)
     }
 
     pub fn unix_ms(&self) -> u64 {

@@ -15,6 +15,7 @@ use std::{
     thread,
     time::Duration,
 };
+use units::Time;
 
 const READY: &[u8] = b"READY=1";
 const STOPPING: &[u8] = b"STOPPING=1";
@@ -30,7 +31,7 @@ pub struct Init {
     is_waiting: bool,
     /// Time between two watchdog notifications; `None` if the watchdog is disabled.
     watchdog_interval_ms: Option<u64>,
-    watchdog_due_ms: u64,
+    watchdog_due_ms: Time,
 }
 
 impl Init {
@@ -47,7 +48,7 @@ impl Init {
             ready_pending: false,
             is_waiting: false,
             watchdog_interval_ms: timeout_us.and_then(|us| half_in_ms(&us)),
-            watchdog_due_ms: 0,
+            watchdog_due_ms: Time::ZERO,
         }
     }
 
@@ -104,7 +105,7 @@ impl Init {
 
     /// Sends the notifications that are due. Once the member has started, only the main loop calls this, so that the
     /// watchdog detects a stalled loop.
-    pub fn turn(&mut self, now_ms: u64) {
+    pub fn turn(&mut self, now_ms: Time) {
         if self.ready_pending {
             self.notify_ready();
         }
@@ -118,7 +119,7 @@ impl Init {
     }
 
     /// When the next watchdog notification is due.
-    pub fn wake_ms(&self) -> Option<u64> {
+    pub fn wake_ms(&self) -> Option<Time> {
         self.watchdog_interval_ms.map(|_| self.watchdog_due_ms)
     }
 
@@ -205,15 +206,15 @@ mod tests {
             ready_pending: false,
             is_waiting: false,
             watchdog_interval_ms: Some(100),
-            watchdog_due_ms: 0,
+            watchdog_due_ms: Time::ZERO,
         };
         let mut filled = 0;
         while init.notify(b"").is_ok() {
             filled += 1;
         }
         init.serving();
-        init.turn(1000);
-        assert_eq!((init.ready_pending, init.wake_ms()), (true, Some(0)));
+        init.turn(Time(1000));
+        assert_eq!((init.ready_pending, init.wake_ms()), (true, Some(Time::ZERO)));
         let receive = || {
             let mut buffer = [0; 16];
             let length = listener.recv(&mut buffer).expect("a datagram");
@@ -222,8 +223,8 @@ mod tests {
         for _ in 0..filled {
             receive();
         }
-        init.turn(1001);
+        init.turn(Time(1001));
         assert_eq!((receive(), receive()), ("READY=1".to_string(), "WATCHDOG=1".to_string()));
-        assert_eq!((init.ready_pending, init.wake_ms()), (false, Some(1101)));
+        assert_eq!((init.ready_pending, init.wake_ms()), (false, Some(Time(1101))));
     }
 }

@@ -9,6 +9,7 @@ use notation::{GoDuration, Url, hex, si_size};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use startup::Listener;
 use std::time::Duration;
+use units::MemberId;
 
 /// A WAL sync that takes at least this long is logged.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
@@ -109,7 +110,7 @@ fn recovered(opened: &Opened, read_tx: &ReadTx) {
 }
 
 /// Logs that the member serves peers. It does not serve clients yet.
-pub fn started(config: &Config, member_id: u64, alone: bool) {
+pub fn started(config: &Config, member_id: MemberId, alone: bool) {
     let ticks = config.timing.election_ticks;
     if alone {
         log::info!(
@@ -208,7 +209,7 @@ pub fn write(notice: &Notice, member: &Member, config: &Config) {
 
 /// Logs an added, promoted or updated member. Logs nothing for a rejected change, whose node ID is 0.
 fn members(cluster: &str, own: &str, change: &ConfChange, member: &Member) {
-    let Some(changed) = member.state().members().get(change.node_id()) else { return };
+    let Some(changed) = member.state().members().get(change.member_id()) else { return };
     let id = hex(changed.id);
     let urls = &changed.peer_urls;
 
@@ -239,8 +240,12 @@ fn leader(id: &str, before: &RaftStatus, now: &RaftStatus) {
     let term = now.term;
     match (before.leader, now.leader) {
         (old, new) if old == new => {}
-        (0, new) => log::info!(target: "raft", "raft.node: {id} elected leader {new:x} at term {term}"),
-        (old, 0) => log::info!(target: "raft", "raft.node: {id} lost leader {old:x} at term {term}"),
+        (MemberId::NONE, new) => {
+            log::info!(target: "raft", "raft.node: {id} elected leader {new:x} at term {term}")
+        }
+        (old, MemberId::NONE) => {
+            log::info!(target: "raft", "raft.node: {id} lost leader {old:x} at term {term}")
+        }
         (old, new) => {
             log::info!(target: "raft", "raft.node: {id} changed leader from {old:x} to {new:x} at term {term}");
         }

@@ -14,6 +14,7 @@ use proto::{
 };
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use telemetry::metrics::{Counter, Histogram, Metrics};
+use units::{MemberId, Time};
 
 /// The gRPC codes that end a stream when a client's message is too large (8, `ResourceExhausted`) or cannot be decoded
 /// (13, `Internal`).
@@ -28,12 +29,12 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
 
     let state = member.state();
     let raft = member.consensus().status();
-    metrics.has_leader.set(i64::from(raft.leader != 0));
+    metrics.has_leader.set(i64::from(raft.leader != MemberId::NONE));
     metrics.is_leader.set(i64::from(raft.role == Role::Leader));
     let learner = state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner);
     metrics.is_learner.set(i64::from(learner));
-    metrics.proposals_committed.set(raft.commit as i64);
-    metrics.proposals_applied.set(member.applied_index() as i64);
+    metrics.proposals_committed.set(raft.commit.0 as i64);
+    metrics.proposals_applied.set(member.applied_index().0 as i64);
 
     metrics.quota_backend_bytes.set(config.storage.quota_bytes.map_or(0, |bytes| bytes as i64));
     metrics.db_size.set(state.read_tx().size() as i64);
@@ -59,7 +60,7 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
 }
 
 /// Sets the gauges of the database's parts and of the disks. A disk of unknown size has 0 bytes.
-pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: u64) {
+pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: Time) {
     let usage = space.usage(member, now_ms);
     for (part, bytes) in
         [("data", usage.data_bytes), ("history", usage.history_bytes), ("free", usage.free_bytes)]
@@ -158,7 +159,7 @@ pub fn committed(metrics: &Metrics, took: &CommitTiming, open_commits: usize) {
     metrics.db_open_reads.set((open_commits as i64 - 1).max(1));
 }
 
-pub fn snapshot_sent(metrics: &Metrics, to: u64, delivered: bool, took: Duration) {
+pub fn snapshot_sent(metrics: &Metrics, to: MemberId, delivered: bool, took: Duration) {
     // As in etcd, this metric says how long the database was held open, whatever the outcome.
     metrics.backend_snapshot.observe_time(took);
     if delivered {
@@ -166,7 +167,7 @@ pub fn snapshot_sent(metrics: &Metrics, to: u64, delivered: bool, took: Duration
     }
 }
 
-pub fn snapshot_accepted(metrics: &Metrics, from: u64, took: Duration, totals: &peer::Totals) {
+pub fn snapshot_accepted(metrics: &Metrics, from: MemberId, took: Duration, totals: &peer::Totals) {
     if let Some(sender) = totals.peers.get(&from) {
         metrics.snap_db_fsync.observe_time(sender.snapshot_sync);
     }
@@ -186,7 +187,9 @@ pub fn read(metrics: &Metrics, done: &ReadDone, took: Duration) {
 /// Updates the metrics that `notice` affects. `applying` is the duration of the apply phase that produced the notice.
 pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
     match notice {
-        Notice::RaftStatusChanged { before, now } if now.leader != 0 && now.leader != before.leader => {
+        Notice::RaftStatusChanged { before, now }
+            if now.leader != MemberId::NONE && now.leader != before.leader =>
+        {
             metrics.leader_changes.increment();
         }
         Notice::CompactionScheduled { .. } => {
@@ -211,7 +214,7 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
     raise(&metrics.heartbeat_send_failures, late_heartbeats);
 
     let own = hex(member.settings().member_id);
-    let is_removed = |id: u64| member.state().members().is_removed(id);
+    let is_removed = |id: MemberId| member.state().members().is_removed(id);
     metrics.forget_peers(is_removed);
     metrics.known_peers.each(|gauge| gauge.set(0));
     raise(&metrics.foreign_calls.with([]), totals.foreign_calls);

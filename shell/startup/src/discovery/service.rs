@@ -12,6 +12,7 @@ use proto::{
     mvccpb::KeyValue,
 };
 use std::{collections::BTreeMap, time::Duration};
+use units::MemberId;
 
 const PREFIX: &str = "/_etcd/registry";
 /// Limit on the exponent of the retry backoff: the pause doubles after each failure, up to 2^8 = 256 seconds.
@@ -40,7 +41,11 @@ pub enum RegistryError {
 }
 
 /// Registers this member (`name=URL,…`), waits for the others, and returns all of them.
-pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<InitialMembers, RegistryError> {
+pub(super) fn join(
+    service: &Service,
+    id: MemberId,
+    member_entry: &str,
+) -> Result<InitialMembers, RegistryError> {
     let config = config(service)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(RegistryError::Runtime)?;

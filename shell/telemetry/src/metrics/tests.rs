@@ -3,11 +3,12 @@
 //! `curl -s 127.0.0.1:2379/metrics | grep '^# TYPE' | cut -c8-`.
 
 use super::*;
+use units::MemberId;
 
 const FAMILIES: &str = include_str!("families.txt");
 
 fn fed() -> Metrics {
-    let metrics = Metrics::new(0x8e9e05c52164694d, &Gates::default(), true);
+    let metrics = Metrics::new(MemberId(0x8e9e05c52164694d), &Gates::default(), true);
     metrics.set_cluster_version("3.7.0");
     metrics.record_check("readyz", "non_learner", true);
     metrics.known_peers.with(["8e9e05c52164694d", "8e9e05c52164694d"]).set(1);

@@ -6,6 +6,7 @@ use crate::{
     simulation::Simulation,
     stages::{DiskPace, Pace},
 };
+use units::MemberId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ailment {
@@ -63,7 +64,7 @@ impl AutoWorld {
     }
 
     /// True if the member's disk has hung for `duration`, and still did so at `since`.
-    pub(super) fn has_hung(&self, id: u64, duration: Micros, since: Micros) -> bool {
+    pub(super) fn has_hung(&self, id: MemberId, duration: Micros, since: Micros) -> bool {
         let mut own = self.ailments.iter().filter(|(slot, _)| self.hosts[**slot].identity.member == id);
         own.any(|(_, ailment)| {
             matches!(ailment.fault, Fault::HungLog | Fault::HungDatabase)

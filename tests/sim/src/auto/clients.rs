@@ -1,7 +1,7 @@
 //! The clients under `auto`: they write distinct keys, read them back, and ask whether members are safe to stop.
 
 use super::{
-    AutoWorld, Count, Event, Fault, quorum,
+    AutoWorld, Count, Event, Fault,
     safety::{ensure, shortest},
 };
 use crate::{
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use messages::stoppable::StopAction;
 use proto::{Message, etcdserverpb as pb};
 use std::{collections::BTreeMap, sync::LazyLock};
+use units::{MemberId, quorum};
 
 static METHODS: LazyLock<Vec<call::Method>> = LazyLock::new(api::table);
 
@@ -33,7 +34,7 @@ enum Call {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StopRequest {
     cluster: u64,
-    member: u64,
+    member: MemberId,
     action: StopAction,
     asked: Micros,
     answered: Micros,
@@ -131,7 +132,7 @@ impl AutoWorld {
     }
 
     /// Asks any member whether `member` is safe to stop, and returns the token of the request.
-    pub(super) fn ask_stoppable(&mut self, member: u64, action: StopAction) -> Option<usize> {
+    pub(super) fn ask_stoppable(&mut self, member: MemberId, action: StopAction) -> Option<usize> {
         let slot = self.endpoint()?;
         let token = self.clients.stop_requests.len();
         let is_up = |slot: &usize| self.is_published(*slot);

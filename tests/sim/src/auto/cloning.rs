@@ -2,6 +2,7 @@
 
 use super::{AutoWorld, Count, ELECTION, hosts::Presence, safety::ensure};
 use crate::{machine::power_loss, simulation::Simulation};
+use units::MemberId;
 
 impl AutoWorld {
     pub(super) fn cloned_disk(&mut self) -> Result<(), String> {
@@ -24,7 +25,9 @@ impl AutoWorld {
         if let Some(leader) = self.leader().filter(|leader| *leader != original) {
             self.restart(leader, 3 * ELECTION);
         }
-        self.cue("the clone to become a newcomer", |world| world.hosts[clone].identity.member == 0)?;
+        self.cue("the clone to become a newcomer", |world| {
+            world.hosts[clone].identity.member == MemberId::NONE
+        })?;
         ensure(self.counted(Count::SetAside) == u64::from(voters.contains(&original)), || {
             "the original has given up its data".into()
         })?;

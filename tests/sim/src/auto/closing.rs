@@ -1,6 +1,6 @@
 //! The final checks: the cluster must take writes, regain its size and still have every write.
 
-use super::{AutoWorld, Count, ELECTION, hosts::Presence, quorum, recovery::Recovery, safety::ensure};
+use super::{AutoWorld, Count, ELECTION, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::{
     exemption::Exemption,
     report::Measure,
@@ -8,6 +8,7 @@ use crate::{
     simulation::{Simulation, closing::Closing},
 };
 use auto::StepKind;
+use units::quorum;
 
 /// The time after the last fault within which a write must succeed. Like all limits, it excludes copying snapshots.
 const WRITABLE_WITHIN: Micros = 20 * ELECTION;

@@ -9,6 +9,7 @@ use backend::{Bucket, Buffer, Committer};
 use member::restart::{Bootstrap, InitialMember, NewCluster};
 use state::Membership;
 use std::error::Error;
+use units::MemberId;
 
 impl AutoWorld {
     /// True if every member runs and knows that it has `auto`. No fact is lost then if one member forgets it.
@@ -63,7 +64,7 @@ impl AutoWorld {
         let identity = self.hosts[slot].identity;
         let peers = self.present().filter(|peer| self.hosts[*peer].identity.cluster == identity.cluster);
         let listed = peers.filter_map(|peer| self.env.member(peer)?.state().members().get(identity.member));
-        identity.member == 0 || listed.into_iter().all(|member| member.attributes.is_auto)
+        identity.member == MemberId::NONE || listed.into_iter().all(|member| member.attributes.is_auto)
     }
 
     /// Founds a cluster by plain flags, converts its members in turn, and then destroys each of them.

@@ -1,18 +1,19 @@
 //! Decides which faults the checks allow, injects those of `auto` alone, and lets the steps of a founding or a repair
 //! trigger faults.
 
-use super::{AutoWorld, ELECTION, Event, Fault, hosts::Presence, quorum};
+use super::{AutoWorld, ELECTION, Event, Fault, hosts::Presence};
 use crate::{
     schedule::{MS, SECOND},
     simulation::{Simulation, fault::effects},
 };
 use backend::{Bucket, meta};
 use member::Member;
+use units::{Index, MemberId, quorum};
 
 /// The index up to which a member's database file has applied the log.
-fn durable_index(member: &Member) -> u64 {
+fn durable_index(member: &Member) -> Index {
     let row = member.state().read_tx().get(Bucket::Meta.name(), meta::CONSISTENT_INDEX).ok().flatten();
-    row.and_then(|row| row[..].try_into().ok()).map_or(0, u64::from_be_bytes)
+    row.and_then(|row| row[..].try_into().ok()).map(u64::from_be_bytes).map_or(Index::ZERO, Index)
 }
 
 impl AutoWorld {
@@ -80,7 +81,7 @@ impl AutoWorld {
     pub(super) fn survives_loss(&self, lost: usize) -> bool {
         let Some(cluster) = self.cluster() else { return true };
         let Some(leader) = self.leader().map(|slot| self.hosts[slot].identity.member) else { return false };
-        let remaining = |id: u64| {
+        let remaining = |id: MemberId| {
             let slot = self.host_of(id).filter(|slot| *slot != lost)?;
             let is_in_contact =
                 id == leader || self.env.now < cluster.last_contact(leader, id) + ELECTION / 2;
@@ -94,7 +95,7 @@ impl AutoWorld {
         // While the cluster shrinks, the leader may remove one more voter that runs.
         let needed = |voters: usize| quorum(voters) + usize::from(self.is_shrinking());
         let has_quorum =
-            |ids: Vec<u64>| ids.iter().filter_map(|id| remaining(*id)).count() >= needed(ids.len());
+            |ids: Vec<MemberId>| ids.iter().filter_map(|id| remaining(*id)).count() >= needed(ids.len());
         let voters = self.members().filter(|member| !member.is_learner);
         voters.filter_map(|voter| remaining(voter.id)).map(durable_index).min().is_some_and(|oldest| {
             cluster.memberships_from(oldest).all(|members| {
@@ -125,7 +126,7 @@ impl AutoWorld {
                 self.restart(slot, SECOND);
             }
             Fault::StopRequests => {
-                let ids: Vec<u64> = self.members().map(|member| member.id).collect();
+                let ids: Vec<MemberId> = self.members().map(|member| member.id).collect();
                 for _ in 0..self.env.draw.between(1, 3) {
                     let id = *self.env.draw.pick(&ids);
                     self.ask_at_random(id);

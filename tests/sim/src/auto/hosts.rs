@@ -12,6 +12,7 @@ use auto::{Action, Addresses, Auto, Beginning, DataDir, Newcomer, Rejoin, Urls};
 use disk::sim::Crash;
 use member::{Member, Notice, raft::Role, restart::Bootstrap};
 use server::{Exit, Fault, PeerEvent};
+use units::{MemberId, Time};
 use upkeep::repair::StartError;
 
 /// The peer URL that `etcdutl snapshot restore` registers by default. Each host reaches itself there.
@@ -32,7 +33,7 @@ pub(super) enum Presence {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Identity {
     pub cluster: u64,
-    pub member: u64,
+    pub member: MemberId,
 }
 
 /// The facts that `auto` keeps about a machine. A machine that gets a new disk counts as a new host.
@@ -90,7 +91,7 @@ impl AutoWorld {
         if url == LOCALHOST { Some(slot) } else { self.host_at(url) }
     }
 
-    pub(super) fn host_of(&self, member_id: u64) -> Option<usize> {
+    pub(super) fn host_of(&self, member_id: MemberId) -> Option<usize> {
         self.present().find(|slot| self.hosts[*slot].identity.member == member_id)
     }
 
@@ -127,7 +128,7 @@ impl AutoWorld {
         let dir = self.data_dir(slot);
         if auto::has_data(&dir).map_err(Fault::from)? {
             // A member with a log ignores the bootstrap.
-            let bootstrap = Bootstrap::Join { member_id: 0, cluster_id: 0 };
+            let bootstrap = Bootstrap::Join { member_id: MemberId::NONE, cluster_id: 0 };
             return self.start_member(slot, Beginning { bootstrap, remotes: Vec::new() });
         }
         self.env.tell(format_args!("m{slot} starts as a newcomer."));
@@ -196,7 +197,7 @@ impl AutoWorld {
         }
         let disk = &self.env.machines[slot].disk;
         let changes = disk.changes();
-        let actions = newcomer.turn(self.env.now / MS)?;
+        let actions = newcomer.turn(Time(self.env.now / MS))?;
         if disk.changes() != changes {
             self.env.tell(format_args!("m{slot} updates its ticket."));
             self.trigger(slot);

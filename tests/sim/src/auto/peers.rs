@@ -3,6 +3,7 @@
 use crate::schedule::Micros;
 use auto::Urls;
 use std::collections::BTreeMap;
+use units::MemberId;
 
 #[derive(Debug, Default)]
 pub(super) struct Peer {
@@ -19,25 +20,25 @@ pub(super) struct Peer {
 
 #[derive(Debug, Default)]
 pub(super) struct Transport {
-    pub peers: BTreeMap<u64, Peer>,
+    pub peers: BTreeMap<MemberId, Peer>,
     pub next_lookup: Micros,
     /// The peer that was last asked for the member list.
-    pub last_asked: u64,
+    pub last_asked: MemberId,
 }
 
 impl Transport {
     /// Adds the members that are not known yet.
-    pub fn introduce<'a>(&mut self, members: impl Iterator<Item = (u64, &'a Urls)>) {
+    pub fn introduce<'a>(&mut self, members: impl Iterator<Item = (MemberId, &'a Urls)>) {
         for (id, urls) in members {
             self.peers.entry(id).or_insert_with(|| Peer { url: urls[0].clone(), ..Peer::default() });
         }
     }
 
-    pub fn redirect(&mut self, id: u64, urls: &Urls) {
+    pub fn redirect(&mut self, id: MemberId, urls: &Urls) {
         self.peers.entry(id).and_modify(|peer| peer.url = urls[0].clone());
     }
 
-    pub fn listed(&self, id: u64) -> Option<&Peer> {
+    pub fn listed(&self, id: MemberId) -> Option<&Peer> {
         self.peers.get(&id).filter(|peer| peer.is_listed)
     }
 }

@@ -6,6 +6,7 @@ use crate::{plant::Bug, process::Due, simulation::Simulation};
 use auto::{Auto, Newcomer, Rejoin, Verdict};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use server::Exit;
+use units::MemberId;
 
 impl AutoWorld {
     /// Called before a newcomer receives a list of `len` hosts.
@@ -29,7 +30,7 @@ impl AutoWorld {
         let members = member.state().members();
         let settings = member.settings();
         let is_idle = member.applied_index() == member.consensus().node().last_index();
-        let is_dead = |id: &u64| {
+        let is_dead = |id: &MemberId| {
             self.clusters[&settings.cluster_id].was_silent(
                 settings.member_id,
                 *id,
@@ -37,7 +38,7 @@ impl AutoWorld {
                 self.env.now,
             )
         };
-        let node_id = members.voters().map(|voter| voter.id).find(is_dead);
+        let node_id = members.voters().map(|voter| voter.id).find(is_dead).map(|id| id.0);
         if is_idle && node_id.is_some() && members.len() > self.plan.size {
             let r#type = Some(ConfChangeType::ConfChangeRemoveNode as i32);
             let change = ConfChange { r#type, node_id, ..ConfChange::default() };

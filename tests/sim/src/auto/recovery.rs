@@ -3,7 +3,6 @@
 use super::{
     AutoWorld, Count, Event,
     hosts::{Identity, Presence},
-    quorum,
 };
 use crate::{boot, exemption::Exemption, schedule::SECOND, simulation::Simulation};
 use disk::Disk;
@@ -40,7 +39,7 @@ impl AutoWorld {
 
     pub(super) fn lose_majority(&mut self) {
         let mut voters = self.voters();
-        for _ in 0..quorum(voters.len()) {
+        for _ in 0..units::quorum(voters.len()) {
             let slot = voters.swap_remove(self.env.draw.below(voters.len() as u64) as usize);
             self.replace(slot, Presence::Destroyed);
         }

@@ -7,12 +7,13 @@ use super::{
 };
 use crate::{schedule::Micros, simulation::Simulation};
 use messages::stoppable::StopAction::{self, Cancel, CancelLeaving, DryRun, Leave, Reserve};
+use units::MemberId;
 
 /// The time in which a request gets its verdict, and in which a member that may stop finds that out.
 const VERDICT_WITHIN: Micros = 10 * ELECTION;
 
 impl AutoWorld {
-    pub(super) fn ask_at_random(&mut self, id: u64) {
+    pub(super) fn ask_at_random(&mut self, id: MemberId) {
         let action =
             *self.env.draw.pick(&[Reserve, Reserve, Reserve, Leave, Leave, DryRun, Cancel, CancelLeaving]);
         let reserved = self.members().find(|member| member.is_reserved()).map(|member| member.id);

@@ -1,6 +1,6 @@
 //! The checks that hold at all times. They use the simulation's own records, never the reports that hosts exchange.
 
-use super::{AutoWorld, Count, ELECTION, hosts::Identity, plan::DRIFT_PPM_MAX, quorum};
+use super::{AutoWorld, Count, ELECTION, hosts::Identity, plan::DRIFT_PPM_MAX};
 use crate::{exemption::Exemption, schedule::Micros, simulation::Simulation};
 use member::{Member, restart::Bootstrap};
 use proto::{
@@ -9,6 +9,7 @@ use proto::{
 };
 use state::Membership;
 use std::collections::{BTreeMap, BTreeSet};
+use units::{Index, MemberId, Term, quorum};
 
 /// Maximum age of the facts on which a leader acts: two election timeouts on a slow clock.
 const EVIDENCE_AGE_MAX: Micros = ELECTION * 21 / 10;
@@ -31,11 +32,11 @@ pub(super) fn ensure(holds: bool, violation: impl FnOnce() -> String) -> Result<
 /// The furthest that a member has come in any of its runs.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
-    stored: u64,
-    applied: u64,
+    stored: Index,
+    applied: Index,
     last_turn: Micros,
     /// The term and the index up to which its entries as a leader have been checked.
-    checked: (u64, u64),
+    checked: (Term, Index),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,16 +67,16 @@ pub(super) struct Cluster {
     blind_to: Vec<u64>,
     pub is_superseded: bool,
     /// Every rise of the highest applied index, with its time.
-    applied: Vec<(Micros, u64)>,
+    applied: Vec<(Micros, Index)>,
     /// Every membership, with the index at which it was first seen.
-    memberships: Vec<(u64, Membership)>,
-    progress: BTreeMap<u64, Progress>,
+    memberships: Vec<(Index, Membership)>,
+    progress: BTreeMap<MemberId, Progress>,
     /// The contacts by the IDs of the observer and its peer.
-    contacts: BTreeMap<(u64, u64), Contact>,
+    contacts: BTreeMap<(MemberId, MemberId), Contact>,
     /// The times at which an observer has lost its connection to a peer, by the IDs of both.
-    losses: BTreeMap<(u64, u64), Vec<Micros>>,
+    losses: BTreeMap<(MemberId, MemberId), Vec<Micros>>,
     /// The members whose removal has been in a leader's log.
-    pub proposed_removals: BTreeSet<u64>,
+    pub proposed_removals: BTreeSet<MemberId>,
 }
 
 impl Cluster {
@@ -84,40 +85,40 @@ impl Cluster {
     }
 
     /// The membership at `index` and all later ones.
-    pub fn memberships_from(&self, index: u64) -> impl Iterator<Item = &Membership> {
+    pub fn memberships_from(&self, index: Index) -> impl Iterator<Item = &Membership> {
         let first = self.memberships.partition_point(|(at, _)| *at <= index).saturating_sub(1);
         self.memberships[first..].iter().map(|(_, members)| members)
     }
 
-    pub fn applied_at(&self, time: Micros) -> u64 {
-        self.applied.iter().rfind(|(at, _)| *at <= time).map_or(0, |(_, index)| *index)
+    pub fn applied_at(&self, time: Micros) -> Index {
+        self.applied.iter().rfind(|(at, _)| *at <= time).map_or(Index::ZERO, |(_, index)| *index)
     }
 
     /// True if the member has stored `index`, and has run at or after `since`.
-    pub fn has_caught_up(&self, id: u64, index: u64, since: Micros) -> bool {
+    pub fn has_caught_up(&self, id: MemberId, index: Index, since: Micros) -> bool {
         self.progress.get(&id).is_some_and(|progress| progress.stored >= index && progress.last_turn >= since)
     }
 
-    pub fn last_contact(&self, observer: u64, peer: u64) -> Micros {
+    pub fn last_contact(&self, observer: MemberId, peer: MemberId) -> Micros {
         self.contacts.get(&(observer, peer)).map_or(self.started, |contact| contact.last)
     }
 
     /// True if at some time from `since` to `now`, the observer had missed the peer long enough for a replacement.
-    pub fn was_silent(&self, observer: u64, peer: u64, since: Micros, now: Micros) -> bool {
+    pub fn was_silent(&self, observer: MemberId, peer: MemberId, since: Micros, now: Micros) -> bool {
         let ended = self.contacts.get(&(observer, peer)).and_then(|contact| contact.silence_ended);
         observer != peer
             && (now - self.last_contact(observer, peer) >= self.replace_after || ended >= Some(since))
     }
 
     /// Like [`Cluster::was_silent`], for a leaving peer.
-    fn has_left(&self, observer: u64, peer: u64, since: Micros, now: Micros) -> bool {
+    fn has_left(&self, observer: MemberId, peer: MemberId, since: Micros, now: Micros) -> bool {
         let ended = self.contacts.get(&(observer, peer)).and_then(|contact| contact.short_silence_ended);
         observer != peer
             && (now - self.last_contact(observer, peer) >= shortest(LEFT_AFTER) || ended >= Some(since))
     }
 
     /// True if the observer's last lost connection to the peer is not back, or has only just come back.
-    fn was_away(&self, observer: u64, peer: u64, now: Micros) -> bool {
+    fn was_away(&self, observer: MemberId, peer: MemberId, now: Micros) -> bool {
         let lost = self.losses.get(&(observer, peer)).and_then(|losses| losses.last());
         let contact = self.contacts.get(&(observer, peer));
         contact
@@ -145,7 +146,7 @@ impl Cluster {
 }
 
 /// Returns the entry at `index` if it adds, promotes or removes a member.
-fn change_at(member: &Member, index: u64) -> Option<ConfChange> {
+fn change_at(member: &Member, index: Index) -> Option<ConfChange> {
     let entry = member
         .consensus()
         .node()
@@ -232,7 +233,7 @@ impl AutoWorld {
         self.check(Err(format!("two clusters have elected leaders: {first:x} and {id:x}")));
     }
 
-    pub(super) fn note_contact(&mut self, slot: usize, peer: u64) {
+    pub(super) fn note_contact(&mut self, slot: usize, peer: MemberId) {
         let Identity { cluster, member } = self.hosts[slot].identity;
         let cluster = self.clusters.get_mut(&cluster).expect("a recorded cluster");
         let first = Contact {
@@ -254,13 +255,13 @@ impl AutoWorld {
         contact.last = self.env.now;
     }
 
-    pub(super) fn note_loss(&mut self, observer: Identity, peer: u64) {
+    pub(super) fn note_loss(&mut self, observer: Identity, peer: MemberId) {
         let cluster = self.clusters.get_mut(&observer.cluster).expect("a recorded cluster");
         cluster.losses.entry((observer.member, peer)).or_default().push(self.env.now);
     }
 
     /// True if the observer has lost the peer at least three times over `duration`, and the peer has crashed or is gone.
-    pub(super) fn may_be_looping(&self, observer: u64, peer: u64, duration: Micros) -> bool {
+    pub(super) fn may_be_looping(&self, observer: MemberId, peer: MemberId, duration: Micros) -> bool {
         let Some(cluster) =
             self.clusters.values().find(|cluster| cluster.losses.contains_key(&(observer, peer)))
         else {
@@ -299,15 +300,15 @@ impl AutoWorld {
         if member.consensus().is_leader() {
             let term = member.consensus().status().term;
             let is_new =
-                |index: &u64| (term, *index) > progress.checked && node.term_of(*index) == Some(term);
-            let indexes = (1..=node.last_index()).rev().take_while(is_new);
+                |index: &Index| (term, *index) > progress.checked && node.term_of(*index) == Some(term);
+            let indexes = Index(1).through(node.last_index()).rev().take_while(is_new);
             proposed.extend(indexes.filter_map(|index| Some((index, change_at(member, index)?))));
             progress.checked = (term, node.last_index());
         }
         let removals =
             proposed.iter().filter(|(_, change)| change.r#type() == ConfChangeType::ConfChangeRemoveNode);
-        cluster.proposed_removals.extend(removals.map(|(_, change)| change.node_id()));
-        if member.state().applied_term() > 1 {
+        cluster.proposed_removals.extend(removals.map(|(_, change)| change.member_id()));
+        if member.state().applied_term() > Term(1) {
             cluster.witnesses.insert(slot);
         }
         if applied > cluster.applied_at(self.env.now) {
@@ -319,24 +320,31 @@ impl AutoWorld {
             }
         }
         for (index, change) in proposed {
-            self.env.tell(format_args!("m{slot} proposes {:?} for {:x}.", change.r#type(), change.node_id()));
+            self.env.tell(format_args!(
+                "m{slot} proposes {:?} for {:x}.",
+                change.r#type(),
+                change.member_id()
+            ));
             self.check(self.check_change(slot, index, &change));
             self.trigger(slot);
         }
     }
 
     /// Checks a change that the leader on `slot` has just appended at `index`.
-    fn check_change(&self, slot: usize, index: u64, change: &ConfChange) -> Result<(), String> {
+    fn check_change(&self, slot: usize, index: Index, change: &ConfChange) -> Result<(), String> {
         let host = &self.hosts[slot];
-        let id = change.node_id();
+        let id = change.member_id();
         let leader = self.env.member(slot).expect("a leader");
         let cluster = &self.clusters[&host.identity.cluster];
         let members = leader.state().members();
-        let on_majority = |holds: &dyn Fn(u64) -> bool| {
+        let on_majority = |holds: &dyn Fn(MemberId) -> bool| {
             members.voters().filter(|voter| holds(voter.id)).count() >= quorum(members.voters().count())
         };
         ensure(!host.lacks_auto, || format!("m{slot} changes the membership without auto"))?;
-        let previous = (1..index).rfind(|index| change_at(leader, *index).is_some()).unwrap_or(0);
+        let previous = Index(1)
+            .through(index - 1)
+            .rfind(|index| change_at(leader, *index).is_some())
+            .unwrap_or(Index::ZERO);
         let has_applied = |id| cluster.progress.get(&id).is_some_and(|progress| progress.applied >= previous);
         ensure(on_majority(&has_applied), || {
             format!("m{slot} proposes a change before a majority has applied the last")

@@ -23,6 +23,7 @@ use call::peer::Request;
 use member::SnapshotJob;
 use proto::raftpb::{Message, MessageType};
 use server::PeerEvent;
+use units::{MemberId, Term};
 
 /// The process that has sent a message.
 #[derive(Clone, Copy, Debug)]
@@ -55,12 +56,13 @@ impl AutoWorld {
                 peer.is_listed = true;
             }
         }
-        let gone: Vec<u64> = members.removed().filter(|id| transport.peers.remove(id).is_some()).collect();
+        let gone: Vec<MemberId> =
+            members.removed().filter(|id| transport.peers.remove(id).is_some()).collect();
         gone.into_iter().for_each(|id| self.peer_event(slot, PeerEvent::Disconnected(id)));
     }
 
     /// The host at the URL that the member on `slot` knows for a peer.
-    fn addressee(&self, slot: usize, peer: u64) -> Option<usize> {
+    fn addressee(&self, slot: usize, peer: MemberId) -> Option<usize> {
         self.reached(slot, &self.hosts[slot].transport.peers.get(&peer)?.url)
     }
 
@@ -73,7 +75,7 @@ impl AutoWorld {
     }
 
     /// Makes the checks of the receiver on `slot`, and tells a removed sender so.
-    fn accepts(&mut self, slot: usize, sender: Sender, recipient: u64) -> bool {
+    fn accepts(&mut self, slot: usize, sender: Sender, recipient: MemberId) -> bool {
         let host = &self.hosts[slot];
         let Some(member) = self.env.member(slot) else { return false };
         if host.identity.cluster != sender.identity.cluster {
@@ -123,7 +125,7 @@ impl AutoWorld {
         }
     }
 
-    fn dial(&mut self, sender: Sender, id: u64) {
+    fn dial(&mut self, sender: Sender, id: MemberId) {
         let reached = self.addressee(sender.slot, id).filter(|to| self.can_connect(sender.slot, *to));
         let peer = self.hosts[sender.slot].transport.peers.get_mut(&id).expect("a listed peer");
         let is_refused = peer.refused_at.take_if(|at| *at <= self.env.now).is_some();
@@ -154,7 +156,7 @@ impl AutoWorld {
 
     pub(super) fn send(&mut self, slot: usize, message: Message) {
         let sender = self.sender(slot);
-        let id = message.to();
+        let id = message.receiver();
         self.check(ensure(!self.is_clone(slot), || {
             format!("m{slot} is a clone, and sends {}", brief(&message))
         }));
@@ -182,12 +184,12 @@ impl AutoWorld {
     pub(super) fn receive(&mut self, sender: Sender, slot: usize, message: Message) {
         let numbers = [12, slot as u64, message.r#type() as u64, message.term(), message.index()];
         self.env.record(&numbers, || format!("m{slot} <- {}", brief(&message)));
-        if self.env.network.is_cut((sender.slot, slot)) || !self.accepts(slot, sender, message.to()) {
-            return self.notify(sender, PeerEvent::Unreachable(message.to()));
+        if self.env.network.is_cut((sender.slot, slot)) || !self.accepts(slot, sender, message.receiver()) {
+            return self.notify(sender, PeerEvent::Unreachable(message.receiver()));
         }
         // A forwarded message does not name the member that has forwarded it.
-        if message.term() != 0 {
-            self.note_contact(slot, message.from());
+        if message.raft_term() != Term::ZERO {
+            self.note_contact(slot, message.sender());
         }
         self.peer_event(slot, PeerEvent::Messages(vec![message]));
     }
@@ -212,7 +214,7 @@ impl AutoWorld {
 
     pub(super) fn send_snapshot(&mut self, slot: usize, job: SnapshotJob) {
         let sender = self.sender(slot);
-        let id = job.message.to();
+        let id = job.message.receiver();
         let to = self
             .addressee(slot, id)
             .filter(|to| self.can_connect(slot, *to) && self.accepts(*to, sender, id));
@@ -227,7 +229,7 @@ impl AutoWorld {
     }
 
     pub(super) fn end_snapshot(&mut self, sender: Sender, to: Option<usize>, transfer: Transfer) {
-        let id = transfer.message.to();
+        let id = transfer.message.receiver();
         let is_sending = self.env.machines[sender.slot].incarnation == sender.incarnation;
         let to =
             to.filter(|to| is_sending && self.can_connect(sender.slot, *to) && self.accepts(*to, sender, id));

@@ -11,6 +11,7 @@ use call::{Outbox, ResponsePart};
 use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
 use server::{Driver, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
 use std::mem::take;
+use units::Time;
 
 /// The probability, in percent, that the driver withholds peer events or a job result when the server asks for them.
 const WITHHELD_PERCENT: u64 = 5;
@@ -21,7 +22,7 @@ pub(super) struct SimDriver<'a, 'b> {
 }
 
 impl Driver for SimDriver<'_, '_> {
-    fn now_ms(&self) -> u64 {
+    fn now_ms(&self) -> Time {
         self.host.clock.ms(self.host.busy_until)
     }
 

@@ -4,6 +4,7 @@
 use super::World;
 use crate::schedule::{Micros, SECOND};
 use proto::etcdserverpb::AlarmType;
+use units::MemberId;
 
 /// How long a `hasleader` stream may stay open while its member has no leader. The server waits three election
 /// timeouts. The rest is a margin for a slowly applied entry, one tick and clock drift.
@@ -35,7 +36,7 @@ impl World {
         if lasted(&mut host.removed_since, removed) > RUNNING_AFTER_REMOVAL_MAX {
             self.env.evidence.report_violation(format!("m{slot} keeps running after its removal"));
         }
-        let leaderless = member.consensus().status().leader == 0;
+        let leaderless = member.consensus().status().leader == MemberId::NONE;
         if lasted(&mut host.leaderless_since, leaderless) > LEADERLESS_STREAM_MAX
             && self.calls.values().any(|call| call.required_leader_before(slot, now - LEADERLESS_STREAM_MAX))
         {

@@ -6,6 +6,7 @@ use crate::{
 use disk::sim::SimDisk;
 use messages::log::EntryId;
 use std::collections::BTreeMap;
+use units::{MemberId, Term};
 
 /// A promise that a member has forgotten, and not yet made up for.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +20,7 @@ pub struct Debt {
 pub struct Host {
     pub peer_url: String,
     pub boot: Boot,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The last revision of the member's store that has been recorded for the history checkers.
     pub noted: i64,
     /// True once the member has exited after its removal from the cluster. The machine never starts again.
@@ -40,7 +41,7 @@ pub struct Host {
     pub excuse: Option<(Exemption, Option<Promise>)>,
     pub debt: Option<Debt>,
     /// The last entry of each candidate that has asked for a vote, by its ID and the term of the election.
-    pub candidates: BTreeMap<(u64, u64), EntryId>,
+    pub candidates: BTreeMap<(MemberId, Term), EntryId>,
     pub wrongness: super::wrong::Wrongness,
     /// True if the machine has a copy of another running machine's disk.
     pub is_clone: bool,
@@ -55,7 +56,7 @@ impl Host {
         Host {
             peer_url,
             boot,
-            member_id: 0,
+            member_id: MemberId::NONE,
             noted: 0,
             removed: false,
             removed_since: None,

@@ -15,6 +15,7 @@ use crate::{
 use disk::sim::Crash;
 use proto::etcdserverpb::AlarmType;
 use std::collections::BTreeSet;
+use units::{MemberId, Term};
 
 /// The members whose clients must make progress, and the bound on their waits.
 #[derive(Debug)]
@@ -140,7 +141,7 @@ impl World {
         }
     }
 
-    pub(super) fn highest_term(&self) -> u64 {
+    pub(super) fn highest_term(&self) -> Term {
         let processes = self.env.machines.iter().flat_map(|machine| &machine.process);
         processes.map(|process| process.member().consensus().status().term).max().unwrap_or_default()
     }
@@ -178,7 +179,7 @@ impl World {
         let alarms = process.member().state().alarms().list(AlarmType::Nospace as i32);
         alarms
             .iter()
-            .filter_map(|alarm| self.slot_of(alarm.member_id))
+            .filter_map(|alarm| self.slot_of(MemberId(alarm.member_id)))
             .any(|owner| !demand.slots.contains(&owner))
     }
 

@@ -200,9 +200,9 @@ impl World {
     fn ask_for_stale_candidate(&mut self, to: usize) {
         let message = raftpb::Message {
             r#type: Some(MessageType::MsgPreVote as i32),
-            from: Some(self.hosts[usize::from(to == 0)].member_id),
-            to: Some(self.hosts[to].member_id),
-            term: Some(self.highest_term() + STALE_TERMS_AHEAD),
+            from: Some(self.hosts[usize::from(to == 0)].member_id.0),
+            to: Some(self.hosts[to].member_id.0),
+            term: Some(self.highest_term().0 + STALE_TERMS_AHEAD),
             log_term: Some(1),
             index: Some(1),
             ..Default::default()
@@ -213,8 +213,9 @@ impl World {
     /// Remembers the log of a candidate that asks the member on `slot` for its vote.
     pub(super) fn note_candidate(&mut self, slot: usize, request: &raftpb::Message) {
         if matches!(request.r#type(), MessageType::MsgVote | MessageType::MsgPreVote) {
-            let last = self.hosts[slot].candidates.entry((request.from(), request.term())).or_default();
-            *last = EntryId { term: request.log_term(), index: request.index() }.max(*last);
+            let last =
+                self.hosts[slot].candidates.entry((request.sender(), request.raft_term())).or_default();
+            *last = EntryId { term: request.entry_term(), index: request.raft_index() }.max(*last);
         }
     }
 
@@ -246,11 +247,13 @@ impl World {
         let acknowledges =
             matches!(message.r#type(), MessageType::MsgAppResp | MessageType::MsgHeartbeatResp);
         let lacks_entries = votes && now.lacks_entries_of(&owed);
-        let lacks_vote = votes && message.term() <= owed.term || acknowledges && message.term() < owed.term;
+        let lacks_vote =
+            votes && message.raft_term() <= owed.term || acknowledges && message.raft_term() < owed.term;
         // The member may vote for a candidate that has the entries which it has lost itself.
         let is_grant = matches!(message.r#type(), MessageType::MsgVoteResp | MessageType::MsgPreVoteResp)
             && !message.reject();
-        let candidate = if is_grant { host.candidates.get(&(message.to(), message.term())) } else { None };
+        let candidate =
+            if is_grant { host.candidates.get(&(message.receiver(), message.raft_term())) } else { None };
         let elects_short_log = candidate.map_or(lacks_entries, |last| now.last.max(*last) < owed.last);
         match exemption {
             Some(exemption) if lacks_entries || lacks_vote => self.env.exempt(exemption),

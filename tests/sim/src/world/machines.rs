@@ -17,10 +17,11 @@ use call::peer::{Request, RequestId};
 use disk::sim::Crash;
 use member::{
     Fault, Notice, SnapshotJob,
-    restart::{Bootstrap, InitialMember, NewCluster},
+    restart::{Bootstrap, InitialMember, NewCluster, damaged::Ids},
 };
 use proto::raftpb::{self, MessageType};
 use server::{Exit, PeerEvent};
+use units::{Index, MemberId, Term};
 use upkeep::repair::Step;
 
 impl World {
@@ -47,7 +48,7 @@ impl World {
 
     /// Creates a machine for the new member `member_id` and schedules its start. Called whenever the member on machine
     /// `slot` has applied a membership change; does nothing if that change added no new member.
-    fn join(&mut self, slot: usize, member_id: u64) {
+    fn join(&mut self, slot: usize, member_id: MemberId) {
         let Some(process) = &self.env.machines[slot].process else { return };
         let Some(member) = process.member().state().members().get(member_id) else { return };
         if self.slot_of(member_id).is_some() {
@@ -69,7 +70,7 @@ impl World {
         let host = &mut self.hosts[slot];
         // Inputs that were scheduled while the machine was down are not for this process.
         self.env.machines[slot].incarnation += 1;
-        host.boot.ids = (host.member_id, self.cluster_id);
+        host.boot.ids = Ids { member_id: host.member_id, cluster_id: self.cluster_id };
         host.boot.seeds = seeds;
         let effects = match self.env.start_process(slot, &host.boot) {
             Ok(effects) => effects,
@@ -148,14 +149,14 @@ impl World {
             [12, to as u64, message.r#type() as u64, message.term(), message.index(), message.commit()];
         self.env.record(&numbers, || format!("m{to} <- {}", brief(&message)));
         let Some(process) = &self.env.machines[to].process else {
-            if let Some(from) = self.slot_of(message.from()) {
-                self.unreachable(from, message.to(), true);
+            if let Some(from) = self.slot_of(message.sender()) {
+                self.unreachable(from, message.receiver(), true);
             }
             return;
         };
-        if process.member().state().members().is_removed(message.from()) {
+        if process.member().state().members().is_removed(message.sender()) {
             // In production, the receiver responds to a removed sender with "410 Gone", and the sender then stops.
-            if let Some(slot) = self.slot_of(message.from()) {
+            if let Some(slot) = self.slot_of(message.sender()) {
                 self.peer_event(slot, PeerEvent::Removed);
             }
             return;
@@ -164,15 +165,18 @@ impl World {
         if message.term_tag().is_some() && !self.honors_tags(to) {
             return;
         }
-        if let Some(from) = self.slot_of(message.from())
-            && message.term() != 0
+        if let Some(from) = self.slot_of(message.sender())
+            && message.raft_term() != Term::ZERO
         {
-            self.peer_event(to, PeerEvent::TermTags { id: message.from(), honored: self.honors_tags(from) });
+            self.peer_event(
+                to,
+                PeerEvent::TermTags { id: message.sender(), honored: self.honors_tags(from) },
+            );
         }
         self.note_candidate(to, &message);
         self.ledger.iter().for_each(|ledger| ledger.distort(to, &mut message));
         self.env.machines[to].plant.received(&mut message);
-        self.peer_event(to, PeerEvent::Connected(message.from()));
+        self.peer_event(to, PeerEvent::Connected(message.sender()));
         let event = match message.r#type() {
             MessageType::MsgSnap => transfer::received(&self.env.machines[to].disk, message),
             _ => PeerEvent::Messages(vec![message]),
@@ -186,14 +190,14 @@ impl World {
     }
 
     /// Tells the process on `slot` that a message to `peer` was lost.
-    fn unreachable(&mut self, slot: usize, peer: u64, disconnected: bool) {
+    fn unreachable(&mut self, slot: usize, peer: MemberId, disconnected: bool) {
         if disconnected {
             self.peer_event(slot, PeerEvent::Disconnected(peer));
         }
         self.peer_event(slot, PeerEvent::Unreachable(peer));
     }
 
-    pub(super) fn slot_of(&self, member_id: u64) -> Option<usize> {
+    pub(super) fn slot_of(&self, member_id: MemberId) -> Option<usize> {
         self.hosts.iter().position(|host| host.member_id == member_id)
     }
 
@@ -202,7 +206,7 @@ impl World {
             message.commit = None;
             message.context = None;
         }
-        let Some(to) = self.slot_of(message.to()) else { return };
+        let Some(to) = self.slot_of(message.receiver()) else { return };
         if self.hosts[from].is_clone {
             return self.env.fail(format!("the clone m{from} takes part in raft: {}", brief(&message)));
         }
@@ -221,7 +225,7 @@ impl World {
         let repeatable = self.env.machines[from].plant.may_repeat(&message);
         let arrivals = self.env.network.send((from, to), self.env.now, repeatable, &mut self.env.draw);
         if arrivals.is_empty() && self.env.draw.percent(50) {
-            self.unreachable(from, message.to(), self.env.network.is_cut((from, to)));
+            self.unreachable(from, message.receiver(), self.env.network.is_cut((from, to)));
         }
         for at in arrivals {
             self.env.at(at, Event::Message { to, message: Box::new(message.clone()) });
@@ -233,7 +237,7 @@ impl World {
             return self.env.fail(format!("m{from} is outvoted, but sends its database"));
         }
 
-        let peer = job.message.to();
+        let peer = job.message.receiver();
         let incarnation = self.env.machines[from].incarnation;
         let to = self.slot_of(peer).filter(|to| !self.env.network.is_cut((from, *to)));
         let sent = to.map(|to| Transfer::begin(job.message, &job.read_tx).map(|transfer| (to, transfer)));
@@ -250,7 +254,7 @@ impl World {
         }
     }
 
-    fn snapshot_sent(&mut self, from: usize, incarnation: u64, peer: u64, delivered: bool) {
+    fn snapshot_sent(&mut self, from: usize, incarnation: u64, peer: MemberId, delivered: bool) {
         let due = Due::Peer(PeerEvent::SnapshotSent { to: peer, delivered });
         self.env.schedule.at(self.env.now + MS, Scheduled::Due { slot: from, incarnation, due });
     }
@@ -264,7 +268,7 @@ impl World {
         transfer: Transfer,
         is_wrong: bool,
     ) {
-        let peer = transfer.message.to();
+        let peer = transfer.message.receiver();
         let broken = self.env.machines[from].incarnation != incarnation
             || self.env.machines[to].process.is_none()
             || self.env.network.is_cut((from, to))
@@ -284,7 +288,7 @@ impl World {
             }
         }
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
-        self.snapshot_arrived(to, metadata.map_or(0, |metadata| metadata.index()), is_wrong);
+        self.snapshot_arrived(to, metadata.map_or(Index::ZERO, |metadata| metadata.raft_index()), is_wrong);
         let is_installing = self.env.member(to).is_some_and(|member| member.installing_index().is_some());
         self.hosts[to].snapshots += u64::from(!is_installing);
         let disk = self.env.machines[to].disk.clone();
@@ -348,7 +352,7 @@ impl World {
                 self.hosts[slot].noted = 0;
                 self.snapshot_installed(slot, *index);
             }
-            Notice::MembersChanged(change) => self.join(slot, change.node_id()),
+            Notice::MembersChanged(change) => self.join(slot, change.member_id()),
             _ => {}
         }
     }

@@ -16,6 +16,7 @@ use crate::{
 use disk::{Disk, OpenMode, sim::Crash};
 use member::Member;
 use proto::{etcdserverpb as pb, raftpb::ConfChangeType};
+use units::{Index, MemberId};
 
 const ROUNDS: u64 = 2;
 /// Every tenth transfer breaks, and the pauses after those add up.
@@ -163,7 +164,7 @@ impl World {
                 _ = world.propose_change(
                     leader,
                     ConfChangeType::ConfChangeAddLearnerNode,
-                    77,
+                    MemberId(77),
                     context.into(),
                 );
                 world.run_for(20 * MS);
@@ -206,11 +207,11 @@ impl World {
         self.set_pace(round.slot, DiskPace::default());
 
         // The writes go on, so the member can only reach what the leader had at the previous look.
-        let mut goal = u64::MAX;
+        let mut goal = Index::MAX;
         self.load_until("the return", RETURN_WITHIN, |world| {
             let applied = |slot| world.env.member(slot).map(Member::applied_index);
             let has_returned = world.serves(round.slot) && applied(round.slot) >= Some(goal);
-            goal = world.leader().and_then(applied).unwrap_or(u64::MAX);
+            goal = world.leader().and_then(applied).unwrap_or(Index::MAX);
             has_returned
         })
     }
@@ -267,7 +268,7 @@ impl World {
     fn damage_old_segment(&mut self, slot: usize) -> wal::Result<()> {
         let disk = self.env.machines[slot].disk.clone();
         let dir = boot::layout().wal_dir;
-        let marker = wal::Wal::newest_snapshot(&disk, &dir)?.unwrap_or_default().index();
+        let marker = wal::Wal::newest_snapshot(&disk, &dir)?.unwrap_or_default().raft_index();
         let mut segments = wal::segment_sizes(&disk, &dir)?;
         segments.retain(|segment| segment.index < marker);
         segments.truncate(segments.len().saturating_sub(2));

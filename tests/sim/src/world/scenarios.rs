@@ -24,6 +24,7 @@ use crate::{
 use disk::sim::Crash;
 use member::Member;
 use proto::raftpb::MessageType;
+use units::Index;
 
 /// The time that a script waits for its next cue.
 const CUE_WITHIN: Micros = 60 * SECOND;
@@ -128,8 +129,8 @@ impl World {
         self.env.member(slot).is_some_and(condition)
     }
 
-    fn last_index(&self, slot: usize) -> u64 {
-        self.env.member(slot).map_or(0, |member| member.consensus().node().last_index())
+    fn last_index(&self, slot: usize) -> Index {
+        self.env.member(slot).map_or(Index::ZERO, |member| member.consensus().node().last_index())
     }
 
     fn slow_leader_database(&mut self, leader: usize) -> Result<(), String> {

@@ -16,6 +16,7 @@ use disk::sim::Crash;
 use member::restart::outvoted_note;
 use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
+use units::Index;
 
 /// The time in which a difference must have raised an alert, and that in which the operator's remedy must have worked.
 const REPAIRED_WITHIN: Micros = 60 * SECOND;
@@ -28,7 +29,7 @@ pub struct Wrongness {
     pub was_wrong: bool,
     pub has_installed_wrong: bool,
     /// Whether each received snapshot is wrong, by its index.
-    received: BTreeMap<u64, bool>,
+    received: BTreeMap<Index, bool>,
     /// True if the member has reported a difference.
     has_alerted: bool,
 }
@@ -50,14 +51,14 @@ impl World {
     }
 
     /// A member that is behind cannot tell that a snapshot is wrong, so it spreads.
-    pub(super) fn snapshot_arrived(&mut self, slot: usize, index: u64, is_wrong: bool) {
+    pub(super) fn snapshot_arrived(&mut self, slot: usize, index: Index, is_wrong: bool) {
         self.hosts[slot].wrongness.received.insert(index, is_wrong);
         if is_wrong {
             self.make_wrong(slot);
         }
     }
 
-    pub(super) fn snapshot_installed(&mut self, slot: usize, index: u64) {
+    pub(super) fn snapshot_installed(&mut self, slot: usize, index: Index) {
         let wrongness = &mut self.hosts[slot].wrongness;
         wrongness.received = wrongness.received.split_off(&index);
         wrongness.has_installed_wrong |= wrongness.received.get(&index) == Some(&true);
@@ -146,7 +147,7 @@ impl World {
     }
 
     /// The applied index and the hash of a member that is at rest.
-    fn durable_keys(&mut self, slot: usize) -> Option<(u64, HashKv)> {
+    fn durable_keys(&mut self, slot: usize) -> Option<(Index, HashKv)> {
         let process = self.env.machines[slot].process.as_mut().filter(|process| process.is_serving())?;
         let member = process.server.member_mut();
         let is_at_rest =

@@ -58,11 +58,11 @@ pub fn choose(
     };
 
     let merit = |branch: &LogBranch| match target {
-        Target::Latest => branch.last().last.index,
+        Target::Latest => branch.last().last.index.0,
         Target::Time(_) => 0,
         // A base at the revision itself may hold later changes to leases and users.
         Target::Revision(revision) if branch.first().revision == revision => {
-            u64::MAX - 1 - branch.first().last.index
+            u64::MAX - 1 - branch.first().last.index.0
         }
         Target::Revision(_) => u64::MAX,
     };

@@ -7,6 +7,7 @@ use std::fmt::{self, Display, Formatter};
 use follow::Position;
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
 use sha2::{Digest as _, Sha256};
+use units::{Index, MemberId, Term};
 
 const VERSION: &str = "v1";
 const TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
@@ -102,7 +103,7 @@ pub fn token(text: &str) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct End {
     pub time: Timestamp,
-    pub index: u64,
+    pub index: Index,
 }
 
 /// A fact about a chain, stored as the name of an object in its folder (`note-FACT`). So a listing shows it, and
@@ -136,7 +137,7 @@ impl Note {
             ["follows", token] => Note::Follows(hex(token)?),
             [verb @ ("restores" | "passes"), token, time, index] => Note::Replaces {
                 token: hex(token)?,
-                end: End { time: parse_time(time)?, index: index.parse().ok()? },
+                end: End { time: parse_time(time)?, index: Index(index.parse().ok()?) },
                 is_source: verb == "restores",
             },
             ["directory", token] => Note::Directory(hex(token)?),
@@ -178,7 +179,7 @@ pub struct LogRange {
     /// The last entry of the branch up to here.
     pub last: Position,
     /// The ID of the member beside which it was written.
-    pub writer: u64,
+    pub writer: MemberId,
     pub previous: Digest,
 }
 
@@ -229,11 +230,11 @@ impl Kind {
                     until,
                     revision: revision.parse().ok()?,
                     last: Position {
-                        index: index.parse().ok()?,
-                        term: term.parse().ok()?,
+                        index: Index(index.parse().ok()?),
+                        term: Term(term.parse().ok()?),
                         request: hex(request)?,
                     },
-                    writer: hex(writer)?,
+                    writer: MemberId(hex(writer)?),
                     previous: Digest::parse(previous)?,
                 })
             }
@@ -343,11 +344,18 @@ mod tests {
 
     #[test]
     fn the_longest_name_fits_a_file_system() {
-        let last = Position { index: u64::MAX, term: u64::MAX, request: u64::MAX };
+        let last = Position { index: Index::MAX, term: Term::MAX, request: u64::MAX };
         let from = Timestamp::UNIX_EPOCH;
         let until = Timestamp::MAX;
         let previous = Digest::NONE;
-        let kind = Kind::Log(LogRange { from, until, revision: i64::MAX, last, writer: u64::MAX, previous });
+        let kind = Kind::Log(LogRange {
+            from,
+            until,
+            revision: i64::MAX,
+            last,
+            writer: MemberId(u64::MAX),
+            previous,
+        });
         let chain = ChainName { key: Some(1), ..ChainName::parse(CHAIN).unwrap() };
         assert!(
             Object { chain, kind, digest: previous, stored_bytes: 0 }.name().len() + ".part".len() <= 255

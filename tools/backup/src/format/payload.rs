@@ -5,6 +5,7 @@ use follow::{ApplyChecks, Probe};
 use jiff::Timestamp;
 use proto::{Message as _, raftpb::Entry};
 use serde::{Deserialize, Serialize};
+use units::Index;
 
 /// Ties a log index to the clock: all entries up to `index` were committed before `time_ms`. Raft entries have no time
 /// of their own, so a restore to a time stops at a mark.
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct TimeMark {
     /// Milliseconds since 1970, by the writer's clock.
     pub time_ms: i64,
-    pub index: u64,
+    pub index: Index,
     /// At most the revision at `index`.
     pub revision: i64,
     /// True if it is exactly that revision.
@@ -21,7 +22,7 @@ pub struct TimeMark {
 }
 
 impl TimeMark {
-    pub fn new(time: Timestamp, index: u64, revision: i64) -> TimeMark {
+    pub fn new(time: Timestamp, index: Index, revision: i64) -> TimeMark {
         TimeMark { time_ms: time.as_millisecond(), index, revision, exact: false }
     }
 

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use cobra::{complain, exit::Failure, flag::Flags};
 use follow::{Interrupt, Scratch};
+use units::Index;
 
 use crate::{
     catalog::{Chain, LogBranch, Target, is_only_newest, timelines},
@@ -92,7 +93,7 @@ impl Source {
 
     /// For a backup that [`Source::rebuild`] has found damaged. Returns the latest state that still works, and the index of
     /// the last entry that the backup should have.
-    pub fn rebuild_intact_part(&self, wanted: Wanted<'_>) -> Result<(Option<Rebuilt>, u64), Error> {
+    pub fn rebuild_intact_part(&self, wanted: Wanted<'_>) -> Result<(Option<Rebuilt>, Index), Error> {
         let all = Chain::load_all(&self.archive)?;
         let named = |chain: &&Chain| wanted.selector.split('/').next() == Some(&chain.name.to_string());
         let mut chains: Vec<Chain> = match timelines(&all)
@@ -103,7 +104,7 @@ impl Source {
             _ => all.iter().filter(named).cloned().collect(),
         };
         let unfinished = all.iter().filter(|chain| wanted.selector.is_empty() && chain.is_unfinished());
-        let end = chains.iter().chain(unfinished).map(|chain| chain.end().index).max().unwrap_or(u64::MAX);
+        let end = chains.iter().chain(unfinished).map(|chain| chain.end().index).max().unwrap_or(Index::MAX);
 
         for _ in 0..DAMAGES_MAX {
             let Some(branch) = chains.iter().filter_map(Chain::best_branch).max_by_key(LogBranch::reach)

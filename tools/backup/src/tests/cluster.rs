@@ -14,6 +14,7 @@ use proto::{
     walpb,
 };
 use seeded::Rng;
+use units::{Index, MemberId, Term};
 use wal::Wal;
 
 use crate::writer::Recovery;
@@ -30,7 +31,7 @@ pub struct Cluster {
     id: u64,
     /// The label of the snapshot from which it was restored.
     label: Option<Vec<u8>>,
-    term: u64,
+    term: Term,
     /// A member that was forced to start has no leader yet.
     must_elect: bool,
     replica: Option<Replica>,
@@ -48,10 +49,10 @@ pub struct Node {
     pub former: Vec<Recovery>,
     wal: Option<Wal>,
     /// The log equals the history up to this index, and ends at `last`.
-    matching: u64,
-    last: u64,
+    matching: Index,
+    last: Index,
     /// The commit index in the log.
-    commit: u64,
+    commit: Index,
     pub is_connected: bool,
     /// True if the member's database has another value than [`Cluster::write_balance`] has logged.
     pub has_wrong_balance: bool,
@@ -62,7 +63,7 @@ pub struct Node {
 /// All that a restore must reproduce.
 #[derive(Debug, PartialEq)]
 pub struct Truth {
-    index: u64,
+    index: Index,
     hash: Option<Hash>,
     leases: Vec<i64>,
 }
@@ -111,9 +112,9 @@ impl Cluster {
                 process: 0,
                 former: Vec::new(),
                 wal: None,
-                matching: 0,
-                last: 0,
-                commit: 0,
+                matching: Index::ZERO,
+                last: Index::ZERO,
+                commit: Index::ZERO,
                 is_connected: true,
                 has_wrong_balance: false,
                 is_outvoted: false,
@@ -125,7 +126,7 @@ impl Cluster {
             nodes,
             id: FIRST_CLUSTER_ID,
             label: None,
-            term: 0,
+            term: Term::ZERO,
             must_elect: false,
             replica: None,
             next_request,
@@ -139,15 +140,15 @@ impl Cluster {
         self.histories.last().unwrap()
     }
 
-    fn commit(&self) -> u64 {
-        self.history().len() as u64
+    pub fn commit(&self) -> Index {
+        Index(self.history().len() as u64)
     }
 
     pub fn replica(&mut self) -> &mut Replica {
         self.replica.as_mut().unwrap()
     }
 
-    fn request(&mut self, index: u64) -> Entry {
+    fn request(&mut self, index: Index) -> Entry {
         self.next_request += 1;
         let id = self.next_request;
         let revision = self.replica().revision();
@@ -219,13 +220,13 @@ impl Cluster {
     pub fn replicate(&mut self, n: usize, pending: u64) {
         let node = &mut self.nodes[n];
         let history = self.histories.last().unwrap();
-        if node.is_connected && node.matching < history.len() as u64 {
+        if node.is_connected && node.matching < Index(history.len() as u64) {
             let wal = node.wal.as_mut().unwrap();
-            history[node.matching as usize..].iter().for_each(|entry| wal.append_entry(entry));
-            node.matching = history.len() as u64;
-            node.last = history.len() as u64;
+            history[node.matching.0 as usize..].iter().for_each(|entry| wal.append_entry(entry));
+            node.matching = Index(history.len() as u64);
+            node.last = Index(history.len() as u64);
             node.commit = node.commit.max(node.last - pending);
-            wal.append_state(&HardState::new(self.term, 0, node.commit));
+            wal.append_state(&HardState::new(self.term, MemberId::NONE, node.commit));
             wal.sync().unwrap();
         }
     }
@@ -240,7 +241,7 @@ impl Cluster {
             entries.iter().for_each(|entry| wal.append_entry(entry));
             node.last += count;
             node.commit = node.matching;
-            wal.append_state(&HardState::new(self.term, 0, node.commit));
+            wal.append_state(&HardState::new(self.term, MemberId::NONE, node.commit));
             wal.sync().unwrap();
         }
     }
@@ -251,8 +252,8 @@ impl Cluster {
         let term = self.history().last().unwrap().term;
         let node = &mut self.nodes[n];
         let wal = node.wal.as_mut().unwrap();
-        wal.append_snapshot(&walpb::Snapshot { index: Some(index), term, conf_state: None });
-        wal.append_state(&HardState::new(self.term, 0, index));
+        wal.append_snapshot(&walpb::Snapshot { index: Some(index.0), term, conf_state: None });
+        wal.append_state(&HardState::new(self.term, MemberId::NONE, index));
         wal.sync().unwrap();
         if node.matching < index {
             node.matching = index;
@@ -278,9 +279,9 @@ impl Cluster {
         let ids = pb::Metadata { node_id: Some(n as u64 + 1), cluster_id: Some(self.id) };
         node.wal =
             Some(Wal::create_sized(node.log.disk.clone(), Path::new(DIR), &ids, SEGMENT_BYTES).unwrap());
-        node.matching = 0;
-        node.last = 0;
-        node.commit = 0;
+        node.matching = Index::ZERO;
+        node.last = Index::ZERO;
+        node.commit = Index::ZERO;
         node.is_connected = true;
     }
 
@@ -295,7 +296,7 @@ impl Cluster {
         let length = self.histories.last().map_or(0, Vec::len) as u64;
         self.histories.push(Vec::new());
         self.label = None;
-        self.term = 1;
+        self.term = Term(1);
         self.replica = Some(replay(&[]));
         (0..MEMBERS).for_each(|n| self.empty_log(n));
         self.write(if is_long { length + 3 } else { 3 });
@@ -314,7 +315,7 @@ impl Cluster {
         let put = Some(pb::PutRequest { key: "unlogged".into(), ..Default::default() });
         let data = pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec();
         self.append(Entry::new(EntryType::EntryNormal, self.term, index, data.into()));
-        self.histories.last_mut().unwrap()[index as usize - 1].data = None;
+        self.histories.last_mut().unwrap()[index.0 as usize - 1].data = None;
         self.write(0);
     }
 
@@ -330,7 +331,7 @@ impl Cluster {
 
     /// Does what `--force-new-cluster` does: overwrites the entries after one log's commit index, in the same term.
     pub fn force(&mut self, n: usize) {
-        let kept = self.history()[..self.nodes[n].commit as usize].to_vec();
+        let kept = self.history()[..self.nodes[n].commit.0 as usize].to_vec();
         self.replica = Some(replay(&kept));
         self.histories.push(kept);
         let index = self.commit();
@@ -352,7 +353,7 @@ impl Cluster {
 
     /// Does what `cluster recover` does with one member's log, or with a label what `quorate restore` does.
     pub fn recover(&mut self, n: usize, label: Option<Vec<u8>>) {
-        let kept = self.history()[..self.nodes[n].matching as usize].to_vec();
+        let kept = self.history()[..self.nodes[n].matching.0 as usize].to_vec();
         let replica = replay(&kept);
         let mut former = self.nodes[n].former.clone();
         former.push(Recovery {
@@ -376,7 +377,7 @@ impl Cluster {
             |other: &usize| *other != n && self.nodes[n].is_connected && self.nodes[*other].is_connected;
         let witness = |other: usize| Witness {
             cluster_id: self.id,
-            member_id: other as u64 + 1,
+            member_id: MemberId(other as u64 + 1),
             started_ms: self.nodes[other].process,
         };
         (0..MEMBERS).filter(is_seen).map(witness).collect()
@@ -384,12 +385,12 @@ impl Cluster {
 
     pub fn probe(&mut self, n: usize, time: Timestamp) -> Option<Probe> {
         let commit = self.commit();
-        let term = self.history().last().unwrap().term();
+        let term = self.history().last().unwrap().raft_term();
         let applied = self.rng.percent(70).then_some(follow::EntryId { index: commit, term });
         let revision = self.replica().revision();
         let probe = Probe {
             cluster_id: self.id,
-            member_id: n as u64 + 1,
+            member_id: MemberId(n as u64 + 1),
             time,
             commit,
             revision,

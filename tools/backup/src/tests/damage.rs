@@ -72,7 +72,7 @@ fn a_restore_is_right_or_refused() {
                 let index = replayed.replica.index();
                 assert_eq!(
                     Truth::of(&mut replayed.replica),
-                    Truth::after(&world.shared().cluster.history()[..index as usize])
+                    Truth::after(&world.shared().cluster.history()[..index.0 as usize])
                 );
                 // Another chain may hold the same revision or second a few entries later or earlier.
                 let is_target = match target {

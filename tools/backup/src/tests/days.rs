@@ -1,6 +1,7 @@
 //! Single events in the life of a backup, and what an operator sees of them.
 
 use jiff::SignedDuration;
+use units::Index;
 
 use super::{cluster::Truth, world::World};
 use crate::{
@@ -32,7 +33,7 @@ fn each_second_restores_to_the_writes_before_it() {
     for second in 0..40 {
         // The store is away for a while, so some marks are shipped late.
         world.store.content().failing_percent = if (10..30).contains(&second) { 100 } else { 0 };
-        moments.push((world.now(), world.shared().cluster.history().len() as u64));
+        moments.push((world.now(), world.shared().cluster.commit()));
         world.run(1, 8);
     }
     world.run(20, 0);
@@ -203,7 +204,7 @@ fn a_clock_that_jumps_and_comes_back_hides_no_time() {
         world.run(20, load);
     }
     let time = world.now() + SignedDuration::from_secs(2);
-    let least = world.shared().cluster.history().len() as u64;
+    let least = world.shared().cluster.commit();
     world.run(15, 1);
     assert!(world.restore(Target::Time(time), "").unwrap().replica.index() >= least);
 }
@@ -232,7 +233,7 @@ fn a_writer_that_stops_under_load_ships_all_that_was_committed() {
         let mut world = World::settled();
         world.run(seconds, 3);
         world.shared().cluster.write(2);
-        let committed = world.shared().cluster.history().len() as u64;
+        let committed = world.shared().cluster.commit();
         world.writers[0].as_mut().unwrap().0.stop();
         world.run(5, 3);
         assert!(world.writers[0].as_ref().unwrap().0.is_idle());
@@ -262,10 +263,10 @@ fn a_snapshot_may_take_longer_than_the_member_keeps_its_log() {
     let (base, mut tail) = follow::Base::take(&*cx.member, &cx.log, &cx.settings.work_dir).unwrap();
     assert!(follow::Tail::after(&cx.log, base.position).is_err(), "the segment is purged");
     assert!(tail.advance(None, usize::MAX).unwrap());
-    let entries: Vec<_> = std::iter::from_fn(|| tail.take(u64::MAX)).collect();
+    let entries: Vec<_> = std::iter::from_fn(|| tail.take(Index::MAX)).collect();
     assert!(
         entries.len() > 100
-            && world.shared().cluster.history()[base.position.index as usize..].starts_with(&entries)
+            && world.shared().cluster.history()[base.position.index.0 as usize..].starts_with(&entries)
     );
 }
 

@@ -2,6 +2,7 @@
 
 use follow::Position;
 use jiff::{SignedDuration, Timestamp};
+use units::{Index, MemberId, Term};
 
 use super::memory::Memory;
 use crate::{
@@ -18,9 +19,10 @@ fn at(second: i64) -> Timestamp {
 /// A restorable chain that begins and ends at this second and index.
 fn chain(second: i64, index: u64, note: Note) -> Chain {
     let time = at(second);
-    let last = Position { index, term: 1, request: 1 };
+    let last = Position { index: Index(index), term: Term(1), request: 1 };
     let name = ChainName { started: time, cluster_id: 1, key: None, random: second as u32 };
-    let log = LogRange { from: time, until: time, revision: 1, last, writer: 1, previous: Digest::NONE };
+    let log =
+        LogRange { from: time, until: time, revision: 1, last, writer: MemberId(1), previous: Digest::NONE };
     let kinds = [Kind::Base { part: 1, parts: 1 }, Kind::Log(log), Kind::Note(note)];
     let object = |(number, kind)| Object { chain: name, kind, digest: Digest(number), stored_bytes: 0 };
     let mut chain = Chain::empty(name);

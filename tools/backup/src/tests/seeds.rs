@@ -77,7 +77,7 @@ fn check(world: &World, branch: &LogBranch) -> Result<(), String> {
         branch.logs.iter().flat_map(|log| archive.read_log(log).unwrap().entries).collect();
     let mut replayed = world.replay(branch, Target::Latest).map_err(|error| error.to_string())?;
     let found = Truth::of(&mut replayed.replica);
-    let range = branch.first().last.index as usize..branch.last().last.index as usize;
+    let range = branch.first().last.index.0 as usize..branch.last().last.index.0 as usize;
     let is_source = |history: &Vec<Entry>| {
         history.get(range.clone()) == Some(&entries) && Truth::after(&history[..range.end]) == found
     };

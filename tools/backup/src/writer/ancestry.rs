@@ -11,6 +11,7 @@
 
 use follow::{Base, Probe, Tail, Witness};
 use jiff::{SignedDuration, Timestamp};
+use units::Index;
 
 use super::{
     comparison::check_source,
@@ -74,7 +75,7 @@ impl ClusterTokens {
 /// A chain begins at or after this state.
 #[derive(Clone, Copy)]
 struct Start {
-    index: u64,
+    index: Index,
     revision: i64,
 }
 
@@ -266,7 +267,7 @@ fn replaced(cx: &Context, chains: &[Chain], label: &Label, foreign_chain: Option
 fn replaced_write_only(label: &Label, time: Timestamp) -> Vec<Note> {
     let note = |chain: ChainName| Note::Replaces {
         token: chain.token(),
-        end: End { time, index: u64::MAX },
+        end: End { time, index: Index::MAX },
         is_source: Some(chain) == label.source(),
     };
 

@@ -58,7 +58,7 @@ fn compare(member: &dyn Member, own: Hash) -> Result<HashVerdict, Error> {
 fn count_votes(own: Hash, peers: &[Option<Hash>]) -> HashVerdict {
     let voters = peers.len() + 1;
     let hashes = || peers.iter().flatten().copied().chain([own]);
-    let has_majority = |hash| hashes().filter(|other| *other == hash).count() > voters / 2;
+    let has_majority = |hash| hashes().filter(|other| *other == hash).count() >= units::quorum(voters);
     let conflicting = || hashes().filter(|other| conflicts(own, *other));
 
     if has_majority(own) {

@@ -24,6 +24,7 @@ mod watched;
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::Probe;
 use notation::hex;
+use units::MemberId;
 
 pub use advice::{Advice, Resumption};
 pub use decision::Role;
@@ -56,7 +57,7 @@ pub struct WriterElection {
     unsure_rounds: u64,
     foreign_writer: Option<ForeignWriter>,
     /// The member ID of the writer for which this host stands by, so that only a change is logged.
-    deferring_to: Option<u64>,
+    deferring_to: Option<MemberId>,
     noted: Option<NoteInputs>,
 }
 

@@ -9,6 +9,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use follow::{ApplyChecks, Base, Lost, Position, Probe, Tail};
 use jiff::{SignedDuration, Timestamp};
+use units::{Index, MemberId};
 
 use super::{ancestry::NewChain, context::Context, election::Resumption, reports::Activity, upload::Upload};
 use crate::{
@@ -35,7 +36,7 @@ const MARKS_MAX: usize = 86_400;
 /// The log has ended at the index `committed`, short of the newest mark.
 #[derive(Clone, Copy)]
 struct Stall {
-    committed: u64,
+    committed: Index,
     since: Duration,
 }
 
@@ -43,7 +44,7 @@ pub struct Shipper {
     chain: ChainName,
     /// The time of the base, by its writer's clock.
     base_time: Timestamp,
-    member_id: u64,
+    member_id: MemberId,
     tail: Tail,
     /// True if the tail has stopped before the end of the log.
     has_backlog: bool,
@@ -56,7 +57,7 @@ pub struct Shipper {
     upload: Upload,
     /// The last log object that was stored.
     tip: Option<Object>,
-    first_index: u64,
+    first_index: Index,
     is_resumed: bool,
     /// Stored bytes of the branch's log objects.
     log_bytes: u64,
@@ -121,7 +122,7 @@ impl Shipper {
 
     fn new(
         chain: ChainName,
-        member_id: u64,
+        member_id: MemberId,
         tail: Tail,
         sealed: LogRange,
         marks: &VecDeque<TimeMark>,
@@ -257,7 +258,7 @@ impl Shipper {
     }
 
     /// The last entry that the store is known to hold.
-    fn stored_index(&self) -> u64 {
+    fn stored_index(&self) -> Index {
         self.tip.map_or(self.first_index, |tip| tip.range().last.index)
     }
 

@@ -111,7 +111,7 @@ fn summary(console: &Console, health: &Health) -> String {
         it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader) && !is_failing(*it)
     });
 
-    let outlook = match serving.count().checked_sub(voters.count() / 2 + 1) {
+    let outlook = match serving.count().checked_sub(units::quorum(voters.count())) {
         _ if report.has(&["quorum-lost", "no-leader", "writes-fail", "alarm-corrupt"]) => {
             "No write succeeds.".into()
         }

@@ -14,7 +14,8 @@ use crate::{
 /// Adds the keys that differ, and the steps. The finding is about the members outside a majority.
 pub fn offer(survey: &Survey, shell: &Shell, finding: Finding, sides: &[Vec<&Member>]) -> Finding {
     let voters = survey.members.iter().filter(|it| !it.is_learner).count();
-    let is_majority = |side: &[&Member]| side.iter().filter(|it| !it.is_learner).count() > voters / 2;
+    let is_majority =
+        |side: &[&Member]| side.iter().filter(|it| !it.is_learner).count() >= units::quorum(voters);
     let caution = if sides.iter().any(|side| is_majority(side)) {
         "A majority can be wrong, because members can share one mistake."
     } else {

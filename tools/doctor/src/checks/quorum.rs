@@ -124,7 +124,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
         |member: &&Member| survey.is_running(member) == Some(false) && repair_step(survey, member).is_none();
     let down: Vec<&Member> = voters.iter().copied().filter(is_down).collect();
     let running = voters.len() - down.len();
-    let needed = voters.len() / 2 + 1;
+    let needed = units::quorum(voters.len());
     let spare = running as f64 - needed as f64;
 
     // A leader that has lost its majority steps down only after an election timeout.
@@ -187,7 +187,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
 
 fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
     let running = voters - down.len();
-    let needed = voters / 2 + 1;
+    let needed = units::quorum(voters);
     if running >= needed {
         let answering = || survey.answering().map(|(member, _)| member);
         let message = format!("{} answered, and had no leader", labels(answering()).join(", "));
@@ -217,7 +217,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
     let voters = survey.members.iter().filter(|member| !member.is_learner);
     let takes_part =
         |it: &&Member| it.reading().map_or(survey.is_running(it) != Some(false), |it| it.has_leader());
-    let has_margin = voters.clone().filter(takes_part).count() > voters.count() / 2 + 1;
+    let has_margin = voters.clone().filter(takes_part).count() > units::quorum(voters.count());
 
     for member in &survey.members {
         let name = member.label();

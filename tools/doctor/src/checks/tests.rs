@@ -6,6 +6,7 @@ mod sides;
 
 use messages::members::MemberNote;
 use terminal::Palette;
+use units::MemberId;
 
 use super::*;
 use crate::{
@@ -127,7 +128,8 @@ fn an_empty_start_is_advised_if_the_cluster_replaces_the_member() {
         let mut survey = cluster(3);
         silence(&mut survey, 3);
         set_metrics(&mut survey, &[1, 2], LACKS_3);
-        let note = MemberNote { id: Some(3), note: note.into(), is_replaceable, ..MemberNote::default() };
+        let note =
+            MemberNote { id: Some(MemberId(3)), note: note.into(), is_replaceable, ..MemberNote::default() };
         add_notes(&mut survey, vec![note]);
         has(&expect(&survey, &[("member-down", Critical)]), advice);
     }

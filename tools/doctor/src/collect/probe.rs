@@ -347,7 +347,7 @@ impl Probe {
 
         let page: Survivor = self.json(messages::log::PATH, call).await.map_err(|_| error)?;
         let member = |it: Peer| Member {
-            id: it.id,
+            id: it.id.0,
             name: it.name,
             peer_urls: it.peer_urls,
             is_learner: !it.is_voter,

@@ -6,6 +6,7 @@ use client::{CallOptions, Client, Config, Login, metrics};
 use futures_util::future::join_all;
 use proto::etcdserverpb as pb;
 use tokio::time::{sleep, timeout};
+use units::{Index, MemberId};
 
 use crate::{Probe, Witness};
 
@@ -16,7 +17,7 @@ const CATCH_UP_PAUSE: Duration = Duration::from_millis(250);
 
 pub struct Sighting {
     pub witness: Witness,
-    pub commit: u64,
+    pub commit: Index,
     pub url: String,
     pub is_outvoted: bool,
 }
@@ -24,9 +25,9 @@ pub struct Sighting {
 /// Returns the peers that have a leader, are connected to the local member, and have reached its commit index.
 pub async fn sight_all(config: &Config, members: &[pb::Member], local: &Probe) -> Vec<Sighting> {
     let mut attempts = Vec::new();
-    for member in members.iter().filter(|member| member.id != local.member_id) {
+    for member in members.iter().filter(|member| MemberId(member.id) != local.member_id) {
         for url in &member.client_ur_ls {
-            attempts.push(timeout(TIMEOUT, sight(config, url, member.id, local)));
+            attempts.push(timeout(TIMEOUT, sight(config, url, MemberId(member.id), local)));
         }
     }
 
@@ -35,7 +36,7 @@ pub async fn sight_all(config: &Config, members: &[pb::Member], local: &Probe) -
     sightings
 }
 
-async fn sight(config: &Config, url: &str, member_id: u64, local: &Probe) -> Option<Sighting> {
+async fn sight(config: &Config, url: &str, member_id: MemberId, local: &Probe) -> Option<Sighting> {
     let config = Config {
         endpoints: vec![url.to_owned()],
         login: Login::Anonymous,
@@ -46,11 +47,14 @@ async fn sight(config: &Config, url: &str, member_id: u64, local: &Probe) -> Opt
 
     loop {
         let page = metrics::fetch(&client, url, CallOptions::with_timeout(TIMEOUT)).await.ok()?;
-        if page.member_id()? != member_id || !page.has_leader()? || !page.is_connected_to(local.member_id) {
+        if MemberId(page.member_id()?) != member_id
+            || !page.has_leader()?
+            || !page.is_connected_to(local.member_id.0)
+        {
             return None;
         }
 
-        let commit = page.value("etcd_server_proposals_committed_total")? as u64;
+        let commit = Index(page.value("etcd_server_proposals_committed_total")? as u64);
         if commit >= local.commit {
             let started = page.value("process_start_time_seconds").filter(|seconds| *seconds > 0.0)?;
             let started_ms = (started * 1000.0).round() as u64;

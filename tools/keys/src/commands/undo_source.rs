@@ -14,6 +14,7 @@ use cobra::{
 use follow::{Interrupt, Replica, Scratch};
 use proto::etcdserverpb::MemberListRequest;
 use tokio::runtime::Handle;
+use units::MemberId;
 
 use super::{setup::bad_args, undo_report::Backup};
 use crate::{cluster::Cluster, pages::count, window::Span};
@@ -105,6 +106,6 @@ fn open_snapshot(cluster: &Cluster, replica: Replica, target: Target) -> Result<
     let list = cluster.client.call(&method::MEMBER_LIST, cluster.call(), MemberListRequest::default());
     let members = Handle::current().block_on(list).map_err(crate::error::Error::from)?.members;
     let is_other_cluster =
-        members.iter().all(|it| it.id != 0 && replica.state().members().get(it.id).is_none());
+        members.iter().all(|it| it.id != 0 && replica.state().members().get(MemberId(it.id)).is_none());
     Ok(Opened { replica, revision, is_other_cluster, backup: None })
 }

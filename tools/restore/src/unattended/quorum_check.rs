@@ -13,6 +13,7 @@ use ctl::{
 use messages::log::{self, EntryId, Peer, Survivor};
 use notation::Url;
 use tokio::runtime::Handle;
+use units::MemberId;
 
 use crate::{
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
@@ -149,5 +150,5 @@ impl<'a> QuorumCheck<'a> {
 }
 
 fn refers_to(word: &str, peer: &Peer) -> bool {
-    word == peer.name || u64::from_str_radix(word, 16) == Ok(peer.id)
+    word == peer.name || u64::from_str_radix(word, 16).map(MemberId) == Ok(peer.id)
 }

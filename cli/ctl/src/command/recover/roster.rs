@@ -7,6 +7,7 @@ use cobra::exit::{Failure, Outcome};
 use messages::log::{EntryId, Peer};
 use notation::hex;
 use terminal::{Align, Columns, Palette, name};
+use units::MemberId;
 
 use crate::planner::running::{self, Listener, Occupant};
 use crate::planner::{Kind, Plan, Source, refused};
@@ -84,7 +85,7 @@ impl<'a> Roster<'a> {
 
     /// Sets the status of the member whose label or hexadecimal ID is `word`.
     fn set(&mut self, word: &str, status: Status<'a>) -> Outcome {
-        let id = u64::from_str_radix(word, 16).ok();
+        let id = u64::from_str_radix(word, 16).ok().map(MemberId);
         let Some(row) = self.rows.iter_mut().find(|row| row.label == word || Some(row.peer.id) == id) else {
             return Err(refused(format!(
                 "there is no member {word:?}.\nChoose from {}.",
@@ -113,7 +114,7 @@ impl<'a> Roster<'a> {
         candidates.max_by_key(|row| (row.last(), is_chosen(row))).expect("the chosen source is a member")
     }
 
-    fn surviving_voters(&self) -> Vec<u64> {
+    fn surviving_voters(&self) -> Vec<MemberId> {
         self.rows
             .iter()
             .filter(|row| row.peer.is_voter && row.last().is_some())

@@ -11,8 +11,8 @@ use super::{Finding, Findings};
 use crate::{
     Auto,
     autopilot::step::{Step, StepKind},
-    quorum,
 };
+use units::{MemberId, Time, quorum};
 
 /// A learner is dismissed after this many election timeouts without a place. `quorate member replace` makes one sooner.
 const IDLE_LEARNER_TIMEOUTS: u64 = 10;
@@ -20,14 +20,14 @@ const IDLE_LEARNER_TIMEOUTS: u64 = 10;
 /// The times since which every inspection has found too many members.
 #[derive(Debug, Default)]
 pub struct Surplus {
-    voters_since_ms: Option<u64>,
-    learner_since_ms: Option<u64>,
+    voters_since_ms: Option<Time>,
+    learner_since_ms: Option<Time>,
 }
 
 impl Surplus {
     /// Returns the removal of a running member, if one is due. Call this for every inspection.
-    pub fn next_step(&mut self, findings: &Findings<'_>, auto: &Auto, now_ms: u64) -> Option<Step> {
-        let lasted_ms = |since_ms: &mut Option<u64>, holds: bool| {
+    pub fn next_step(&mut self, findings: &Findings<'_>, auto: &Auto, now_ms: Time) -> Option<Step> {
+        let lasted_ms = |since_ms: &mut Option<Time>, holds: bool| {
             *since_ms = holds.then(|| since_ms.unwrap_or(now_ms));
             since_ms.map(|since_ms| now_ms - since_ms)
         };
@@ -62,7 +62,7 @@ impl Findings<'_> {
     }
 
     /// The voter that should lead, if the leader waits to stop while the cluster shrinks. A leader never removes itself.
-    pub fn transferee(&self) -> Option<u64> {
+    pub fn transferee(&self) -> Option<MemberId> {
         let is_due = self.voters().any(|found| found.member.id == self.leader_id && found.is_stopping)
             && self.staying_sizes().max()? < self.voters().count();
         if !is_due {

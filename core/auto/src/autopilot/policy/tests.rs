@@ -1,5 +1,6 @@
 use super::*;
 use state::member::Attributes;
+use units::{MemberId, Time};
 
 fn auto(size: usize) -> Auto {
     Auto {
@@ -31,7 +32,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
         let name = if "uv".contains(kind) { String::new() } else { format!("m{id}") };
         let attributes =
             Attributes { name, is_auto: !"gGuv".contains(kind), stop_reservation, ..Attributes::default() };
-        Member { id, peer_urls: urls(id), is_learner: "LlfuKk".contains(kind), attributes }
+        Member { id: MemberId(id), peer_urls: urls(id), is_learner: "LlfuKk".contains(kind), attributes }
     };
     let members: Vec<Member> = (1..).zip(cluster.chars()).map(member).collect();
     let members = members.iter().zip(cluster.chars()).map(|(member, kind)| Finding {
@@ -61,7 +62,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
         members: members.collect(),
         applicants: vec![&host],
         has_silent_applicant: false,
-        leader_id: 1,
+        leader_id: MemberId(1),
         learners_max: 1,
         is_corrupt: false,
     })
@@ -164,8 +165,8 @@ fn running_members_go_only_after_a_wait() {
     ] {
         let step = inspect(cluster, 9, |findings| {
             let mut surplus = Surplus::default();
-            assert_eq!(surplus.next_step(&findings, &auto(size), 5), None);
-            surplus.next_step(&findings, &auto(size), 5 + after_ms)
+            assert_eq!(surplus.next_step(&findings, &auto(size), Time(5)), None);
+            surplus.next_step(&findings, &auto(size), Time(5 + after_ms))
         });
         let text = step.map(|step| format!("{:?} {}", step.kind, step.name));
         assert_eq!(text.as_deref(), expected, "{cluster} of size {size}");

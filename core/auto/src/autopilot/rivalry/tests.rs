@@ -2,6 +2,7 @@
 
 use super::*;
 use call::peer;
+use units::{Index, MemberId, Term, Time};
 
 const OLD: u64 = 0xa;
 const NEW: u64 = 0xb;
@@ -13,29 +14,42 @@ fn urls(host: u64) -> Urls {
 }
 
 fn entry(index: u64) -> EntryId {
-    EntryId { term: 2, index }
+    EntryId { term: Term(2), index: Index(index) }
 }
 
 fn old(member_id: u64, last: u64, committed: u64) -> MemberReport {
-    let member = |id| peer::Member { id, peer_urls: urls(id), ..peer::Member::default() };
+    let member = |id| peer::Member { id: MemberId(id), peer_urls: urls(id), ..peer::Member::default() };
     let position = Position { last: entry(last), committed: entry(committed), revision: committed as i64 };
     let members = (1..=3).map(member).collect();
-    MemberReport { cluster_id: OLD, member_id, members, position: Some(position), ..MemberReport::default() }
+    MemberReport {
+        cluster_id: OLD,
+        member_id: MemberId(member_id),
+        members,
+        position: Some(position),
+        ..MemberReport::default()
+    }
 }
 
 fn recovered() -> MemberReport {
     let point = RecoveryPoint {
         cluster_id: OLD,
-        member_id: 1,
+        member_id: MemberId(1),
         last: entry(10),
         old_revision: 10,
         revision: 100,
-        member_ids: vec![1, 2, 3],
+        member_ids: vec![MemberId(1), MemberId(2), MemberId(3)],
         ..RecoveryPoint::default()
     };
     let lineage = Lineage { ancestors: [(OLD, Some(point))].into(), ..Lineage::default() };
     let position = Some(Position { revision: 107, ..Position::default() });
-    MemberReport { cluster_id: NEW, member_id: 1, leader: 1, lineage, position, ..MemberReport::default() }
+    MemberReport {
+        cluster_id: NEW,
+        member_id: MemberId(1),
+        leader: MemberId(1),
+        lineage,
+        position,
+        ..MemberReport::default()
+    }
 }
 
 /// Each member answers at the address that has its number.
@@ -43,8 +57,8 @@ fn meet(rivalry: &mut Rivalry, own: &MemberReport, others: &[&MemberReport], now
     let mut round = Round::default();
     round
         .answers
-        .extend(others.iter().map(|&report| (urls(report.member_id), Answer::Member(report.clone()))));
-    rivalry.evaluate(own, &round, now_ms, ELECTION_MS)
+        .extend(others.iter().map(|&report| (urls(report.member_id.0), Answer::Member(report.clone()))));
+    rivalry.evaluate(own, &round, Time(now_ms), ELECTION_MS)
 }
 
 fn with_record(report: &MemberReport, rivalry: &Rivalry) -> MemberReport {
@@ -56,7 +70,7 @@ fn judgements() {
     use Relation::*;
     let rival = |relation, risk| Judgement::Rival(RivalFinding { relation, risk, reports_dispute: false });
     let idle = || old(2, 10, 10);
-    let leading = || MemberReport { leader: 2, ..idle() };
+    let leading = || MemberReport { leader: MemberId(2), ..idle() };
     let unrelated = |has_token| MemberReport { lineage: Lineage::default(), has_token, ..recovered() };
     let sibling = MemberReport { cluster_id: 0xc, ..recovered() };
     let kept = |mut report: MemberReport, loser| {
@@ -64,7 +78,7 @@ fn judgements() {
         report
     };
     let winner = || kept(recovered(), OLD);
-    let dead_winner = MemberReport { leader: 0, ..winner() };
+    let dead_winner = MemberReport { leader: MemberId::NONE, ..winner() };
 
     for (case, own, other, expected) in [
         ("nothing new", idle(), recovered(), rival(Successor, LossRisk::None)),
@@ -82,16 +96,16 @@ fn judgements() {
     ] {
         let other_id = other.cluster_id;
         let mut round = Round::default();
-        round.answers.insert(urls(other.member_id), Answer::Member(other));
+        round.answers.insert(urls(other.member_id.0), Answer::Member(other));
         assert_eq!(judge(&own.lineage, &own, &round, other_id), expected, "{case}");
     }
 }
 
 #[test]
 fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
-    let successor = MemberReport { member_id: 3, ..recovered() };
+    let successor = MemberReport { member_id: MemberId(3), ..recovered() };
     let mut regrown = old(2, 8, 8);
-    regrown.members[1..].iter_mut().for_each(|member| member.id += 10);
+    regrown.members[1..].iter_mut().for_each(|member| member.id.0 += 10);
     let mut rewritten = old(2, 8, 8);
     rewritten.position.as_mut().unwrap().revision = 11;
     for (case, own, third, yields) in [
@@ -103,7 +117,7 @@ fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
         (
             "it is cut off from a leader",
             old(2, 8, 8),
-            Some(MemberReport { leader: 3, ..old(3, 10, 10) }),
+            Some(MemberReport { leader: MemberId(3), ..old(3, 10, 10) }),
             false,
         ),
         ("a silent voter may have the entry", old(2, 11, 10), None, false),
@@ -125,7 +139,7 @@ fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
 
 #[test]
 fn a_lasting_leader_is_remembered_but_one_that_was_paused_is_not() {
-    let leading = MemberReport { leader: 2, ..old(2, 10, 10) };
+    let leading = MemberReport { leader: MemberId(2), ..old(2, 10, 10) };
     for (led_ms, outcome) in [(ELECTION_MS, Some(Rejoin::Recovered)), (LATER_MS, None)] {
         let mut rivalry = Rivalry::default();
         assert_eq!(
@@ -151,7 +165,7 @@ fn a_follower_that_reaches_only_the_recovered_member_learns_of_the_dispute_there
 
 #[test]
 fn if_both_sides_were_kept_a_third_command_decides() {
-    let ours = MemberReport { leader: 2, ..old(2, 12, 12) };
+    let ours = MemberReport { leader: MemberId(2), ..old(2, 12, 12) };
     let theirs = recovered();
     let mut first = Rivalry::default();
     let mut second = Rivalry::new(theirs.lineage.clone());
@@ -173,18 +187,22 @@ fn if_both_sides_were_kept_a_third_command_decides() {
 #[test]
 fn two_recoveries_of_one_cluster_are_rivals_and_an_unrelated_cluster_is_none() {
     let mut rivalry = Rivalry::new(recovered().lineage);
-    let sibling = MemberReport { cluster_id: 0xc, member_id: 2, ..recovered() };
-    let unrelated = MemberReport { cluster_id: 0xd, leader: 3, ..old(3, 99, 99) };
+    let sibling = MemberReport { cluster_id: 0xc, member_id: MemberId(2), ..recovered() };
+    let unrelated = MemberReport { cluster_id: 0xd, leader: MemberId(3), ..old(3, 99, 99) };
     assert_eq!(meet(&mut rivalry, &recovered(), &[&sibling, &unrelated], 0), None);
     assert_eq!(rivalry.keep(&recovered()), Ok(vec![OLD, 0xc]));
 }
 
 #[test]
 fn after_a_recovery_by_an_earlier_release_only_a_leader_keeps_the_data() {
-    let earlier =
-        MemberReport { cluster_id: NEW, member_id: 1, former_cluster_ids: vec![OLD], ..Default::default() };
+    let earlier = MemberReport {
+        cluster_id: NEW,
+        member_id: MemberId(1),
+        former_cluster_ids: vec![OLD],
+        ..Default::default()
+    };
     for (leader, outcome) in [(0, Some(Rejoin::Recovered)), (2, None)] {
-        let own = MemberReport { leader, ..old(2, 12, 12) };
+        let own = MemberReport { leader: MemberId(leader), ..old(2, 12, 12) };
         assert_eq!(meet(&mut Rivalry::default(), &own, &[&earlier], 0), outcome);
     }
 }
@@ -211,7 +229,7 @@ fn an_isolated_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
         [(true, 0, 3, true), (false, 0, 3, false), (true, 3, 3, false), (true, 2, 1, true)]
     {
         let restored = MemberReport { lineage: Lineage::default(), has_token, ..recovered() };
-        let mut own = MemberReport { leader, ..old(2, 8, 8) };
+        let mut own = MemberReport { leader: MemberId(leader), ..old(2, 8, 8) };
         own.members.truncate(size);
         let [mut isolated, mut serving] = [(); 2].map(|()| Rivalry::default());
         for now_ms in [0, LATER_MS, 2 * LATER_MS] {

@@ -8,6 +8,7 @@
 
 use super::Node;
 use raft::eraftpb::{Entry, Message, MessageType};
+use units::{Index, MemberId, Term};
 
 /// Election timeouts for which a leader must outlast the conflict. One without a quorum steps down within two.
 const OUTLASTED_TIMEOUTS: usize = 3;
@@ -18,10 +19,10 @@ pub(super) const OVERLAP_ENTRIES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    pub leader: u64,
+    pub leader: MemberId,
     /// The index of a committed entry in whose place the leader has another.
-    pub index: u64,
-    term: u64,
+    pub index: Index,
+    term: Term,
     /// Ticks since the conflict showed, and their number at the leader's last heartbeat.
     age: usize,
     age_at_heartbeat: usize,
@@ -45,8 +46,8 @@ impl Node {
     /// Returns true if raft must not see this validated message.
     pub(super) fn ignores_for_conflict(&mut self, message: &Message) -> bool {
         let ticks = self.election_ticks();
-        let leader = message.from;
-        let term = message.term;
+        let leader = MemberId(message.from);
+        let term = Term(message.term);
 
         if let Some(conflict) = self.doubts.conflict.as_mut().filter(|conflict| conflict.leader == leader) {
             match message.msg_type {
@@ -63,7 +64,7 @@ impl Node {
             }
         }
 
-        if message.msg_type != MessageType::MsgAppend || term < self.raw.raft.term {
+        if message.msg_type != MessageType::MsgAppend || term < self.term() {
             return false;
         }
         let Some(index) = self.contradicted_index(message) else { return false };
@@ -72,7 +73,7 @@ impl Node {
     }
 
     /// Ignores the leader of this term from now on, because it contradicts this node's log up to the index `committed`.
-    pub fn ignore_leader(&mut self, leader: u64, term: u64, committed: u64) {
+    pub fn ignore_leader(&mut self, leader: MemberId, term: Term, committed: Index) {
         if self.doubts.conflict.is_some_and(|known| (known.leader, known.term) == (leader, term)) {
             return;
         }
@@ -92,8 +93,9 @@ impl Node {
             && response.commit > 0
             && self.raw.raft.prs().get(response.from).is_some_and(|peer| peer.matched == 0)
         {
-            let earlier = response.commit.saturating_sub(OVERLAP_ENTRIES).max(self.raw.store().compacted());
-            response.reject_hint = response.reject_hint.min(earlier);
+            let earlier =
+                Index(response.commit).saturating_sub(OVERLAP_ENTRIES).max(self.raw.store().compacted());
+            response.reject_hint = response.reject_hint.min(earlier.0);
         }
     }
 
@@ -101,19 +103,21 @@ impl Node {
     pub(super) fn can_compare(&self) -> bool {
         let committed = self.raw.raft.raft_log.committed;
         let overlap = committed.saturating_sub(OVERLAP_ENTRIES) + 1..=committed;
-        overlap.filter_map(|index| self.own_entry(index)).any(|own| own.term > 1 && !own.data.is_empty())
+        overlap
+            .filter_map(|index| self.own_entry(Index(index)))
+            .any(|own| own.term > 1 && !own.data.is_empty())
     }
 
     /// Also finds the entries that have arrived in this turn, which are not in the store yet.
-    fn own_entry(&self, index: u64) -> Option<&Entry> {
+    fn own_entry(&self, index: Index) -> Option<&Entry> {
         let unstable = &self.raw.raft.raft_log.unstable;
-        match index.checked_sub(unstable.offset) {
+        match index.0.checked_sub(unstable.offset) {
             Some(slot) => unstable.entries.get(slot as usize),
             None => self.raw.store().entry(index),
         }
     }
 
-    fn contradicted_index(&self, append: &Message) -> Option<u64> {
+    fn contradicted_index(&self, append: &Message) -> Option<Index> {
         let log = &self.raw.raft.raft_log;
         if append.index > log.committed {
             return None;
@@ -126,16 +130,16 @@ impl Node {
         };
         // Each initial member writes the entries of term 1 itself, so their data may differ.
         let has_other_data = |entry: &Entry| {
-            let own = self.own_entry(entry.index).filter(|own| own.term == entry.term && own.term > 1);
+            let own = self.own_entry(Index(entry.index)).filter(|own| own.term == entry.term && own.term > 1);
             own.is_some_and(|own| own.data != entry.data)
         };
 
         if has_other_term(append.index, append.log_term) {
-            return Some(append.index);
+            return Some(Index(append.index));
         }
         let mut committed = append.entries.iter().take_while(|entry| entry.index <= log.committed);
         committed
             .find(|entry| has_other_term(entry.index, entry.term) || has_other_data(entry))
-            .map(|entry| entry.index)
+            .map(|entry| Index(entry.index))
     }
 }

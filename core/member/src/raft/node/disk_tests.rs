@@ -2,6 +2,7 @@
 
 use super::*;
 use bytes::Bytes;
+use units::{Index, MemberId, Term};
 
 const TIMEOUT: u64 = 10;
 const HANGS: u64 = u64::MAX / 2;
@@ -12,7 +13,7 @@ struct Host {
     /// The last job of the sync in progress, and the tick at which the sync ends.
     syncing: Option<(u64, u64)>,
     queued: Option<u64>,
-    applied: u64,
+    applied: Index,
     is_down: bool,
     /// The size of all entries that were delivered here.
     received_bytes: usize,
@@ -35,7 +36,7 @@ impl Host {
         while let Some(output) = self.node.poll() {
             self.queued = output.persist.map(|job| job.number).or(self.queued);
             for entry in output.committed {
-                assert_eq!(entry.index(), self.applied + 1, "each entry is handed out once");
+                assert_eq!(entry.raft_index(), self.applied + 1, "each entry is handed out once");
                 self.applied += 1;
                 self.node.applied(self.applied);
             }
@@ -54,16 +55,20 @@ impl Group {
     /// Voters 1 to `voters`, of which 1 leads.
     fn new(voters: u64, seed: u64) -> Group {
         let host = |id| {
-            let config =
-                NodeConfig { id, election_ticks: TIMEOUT as usize, pre_vote: true, seed: seed * 16 + id * 2 };
-            let conf_state = raftpb::ConfState::simple((1..=voters).collect(), vec![]);
+            let config = NodeConfig {
+                id: MemberId(id),
+                election_ticks: TIMEOUT as usize,
+                pre_vote: true,
+                seed: seed * 16 + id * 2,
+            };
+            let conf_state = raftpb::ConfState::simple((1..=voters).map(MemberId).collect(), vec![]);
             let node = Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap();
             Host {
                 node,
                 sync_ticks: 0,
                 syncing: None,
                 queued: None,
-                applied: 0,
+                applied: Index::ZERO,
                 is_down: false,
                 received_bytes: 0,
             }
@@ -117,7 +122,7 @@ impl Group {
         let statuses = self.hosts.iter().filter(|host| !host.is_down).map(|host| host.node.status());
         statuses
             .filter(|status| status.role == Role::Leader)
-            .map(|status| (status.leader, status.term))
+            .map(|status| (status.leader.0, status.term.0))
             .next()
     }
 }
@@ -132,7 +137,7 @@ fn equally_slow_logs_are_not_outrun() {
         assert!(group.hosts.iter().all(|host| host.node.outrun_ticks() == 0));
     }
     assert_eq!(group.leader(), Some((1, 1)));
-    assert!(group.hosts.iter().all(|host| host.applied > 60));
+    assert!(group.hosts.iter().all(|host| host.applied > Index(60)));
 }
 
 #[test]
@@ -146,7 +151,7 @@ fn syncs_longer_than_the_election_timeout_still_elect_a_leader() {
         let leader = group.leader().expect("a leader");
         group.write(leader.0);
         group.pass(10 * TIMEOUT);
-        assert_eq!((group.leader(), group.host(leader.0).applied), (Some(leader), 3), "seed {seed}");
+        assert_eq!((group.leader(), group.host(leader.0).applied), (Some(leader), Index(3)), "seed {seed}");
     }
 }
 
@@ -154,9 +159,9 @@ fn syncs_longer_than_the_election_timeout_still_elect_a_leader() {
 fn a_candidate_wins_only_when_its_own_vote_is_durable() {
     let mut group = Group::new(3, 0);
     group.host(2).sync_ticks = 3;
-    group.node(1).transfer_leader(2);
+    group.node(1).transfer_leader(MemberId(2));
     group.settle();
-    assert_eq!((group.node(3).status().vote, group.leader()), (2, None));
+    assert_eq!((group.node(3).status().vote, group.leader()), (MemberId(2), None));
     group.pass(3);
     assert_eq!(group.leader(), Some((2, 2)));
 }
@@ -170,11 +175,14 @@ fn committed_entries_do_not_wait_for_a_slow_log() {
         group.pass(2);
         group.write(1);
         let host = group.host(slow);
-        assert_eq!((host.applied, host.node.applied_index(), host.node.persisted_index()), (3, 1, 1));
-        host.node.compact(3, &raftpb::Snapshot::default());
-        assert!(host.node.entry(2).is_some(), "the window keeps what the log lacks");
+        assert_eq!(
+            (host.applied, host.node.applied_index(), host.node.persisted_index()),
+            (Index(3), Index(1), Index(1))
+        );
+        host.node.compact(Index(3), &raftpb::Snapshot::default());
+        assert!(host.node.entry(Index(2)).is_some(), "the window keeps what the log lacks");
         group.pass(14);
-        assert_eq!(group.node(slow).applied_index(), 3);
+        assert_eq!(group.node(slow).applied_index(), Index(3));
 
         assert!(group.node(slow).outrun_ticks() > 0);
         group.host(slow).sync_ticks = 0;
@@ -190,7 +198,7 @@ fn a_member_that_stops_lets_its_log_catch_up() {
     group.node(1).stop_applying_early();
     group.write(1);
     group.pass(6);
-    assert_eq!((group.host(1).applied, group.host(2).applied), (1, 2));
+    assert_eq!((group.host(1).applied, group.host(2).applied), (Index(1), Index(2)));
 }
 
 #[test]
@@ -200,12 +208,12 @@ fn a_hung_log_is_no_copy_and_holds_back_a_membership_change() {
     group.host(3).is_down = true;
     group.write(1);
     group.pass(5);
-    assert_eq!((group.host(1).applied, group.node(1).outrun_ticks()), (1, 0));
+    assert_eq!((group.host(1).applied, group.node(1).outrun_ticks()), (Index(1), 0));
     group.host(3).is_down = false;
     assert!(group.node(1).propose_conf_change(&raftpb::ConfChange::default()));
     group.write(1);
     group.pass(5);
-    assert_eq!((group.host(1).applied, group.host(2).applied), (2, 4));
+    assert_eq!((group.host(1).applied, group.host(2).applied), (Index(2), Index(4)));
 }
 
 #[test]
@@ -230,14 +238,14 @@ fn a_reluctant_or_lagging_voter_is_no_successor() {
     group.host(3).sync_ticks = HANGS;
     group.write(1);
     group.pass(1);
-    assert_eq!(group.node(1).successors(Reluctance::Avoids), [4, 5]);
+    assert_eq!(group.node(1).successors(Reluctance::Avoids), [MemberId(4), MemberId(5)]);
     group.node(2).set_reluctance(Reluctance::None);
     group.pass(1);
-    assert_eq!(group.node(1).successors(Reluctance::Avoids), [2, 4, 5]);
+    assert_eq!(group.node(1).successors(Reluctance::Avoids), [MemberId(2), MemberId(4), MemberId(5)]);
     group.node(2).set_reluctance(Reluctance::Avoids);
     group.pass(1);
-    assert_eq!(group.node(1).successors(Reluctance::None), [4, 5]);
-    assert_eq!(group.node(1).successors(Reluctance::Avoids), [4, 5, 2]);
+    assert_eq!(group.node(1).successors(Reluctance::None), [MemberId(4), MemberId(5)]);
+    assert_eq!(group.node(1).successors(Reluctance::Avoids), [MemberId(4), MemberId(5), MemberId(2)]);
 }
 
 #[test]
@@ -259,11 +267,11 @@ fn a_node_that_postpones_elections_neither_campaigns_nor_votes_until_its_time_is
     let mut group = Group::new(3, 0);
     group.host(1).is_down = true;
     group.pass(TIMEOUT - 1);
-    group.node(2).peer_died(1);
+    group.node(2).peer_died(MemberId(1));
     group.settle();
     group.node(2).postpone_elections(5 * TIMEOUT as usize);
     group.pass(5 * TIMEOUT - 1);
-    assert_eq!([2, 3].map(|id| group.node(id).status().term), [1, 1]);
+    assert_eq!([2, 3].map(|id| group.node(id).status().term), [Term(1), Term(1)]);
     group.pass(5 * TIMEOUT);
     assert!(group.leader().is_some_and(|(_, term)| term > 1));
 }
@@ -278,12 +286,12 @@ fn a_dead_leader_is_replaced_without_a_tick_or_a_split_vote() {
             lagging.into_iter().for_each(|id| group.host(id).is_down = true);
             group.write(1);
             (1..=3).for_each(|id| group.host(id).is_down = id == 1);
-            group.node(order[0]).peer_died(1);
+            group.node(order[0]).peer_died(MemberId(1));
             if !at_once {
                 group.settle();
                 assert_eq!(group.leader(), None, "one follower is no majority");
             }
-            group.node(order[1]).peer_died(1);
+            group.node(order[1]).peer_died(MemberId(1));
             group.settle();
             let successor = if lagging == Some(2) { 3 } else { 2 };
             assert_eq!(group.leader(), Some((successor, 2)), "{order:?} {lagging:?} {at_once}");
@@ -294,11 +302,16 @@ fn a_dead_leader_is_replaced_without_a_tick_or_a_split_vote() {
 #[test]
 fn a_minority_that_is_refused_does_not_depose_the_leader() {
     let mut group = Group::new(5, 0);
-    [2, 3].into_iter().for_each(|id| group.node(id).peer_died(1));
-    group.node(4).peer_died(5);
+    [2, 3].into_iter().for_each(|id| group.node(id).peer_died(MemberId(1)));
+    group.node(4).peer_died(MemberId(5));
     group.settle();
     group.pass(3 * TIMEOUT);
-    assert!(group.hosts.iter().all(|host| (host.node.status().leader, host.node.status().term) == (1, 1)));
+    assert!(
+        group
+            .hosts
+            .iter()
+            .all(|host| (host.node.status().leader, host.node.status().term) == (MemberId(1), Term(1)))
+    );
 }
 
 #[test]
@@ -314,7 +327,7 @@ fn the_shorter_timeout_succeeds_a_dead_leader_unless_its_log_is_shorter() {
             group.write(1);
             (1..=3).for_each(|id| group.host(id).is_down = id == 1);
             for id in order {
-                group.node(id).peer_died(1);
+                group.node(id).peer_died(MemberId(1));
                 group.settle();
             }
             assert_eq!(group.leader(), Some((if near_lags { 2 } else { 3 }, 2)), "{order:?}");
@@ -330,7 +343,7 @@ fn a_repeated_probe_keeps_the_committed_entries_that_the_follower_compares() {
     group.settle();
     group.host(3).is_down = true;
     group.write(1);
-    group.node(1).forget_progress(3);
+    group.node(1).forget_progress(MemberId(3));
     let rejection = raftpb::Message {
         r#type: Some(raftpb::MessageType::MsgAppResp as i32),
         from: Some(3),
@@ -347,7 +360,7 @@ fn a_repeated_probe_keeps_the_committed_entries_that_the_follower_compares() {
     group.host(3).is_down = false;
     group.host(3).received_bytes = 0;
     group.pass(2);
-    assert_eq!((group.host(3).received_bytes / BYTES, group.host(3).applied), (4, 8));
+    assert_eq!((group.host(3).received_bytes / BYTES, group.host(3).applied), (4, Index(8)));
 }
 
 #[test]
@@ -360,6 +373,6 @@ fn a_follower_that_answers_a_probe_late_gets_its_entries_about_once() {
     group.host(3).is_down = false;
     group.host(3).sync_ticks = 8;
     group.pass(5 * TIMEOUT);
-    assert_eq!(group.host(3).applied, 301);
+    assert_eq!(group.host(3).applied, Index(301));
     assert!(group.host(3).received_bytes < BYTES * 11 / 10, "{}", group.host(3).received_bytes);
 }

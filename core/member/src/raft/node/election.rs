@@ -25,6 +25,7 @@ use raft::{
 };
 use seeded::Xorshift;
 use std::{cmp::Reverse, collections::BTreeMap};
+use units::{Index, MemberId, Term};
 
 /// Slow syncs lengthen the election timeout by at most this many times its configured value.
 const SLOW_TIMEOUTS_MAX: usize = 5;
@@ -53,7 +54,7 @@ struct Rank {
     /// Comes first, because raft elects only a candidate whose log is up to date.
     last_entry: EntryId,
     timeout_ms: Reverse<u64>,
-    id: Reverse<u64>,
+    id: Reverse<MemberId>,
 }
 
 #[derive(Debug)]
@@ -63,9 +64,9 @@ pub struct Election {
     /// The random number generator for election timeouts.
     jitter: Xorshift,
     /// The term and role for which the current election timeout was chosen.
-    jitter_for: Option<(u64, StateRole)>,
+    jitter_for: Option<(Term, StateRole)>,
     /// Requests for a pre-vote that arrived in this tick or the last. Their senders may have noticed a death first.
-    recent_requests: BTreeMap<u64, RecentRequest>,
+    recent_requests: BTreeMap<MemberId, RecentRequest>,
     /// The ticks for which rivals are still compared after the leader's death.
     succession_ticks: usize,
     /// The ticks for which the node neither campaigns nor votes. See [`Node::postpone_elections`].
@@ -73,7 +74,7 @@ pub struct Election {
     /// The configured election timeout in milliseconds, since the members' ticks may differ. 0 if it is unknown.
     timeout_ms: u64,
     pub reluctance: Reluctance,
-    reluctance_of_peers: BTreeMap<u64, Reluctance>,
+    reluctance_of_peers: BTreeMap<MemberId, Reluctance>,
 }
 
 impl Election {
@@ -129,41 +130,41 @@ impl Node {
     }
 
     /// The reluctance that `peer` has last reported to this leader.
-    pub fn reluctance_of(&self, peer: u64) -> Reluctance {
+    pub fn reluctance_of(&self, peer: MemberId) -> Reluctance {
         self.election.reluctance_of_peers.get(&peer).copied().unwrap_or_default()
     }
 
     /// The voters that could take over from this leader at once: the least reluctant first, and then the longest log.
-    pub fn successors(&self, reluctance_max: Reluctance) -> Vec<u64> {
+    pub fn successors(&self, reluctance_max: Reluctance) -> Vec<MemberId> {
         let raft = &self.raw.raft;
-        let is_voter = |id: u64| id != raft.id && raft.prs().conf().voters().contains(id);
-        let fit = raft.prs().iter().filter(|(id, peer)| {
-            is_voter(**id)
-                && self.reluctance_of(**id) <= reluctance_max
+        let is_voter = |id: MemberId| id != self.id() && raft.prs().conf().voters().contains(id.0);
+        let fit = raft.prs().iter().map(|(id, peer)| (MemberId(*id), peer)).filter(|(id, peer)| {
+            is_voter(*id)
+                && self.reluctance_of(*id) <= reluctance_max
                 && peer.recent_active
                 && peer.state == ProgressState::Replicate
                 && peer.matched >= raft.raft_log.committed
         });
 
         let mut fit: Vec<_> =
-            fit.map(|(id, peer)| (self.reluctance_of(*id), Reverse(peer.matched), *id)).collect();
+            fit.map(|(id, peer)| (self.reluctance_of(id), Reverse(peer.matched), id)).collect();
         fit.sort_unstable();
         fit.into_iter().map(|(.., id)| id).collect()
     }
 
     /// Takes proof that the process of `peer` has ended. Without pre-votes nothing happens, because one mistaken
     /// follower could then depose a healthy leader.
-    pub fn peer_died(&mut self, peer: u64) {
-        let raft = &mut self.raw.raft;
-        if raft.state != StateRole::Follower || raft.leader_id != peer || !raft.pre_vote {
+    pub fn peer_died(&mut self, peer: MemberId) {
+        let raft = &self.raw.raft;
+        if raft.state != StateRole::Follower || self.leader() != peer || !raft.pre_vote {
             return;
         }
 
         log::info!(
-            "local-member-id":% = notation::hex(raft.id), "leader-member-id":% = notation::hex(peer);
+            "local-member-id":% = notation::hex(self.id()), "leader-member-id":% = notation::hex(peer);
             "the leader has closed its connections and refuses new ones; not waiting for the election timeout"
         );
-        raft.leader_id = INVALID_ID;
+        self.raw.raft.leader_id = INVALID_ID;
         self.election.succession_ticks = self.election.ticks;
 
         if self.raw.raft.promotable() && self.may_campaign() && self.election.reluctance != Reluctance::Unfit
@@ -201,17 +202,18 @@ impl Node {
             self.election.postponed_ticks = 0;
         }
 
-        let is_member = || raft.prs().get(message.from).is_some();
+        let sender = MemberId(message.from);
+        let is_member = || self.progress_of(sender).is_some();
         match message.msg_type {
             MessageType::MsgHeartbeatResponse if is_member() => {
                 if let Some(Extension::HeartbeatResponse { reluctance, .. }) = Extension::read(message) {
-                    self.election.reluctance_of_peers.insert(message.from, reluctance);
+                    self.election.reluctance_of_peers.insert(sender, reluctance);
                 }
             }
             MessageType::MsgRequestPreVote if raft.leader_id != INVALID_ID && is_member() => {
                 let request = Message { entries: Default::default(), ..message.clone() };
                 let recent = RecentRequest { request, is_from_last_tick: false };
-                self.election.recent_requests.insert(message.from, recent);
+                self.election.recent_requests.insert(sender, recent);
             }
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
                 if self.election.postponed_ticks > 0 =>
@@ -238,15 +240,11 @@ impl Node {
             _ => own_ms,
         };
 
-        let own = Rank {
-            last_entry: self.last_entry(),
-            timeout_ms: Reverse(own_ms),
-            id: Reverse(self.raw.raft.id),
-        };
+        let own = Rank { last_entry: self.last_entry(), timeout_ms: Reverse(own_ms), id: Reverse(self.id()) };
         let rival = Rank {
-            last_entry: EntryId { term: request.log_term, index: request.index },
+            last_entry: EntryId { term: Term(request.log_term), index: Index(request.index) },
             timeout_ms: Reverse(rival_ms),
-            id: Reverse(request.from),
+            id: Reverse(MemberId(request.from)),
         };
 
         let gives_way = rival > own;
@@ -314,7 +312,7 @@ impl Node {
     pub(super) fn redraw_election_timeout(&mut self) {
         let election = &mut self.election;
         let raft = &mut self.raw.raft;
-        let now = Some((raft.term, raft.state));
+        let now = Some((Term(raft.term), raft.state));
         if now == election.jitter_for {
             return;
         }

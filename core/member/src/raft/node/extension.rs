@@ -21,12 +21,13 @@
 use bytes::Bytes;
 use proto::raftpb;
 use raft::eraftpb::{Message, MessageType};
+use units::Term;
 
 /// All that Quorate adds to one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extension {
     /// The only term in which a proposal may be appended.
-    TermTag(u64),
+    TermTag(Term),
     /// Ranks the candidates that ask for pre-votes after a leader's death.
     ElectionTimeoutMs(u64),
     /// Tells a campaign from one for the same term before a restart.
@@ -46,7 +47,7 @@ impl Extension {
         use MessageType as T;
         let Message { log_term, index, reject, reject_hint, .. } = *message;
         Some(match message.msg_type {
-            T::MsgPropose if log_term != 0 => Extension::TermTag(log_term),
+            T::MsgPropose if log_term != 0 => Extension::TermTag(Term(log_term)),
             T::MsgRequestPreVote if reject_hint != 0 => Extension::ElectionTimeoutMs(reject_hint),
             T::MsgRequestVote | T::MsgRequestVoteResponse if reject_hint != 0 => {
                 Extension::CandidateProcess(reject_hint)
@@ -65,7 +66,7 @@ impl Extension {
     #[inline]
     pub fn write(self, message: &mut impl Fields) {
         match self {
-            Extension::TermTag(term) => message.set_log_term(term),
+            Extension::TermTag(term) => message.set_log_term(term.0),
             Extension::ElectionTimeoutMs(timeout_ms) => message.set_reject_hint(timeout_ms),
             Extension::CandidateProcess(process) => message.set_reject_hint(process),
             Extension::Heartbeat(ping) => {
@@ -263,7 +264,7 @@ mod tests {
     #[test]
     fn each_extension_has_its_bytes() {
         let table: &[(T, Extension, &[u8])] = &[
-            (T::MsgProp, Extension::TermTag(7), &[0x28, 7]),
+            (T::MsgProp, Extension::TermTag(Term(7)), &[0x28, 7]),
             (T::MsgPreVote, Extension::ElectionTimeoutMs(1000), &[0x58, 0xe8, 7]),
             (T::MsgVote, Extension::CandidateProcess(9), &[0x58, 9]),
             (T::MsgVoteResp, Extension::CandidateProcess(9), &[0x58, 9]),
@@ -319,8 +320,8 @@ mod tests {
     #[test]
     fn the_transport_reads_the_term_tag() {
         let mut proposal = wire(T::MsgProp, &[]);
-        Extension::TermTag(7).write(&mut proposal);
-        assert_eq!(proposal.term_tag(), Some(7));
+        Extension::TermTag(Term(7)).write(&mut proposal);
+        assert_eq!(proposal.term_tag(), Some(Term(7)));
     }
 
     #[test]

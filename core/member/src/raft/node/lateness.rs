@@ -11,6 +11,7 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 use std::collections::BTreeMap;
+use units::{MemberId, Term};
 
 #[derive(Clone, Copy, Debug)]
 struct Follower {
@@ -23,8 +24,8 @@ struct Follower {
 pub struct Lateness {
     now: u64,
     /// The followers that have echoed a tick, and the term in which they have.
-    followers: BTreeMap<u64, Follower>,
-    term: u64,
+    followers: BTreeMap<MemberId, Follower>,
+    term: Term,
     is_late: bool,
     /// The ping in the last heartbeat that this node has received.
     last_ping: Ping,
@@ -50,6 +51,7 @@ impl Lateness {
 
 impl Node {
     pub(super) fn observe_lateness(&mut self, message: &Message) {
+        let term = self.term();
         let raft = &self.raw.raft;
         let lateness = &mut self.lateness;
         match Extension::read(message) {
@@ -57,28 +59,30 @@ impl Node {
             Some(Extension::HeartbeatResponse { echo: Echo { tick, is_well_connected }, .. })
                 if message.term == raft.term && tick > 0 && raft.prs().get(message.from).is_some() =>
             {
-                if lateness.term != raft.term {
-                    lateness.term = raft.term;
+                if lateness.term != term {
+                    lateness.term = term;
                     lateness.followers.clear();
                 }
 
                 let delay = lateness.now.saturating_sub(tick);
-                lateness.followers.insert(message.from, Follower { delay, is_well_connected });
+                lateness.followers.insert(MemberId(message.from), Follower { delay, is_well_connected });
             }
             _ => {}
         }
     }
 
-    fn follower(&self, id: u64) -> Option<&Follower> {
-        let is_current = self.raw.raft.state == StateRole::Leader && self.lateness.term == self.raw.raft.term;
+    fn follower(&self, id: MemberId) -> Option<&Follower> {
+        let is_current = self.raw.raft.state == StateRole::Leader && self.lateness.term == self.term();
         if is_current { self.lateness.followers.get(&id) } else { None }
     }
 
     /// The ticks in which a majority answers this leader's heartbeats. A voter that echoes no tick counts as prompt.
     pub fn majority_delay(&self) -> u64 {
         let voters = self.raw.raft.prs().conf().voters().ids();
-        let mut delays: Vec<u64> =
-            voters.iter().map(|id| self.follower(id).map_or(0, |follower| follower.delay)).collect();
+        let mut delays: Vec<u64> = voters
+            .iter()
+            .map(|id| self.follower(MemberId(id)).map_or(0, |follower| follower.delay))
+            .collect();
         delays.sort_unstable();
         delays.get(delays.len() / 2).copied().unwrap_or(0)
     }
@@ -97,18 +101,18 @@ impl Node {
         self.lateness.is_well_connected = is_well_connected;
     }
 
-    pub fn is_well_connected(&self, peer: u64) -> bool {
+    pub fn is_well_connected(&self, peer: MemberId) -> bool {
         self.follower(peer).is_some_and(|follower| follower.is_well_connected)
     }
 
     /// Like [`Node::transfer_leader`], but does not wait until `to` has acknowledged all entries, for which a late
     /// leader would run out of time. The entries are on their way, and `to` loses the election if it lacks too many.
-    pub fn transfer_leader_at_once(&mut self, to: u64) {
-        self.raw.transfer_leader(to);
+    pub fn transfer_leader_at_once(&mut self, to: MemberId) {
+        self.raw.transfer_leader(to.0);
 
         let is_sent = |message: &Message| message.msg_type == MessageType::MsgTimeoutNow;
         if self.transferee() == Some(to) && !self.raw.raft.msgs.iter().any(is_sent) {
-            self.raw.raft.send_timeout_now(to);
+            self.raw.raft.send_timeout_now(to.0);
         }
     }
 }

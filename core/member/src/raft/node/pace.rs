@@ -1,6 +1,7 @@
 //! The log jobs that are not durable yet, and what their ages say about the disk. Times are in ticks.
 
 use std::collections::VecDeque;
+use units::Index;
 
 /// A job is *outrun* once it has waited this many times as long as a majority needed to commit its entries. Among
 /// equally slow disks the factor stays below 2: a job waits for the sync in progress, and then for its own.
@@ -11,7 +12,7 @@ struct Job {
     number: u64,
     since: u64,
     /// The index of the job's first entry, if it has entries.
-    first_index: Option<u64>,
+    first_index: Option<Index>,
     committed_at: Option<u64>,
     /// When the first other voter had stored that entry. Only a leader knows.
     copied_at: Option<u64>,
@@ -35,7 +36,7 @@ impl Pace {
         Pace { memory, ..Pace::default() }
     }
 
-    pub fn begin(&mut self, number: u64, first_index: Option<u64>) {
+    pub fn begin(&mut self, number: u64, first_index: Option<Index>) {
         self.jobs.push_back(Job {
             number,
             since: self.now,
@@ -56,7 +57,7 @@ impl Pace {
         self.jobs.drain(..self.jobs.partition_point(|job| job.number <= number));
     }
 
-    pub fn tick(&mut self, commit: u64, copied: u64) {
+    pub fn tick(&mut self, commit: Index, copied: Index) {
         for job in self.jobs.iter_mut().filter(|job| job.first_index.is_some_and(|index| index <= copied)) {
             job.copied_at.get_or_insert(self.now);
         }

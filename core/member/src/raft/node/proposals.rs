@@ -7,6 +7,7 @@ use crate::raft::convert;
 use bytes::Bytes;
 use proto::raftpb;
 use raft::eraftpb;
+use units::{Index, Term};
 
 impl Node {
     /// Proposes a batch of normal entries.
@@ -16,7 +17,7 @@ impl Node {
 
     /// Like [`Node::propose`], but only the leader of the current term may append the entries.
     pub fn propose_tagged(&mut self, batch: Vec<Bytes>) -> bool {
-        self.step_proposal(normal_entries(batch), Some(self.raw.raft.term))
+        self.step_proposal(normal_entries(batch), Some(self.term()))
     }
 
     pub fn propose_conf_change(&mut self, change: &raftpb::ConfChange) -> bool {
@@ -25,11 +26,11 @@ impl Node {
 
     /// Like [`Node::propose_conf_change`], but only the leader of the current term may append the change.
     pub fn propose_conf_change_tagged(&mut self, change: &raftpb::ConfChange) -> bool {
-        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], Some(self.raw.raft.term)))
+        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], Some(self.term())))
     }
 
     /// A leader appends the entries at once. A follower passes the message on with all its fields.
-    fn step_proposal(&mut self, entries: Vec<eraftpb::Entry>, tag: Option<u64>) -> bool {
+    fn step_proposal(&mut self, entries: Vec<eraftpb::Entry>, tag: Option<Term>) -> bool {
         let raft = &mut self.raw.raft;
         let mut message = eraftpb::Message {
             msg_type: eraftpb::MessageType::MsgPropose,
@@ -51,5 +52,6 @@ fn normal_entries(batch: Vec<Bytes>) -> Vec<eraftpb::Entry> {
 
 fn change_entry(change: &raftpb::ConfChange) -> Option<eraftpb::Entry> {
     let data = proto::Message::encode_to_vec(change).into();
-    convert::entry_in(&raftpb::Entry::new(raftpb::EntryType::EntryConfChange, 0, 0, data)).ok()
+    convert::entry_in(&raftpb::Entry::new(raftpb::EntryType::EntryConfChange, Term::ZERO, Index::ZERO, data))
+        .ok()
 }

@@ -12,7 +12,8 @@
 use super::{Node, ReadIndex, extension};
 use bytes::Bytes;
 use proto::raftpb::{Entry, Message, MessageType};
-use raft::{INVALID_ID, StateRole, eraftpb};
+use raft::{StateRole, eraftpb};
+use units::MemberId;
 
 #[derive(Debug, Default)]
 pub struct Reads {
@@ -27,8 +28,8 @@ impl Node {
     pub fn read_index(&mut self, context: u64) {
         let raft = &self.raw.raft;
         let context = context.to_be_bytes().to_vec();
-        if raft.state == StateRole::Follower && raft.leader_id != INVALID_ID {
-            self.released.push(self.read_message(MessageType::MsgReadIndex, raft.leader_id, context.into()));
+        if raft.state == StateRole::Follower && self.leader() != MemberId::NONE {
+            self.released.push(self.read_message(MessageType::MsgReadIndex, self.leader(), context.into()));
         } else if !self.mistakes_itself_for_sole_voter() {
             self.raw.read_index(context);
         }
@@ -39,7 +40,7 @@ impl Node {
         let [Entry { data: Some(context), .. }] = &message.entries[..] else { return false };
         match message.r#type() {
             MessageType::MsgReadIndex if message.term() == 0 && !context.is_empty() => {
-                self.confirm_read(message.from(), context)
+                self.confirm_read(message.sender(), context)
             }
             MessageType::MsgReadIndexResp => self.accept_read_index(message, context),
             _ => false,
@@ -65,14 +66,13 @@ impl Node {
     ///
     /// That round would show that a majority was in no later term after the read began. The leader knows this of
     /// itself. The follower checks it when the response arrives, because it ignores messages of earlier terms.
-    fn confirm_read(&mut self, peer: u64, context: &Bytes) -> bool {
-        let raft = &self.raw.raft;
+    fn confirm_read(&mut self, peer: MemberId, context: &Bytes) -> bool {
         // An entry of this term is committed, so the term is durable, and the response need not wait for the log.
         let confirms = self.is_majority_with(peer);
         if confirms {
             self.released.push(Message {
-                term: Some(raft.term),
-                index: Some(raft.raft_log.committed),
+                term: Some(self.term().0),
+                index: Some(self.commit().0),
                 ..self.read_message(MessageType::MsgReadIndexResp, peer, context.clone())
             });
         }
@@ -80,35 +80,36 @@ impl Node {
     }
 
     /// True if this node leads, has committed an entry of its term, and is a majority together with `peer`.
-    pub fn is_majority_with(&self, peer: u64) -> bool {
+    pub fn is_majority_with(&self, peer: MemberId) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader
-            && ![INVALID_ID, raft.id].contains(&peer)
+            && ![MemberId::NONE, self.id()].contains(&peer)
             && raft.commit_to_current_term()
             && !self.leads_as_removed()
-            && raft.prs().has_quorum(&[raft.id, peer].into_iter().collect())
+            && raft.prs().has_quorum(&[raft.id, peer.0].into_iter().collect())
     }
 
     /// Takes the current leader's response, unless raft could learn a higher commit index from it.
     fn accept_read_index(&mut self, response: &Message, context: &[u8]) -> bool {
         let raft = &self.raw.raft;
-        let index = response.index();
+        let index = response.raft_index();
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return false };
 
         let accepts = raft.state == StateRole::Follower
-            && raft.leader_id != INVALID_ID
-            && (response.from(), response.term()) == (raft.leader_id, raft.term)
-            && index <= raft.raft_log.committed;
+            && self.leader() != MemberId::NONE
+            && response.sender() == self.leader()
+            && response.raft_term() == self.term()
+            && index <= self.commit();
         if accepts {
             self.reads.results.push(ReadIndex { context, index });
         }
         accepts
     }
 
-    fn read_message(&self, kind: MessageType, to: u64, context: Bytes) -> Message {
+    fn read_message(&self, kind: MessageType, to: MemberId, context: Bytes) -> Message {
         Message {
             r#type: Some(kind as i32),
-            to: Some(to),
+            to: Some(to.0),
             from: Some(self.raw.raft.id),
             entries: vec![Entry { data: Some(context), ..Entry::default() }],
             ..Message::default()

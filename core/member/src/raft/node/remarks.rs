@@ -5,6 +5,7 @@ use super::{
     extension::{Extension, Remarks},
 };
 use raft::eraftpb::Message;
+use units::Index;
 
 impl Node {
     #[inline]
@@ -25,7 +26,7 @@ impl Node {
     /// Ends [`Remarks::absorbs_snapshot`] once all is applied that the leader had committed at its previous append. Under
     /// load, each append commits something new.
     #[inline]
-    pub(super) fn observe_leaders_commit(&mut self, commit: u64) {
+    pub(super) fn observe_leaders_commit(&mut self, commit: Index) {
         if let Some(previous) = self.returns.absorbs_until {
             let has_caught_up = !self.awaits_snapshot() && self.applied >= previous.min(commit);
             self.returns.absorbs_until = (!has_caught_up).then_some(commit);

@@ -5,15 +5,16 @@
 use super::Node;
 use messages::log::EntryId;
 use raft::eraftpb::{Message, MessageType};
+use units::{Index, MemberId, Term};
 
 /// A heartbeat that commits more entries than the log holds. A leader commits only entries that this member has
 /// acknowledged, so the log has lost some.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostEntries {
-    pub leader: u64,
-    pub term: u64,
-    pub commit: u64,
-    pub last_index: u64,
+    pub leader: MemberId,
+    pub term: Term,
+    pub commit: Index,
+    pub last_index: Index,
 }
 
 impl Node {
@@ -23,8 +24,8 @@ impl Node {
     }
 
     /// Lets the node vote only for a log whose last entry has at least this term and index. That includes its own log.
-    pub fn set_vote_floor(&mut self, (term, index): (u64, u64)) {
-        self.doubts.vote_floor = EntryId { term, index };
+    pub fn set_vote_floor(&mut self, floor: EntryId) {
+        self.doubts.vote_floor = floor;
     }
 
     /// True if the node must not campaign.
@@ -35,7 +36,7 @@ impl Node {
 
     /// True if raft must not see this request for a vote or a pre-vote.
     pub(super) fn withholds_vote(&self, request: &Message) -> bool {
-        let last_entry = EntryId { term: request.log_term, index: request.index };
+        let last_entry = EntryId { term: Term(request.log_term), index: Index(request.index) };
         self.doubts.abstains || last_entry < self.doubts.vote_floor
     }
 
@@ -52,12 +53,13 @@ impl Node {
     /// Returns true if a validated message proves that the log has lost entries. Raft must not see such a message.
     pub(super) fn notice_lost_entries(&mut self, message: &Message) -> bool {
         let last_index = self.last_index();
-        let is_proof = message.msg_type == MessageType::MsgHeartbeat
-            && message.term >= self.raw.raft.term
-            && message.commit > last_index;
+        let term = Term(message.term);
+        let commit = Index(message.commit);
+        let is_proof =
+            message.msg_type == MessageType::MsgHeartbeat && term >= self.term() && commit > last_index;
 
         if is_proof {
-            let Message { from: leader, term, commit, .. } = *message;
+            let leader = MemberId(message.from);
             self.doubts.abstains = true;
             self.doubts.lost_entries = Some(LostEntries { leader, term, commit, last_index });
         }
@@ -65,19 +67,19 @@ impl Node {
     }
 
     /// Makes a leader forget which entries `peer` has acknowledged, as a new term would.
-    pub fn forget_progress(&mut self, peer: u64) {
+    pub fn forget_progress(&mut self, peer: MemberId) {
         let next = self.last_index() + 1;
         let is_returning = self.restart_return(peer);
 
-        if peer != self.raw.raft.id
-            && let Some(progress) = self.raw.raft.mut_prs().get_mut(peer)
+        if peer != self.id()
+            && let Some(progress) = self.raw.raft.mut_prs().get_mut(peer.0)
         {
             // Raft must stay paused for a follower that `returns.rs` serves.
             if !is_returning {
                 progress.become_probe();
             }
             progress.matched = 0;
-            progress.next_idx = next;
+            progress.next_idx = next.0;
         }
     }
 }

@@ -23,6 +23,7 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 use std::{collections::BTreeMap, mem};
+use units::{Index, MemberId, Term};
 
 /// Election timeouts of silence after which a returning follower counts as absent again, and costs no memory.
 const SILENT_TIMEOUTS_MAX: usize = 10;
@@ -30,7 +31,7 @@ const SILENT_TIMEOUTS_MAX: usize = 10;
 /// A follower's return, as an operator sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Return {
-    pub peer: u64,
+    pub peer: MemberId,
     pub stage: ReturnStage,
     /// The committed entries that it has not acknowledged.
     pub missing_entries: u64,
@@ -60,13 +61,13 @@ impl ReturnStage {
 pub(super) struct Returns {
     files: Option<LogFiles>,
     /// The term in which this node has led `peers`.
-    term: u64,
-    peers: BTreeMap<u64, Peer>,
+    term: Term,
+    peers: BTreeMap<MemberId, Peer>,
     reads_begun: u64,
     /// For each member that this process has led or followed: a committed entry that their logs have had in common.
-    shared: BTreeMap<u64, u64>,
+    shared: BTreeMap<MemberId, Index>,
     /// This node's own return from a snapshot lasts until it has applied this index; see `remarks.rs`.
-    pub absorbs_until: Option<u64>,
+    pub absorbs_until: Option<Index>,
     /// See [`Node::set_room`].
     pub room: u64,
     /// The least room that this process has had. It stands for that of a follower that does not tell its own.
@@ -80,7 +81,7 @@ impl Returns {
 
     /// A snapshot has replaced this node's own log.
     pub fn on_restored(&mut self) {
-        self.absorbs_until = Some(u64::MAX);
+        self.absorbs_until = Some(Index::MAX);
         self.shared.clear();
     }
 }
@@ -98,7 +99,7 @@ impl Node {
     }
 
     /// Takes over a follower for which raft has asked for a snapshot.
-    pub fn begin_return(&mut self, id: u64) {
+    pub fn begin_return(&mut self, id: MemberId) {
         self.drop_stale_returns();
         let Some(progress) = self.led_mut(id).filter(|peer| peer.state == ProgressState::Snapshot) else {
             return;
@@ -109,24 +110,24 @@ impl Node {
         self.ask(id);
     }
 
-    fn ask(&mut self, id: u64) {
+    fn ask(&mut self, id: MemberId) {
         self.returns.peers.entry(id).or_default().step = Step::Asking { since: self.last_index() };
         self.send_question(id, self.last_entry());
     }
 
-    fn send_question(&mut self, to: u64, after: EntryId) {
+    fn send_question(&mut self, to: MemberId, after: EntryId) {
         self.send_append(to, Append { after, entries: Vec::new() });
     }
 
-    fn send_append(&mut self, to: u64, Append { after, entries }: Append) {
+    fn send_append(&mut self, to: MemberId, Append { after, entries }: Append) {
         let raft = &mut self.raw.raft;
         let message = Message {
             msg_type: MessageType::MsgAppend,
-            to,
+            to: to.0,
             from: raft.id,
             term: raft.term,
-            index: after.index,
-            log_term: after.term,
+            index: after.index.0,
+            log_term: after.term.0,
             entries: entries.into(),
             commit: raft.raft_log.committed,
             ..Message::default()
@@ -135,22 +136,22 @@ impl Node {
     }
 
     /// Raft's record of a member's progress, if this node leads.
-    fn led_mut(&mut self, id: u64) -> Option<&mut Progress> {
+    fn led_mut(&mut self, id: MemberId) -> Option<&mut Progress> {
         if self.raw.raft.state != StateRole::Leader {
             return None;
         }
-        self.raw.raft.mut_prs().get_mut(id)
+        self.raw.raft.mut_prs().get_mut(id.0)
     }
 
     fn drop_stale_returns(&mut self) {
         let raft = &self.raw.raft;
-        let is_current = self.returns.term == raft.term && raft.state == StateRole::Leader;
-        self.returns.term = raft.term;
-        self.returns.peers.retain(|id, _| is_current && raft.prs().get(*id).is_some());
+        let is_current = self.returns.term == self.term() && raft.state == StateRole::Leader;
+        self.returns.term = self.term();
+        self.returns.peers.retain(|id, _| is_current && raft.prs().get(id.0).is_some());
     }
 
     /// Calls `act` for each follower, and forgets those whose return is over.
-    fn for_each_return(&mut self, mut act: impl FnMut(&mut Node, u64, &mut Peer)) {
+    fn for_each_return(&mut self, mut act: impl FnMut(&mut Node, MemberId, &mut Peer)) {
         self.drop_stale_returns();
         let mut peers = mem::take(&mut self.returns.peers);
         peers.retain(|id, peer| {
@@ -164,12 +165,12 @@ impl Node {
     #[inline]
     pub(super) fn observe_return(&mut self, message: &Message) {
         match message.msg_type {
-            MessageType::MsgAppend => self.observe_leaders_commit(message.commit),
+            MessageType::MsgAppend => self.observe_leaders_commit(Index(message.commit)),
             MessageType::MsgAppendResponse if self.has_returns() || Extension::read(message).is_some() => {
                 self.observe_response(message)
             }
             MessageType::MsgHeartbeatResponse if self.has_returns() => {
-                if let Some(peer) = self.returns.peers.get_mut(&message.from) {
+                if let Some(peer) = self.returns.peers.get_mut(&MemberId(message.from)) {
                     peer.silent_ticks = 0;
                 }
             }
@@ -182,26 +183,27 @@ impl Node {
         if response.term != self.raw.raft.term {
             return;
         }
-        let Some(matched) = self.led_mut(response.from).map(|peer| peer.matched) else { return };
+        let id = MemberId(response.from);
+        let Some(matched) = self.led_mut(id).map(|peer| Index(peer.matched)) else { return };
 
-        let peer = self.returns.peers.entry(response.from).or_default();
+        let peer = self.returns.peers.entry(id).or_default();
         peer.silent_ticks = 0;
         peer.on_response(response, matched, self.raw.store().compacted());
     }
 
     fn note_shared_entries(&mut self) {
+        let committed = self.commit();
         let raft = &self.raw.raft;
         let shared = &mut self.returns.shared;
-        shared.retain(|id, _| raft.prs().get(*id).is_some());
+        shared.retain(|id, _| raft.prs().get(id.0).is_some());
 
-        let committed = raft.raft_log.committed;
         if raft.state == StateRole::Leader {
             for (id, peer) in raft.prs().iter() {
-                let index = shared.entry(*id).or_default();
-                *index = peer.matched.min(committed).max(*index);
+                let index = shared.entry(MemberId(*id)).or_default();
+                *index = Index(peer.matched).min(committed).max(*index);
             }
         } else if raft.commit_to_current_term() {
-            shared.insert(raft.leader_id, committed);
+            shared.insert(MemberId(raft.leader_id), committed);
         }
     }
 
@@ -217,7 +219,7 @@ impl Node {
                 Step::Transferring => peer.silent_ticks = 0,
                 Step::InRaft if is_absent => *peer = Peer::default(),
                 // Raft asks for a snapshot again when it hears the follower.
-                _ if is_absent => node.resume_probing(id, peer, 0),
+                _ if is_absent => node.resume_probing(id, peer, Index::ZERO),
                 Step::Asking { .. } => node.send_question(id, node.last_entry()),
                 Step::Sending(sending) => {
                     if let Some(entry) = sending.feed.tick(election_ticks, node.last_entry()) {
@@ -243,8 +245,8 @@ impl Node {
         reads
     }
 
-    fn advance_return(&mut self, id: u64, peer: &mut Peer, policy: WalPolicy) -> Option<LogRead> {
-        let matched = self.led_mut(id)?.matched;
+    fn advance_return(&mut self, id: MemberId, peer: &mut Peer, policy: WalPolicy) -> Option<LogRead> {
+        let matched = Index(self.led_mut(id)?.matched);
         let compacted = self.raw.store().compacted();
         if matched >= compacted && !matches!(peer.step, Step::InRaft | Step::Sending(_)) {
             self.resume_replicating(id, peer, matched);
@@ -260,7 +262,7 @@ impl Node {
 
             if start >= compacted {
                 self.resume_probing(id, peer, start);
-                self.raw.raft.send_append(id);
+                self.raw.raft.send_append(id.0);
             } else {
                 let policy = policy.within(answer.remarks.room.unwrap_or(self.returns.least_room));
                 peer.step = peer
@@ -311,7 +313,7 @@ impl Node {
             let convert = |entry: &_| convert::entry_in(entry).map_err(|_| SnapshotCause::Gap);
             match chunk.entries.and_then(|entries| entries.iter().map(convert).collect()) {
                 Ok(entries) => {
-                    sending.feed.extend(chunk.reader.start_term().unwrap_or(0), entries);
+                    sending.feed.extend(chunk.reader.start_term().unwrap_or(Term::ZERO), entries);
                     sending.reading = Reading::Idle(Box::new(chunk.reader));
                 }
                 Err(cause) => peer.step = Step::NeedsSnapshot(cause),
@@ -321,33 +323,36 @@ impl Node {
     }
 
     /// Hands the follower back to raft, which does not know whether it has the entry at `index`.
-    fn resume_probing(&mut self, id: u64, peer: &mut Peer, index: u64) {
+    fn resume_probing(&mut self, id: MemberId, peer: &mut Peer, index: Index) {
         peer.step = Step::InRaft;
         let index = index.min(self.last_index());
         if let Some(progress) = self.led_mut(id) {
             // Coming from the snapshot state, raft probes after the snapshot's index rather than after `matched`.
-            progress.become_snapshot(index);
+            progress.become_snapshot(index.0);
             progress.become_probe();
         }
     }
 
     /// Hands the follower back to raft, which goes on after the entry at `sent`.
-    fn resume_replicating(&mut self, id: u64, peer: &mut Peer, sent: u64) {
+    fn resume_replicating(&mut self, id: MemberId, peer: &mut Peer, sent: Index) {
         peer.step = Step::InRaft;
         if let Some(progress) = self.led_mut(id) {
             progress.become_replicate();
-            progress.optimistic_update(sent);
+            progress.optimistic_update(sent.0);
         }
 
         // Raft would wait for the next acknowledgement, and the entries might have left the memory by then.
         let last = self.last_index();
-        while self.led_mut(id).is_some_and(|progress| progress.next_idx <= last && !progress.is_paused()) {
-            self.raw.raft.send_append(id);
+        while self
+            .led_mut(id)
+            .is_some_and(|progress| Index(progress.next_idx) <= last && !progress.is_paused())
+        {
+            self.raw.raft.send_append(id.0);
         }
     }
 
     /// Begins a return anew, because the follower has lost its log. Returns false if raft serves that follower.
-    pub(super) fn restart_return(&mut self, id: u64) -> bool {
+    pub(super) fn restart_return(&mut self, id: MemberId) -> bool {
         self.drop_stale_returns();
         self.returns.shared.remove(&id);
 
@@ -360,7 +365,7 @@ impl Node {
     }
 
     /// Records that the snapshot at `index` goes to a follower that awaits one. Returns false if it does not.
-    pub fn begin_transfer(&mut self, id: u64, index: u64) -> bool {
+    pub fn begin_transfer(&mut self, id: MemberId, index: Index) -> bool {
         self.drop_stale_returns();
         let Some(peer) = self.returns.peers.get_mut(&id) else { return false };
         let Step::NeedsSnapshot(cause) = &peer.step else { return false };
@@ -372,19 +377,20 @@ impl Node {
     }
 
     /// Records the end of a transfer, which may also be an offer or of an earlier term.
-    pub fn report_snapshot(&mut self, id: u64, delivered: bool) {
+    pub fn report_snapshot(&mut self, id: MemberId, delivered: bool) {
         self.drop_stale_returns();
 
         match self.returns.peers.get_mut(&id) {
             None | Some(Peer { step: Step::InRaft, .. }) => {
                 self.raw.report_snapshot(
-                    id,
+                    id.0,
                     if delivered { SnapshotStatus::Finish } else { SnapshotStatus::Failure },
                 );
             }
             Some(peer @ Peer { step: Step::Transferring | Step::NeedsSnapshot(_), .. }) => {
                 // If the follower has acknowledged the snapshot, only the transfer's response was lost.
-                let matched = self.raw.raft.prs().get(id).map_or(0, |progress| progress.matched);
+                let matched =
+                    self.raw.raft.prs().get(id.0).map_or(Index::ZERO, |progress| Index(progress.matched));
                 peer.snapshot.take_if(|index| !delivered && matched < *index);
                 self.ask(id);
             }
@@ -393,7 +399,7 @@ impl Node {
     }
 
     /// The entries after this index should stay in memory, so that a running read of the WAL connects to them.
-    pub fn read_limit(&self) -> Option<u64> {
+    pub fn read_limit(&self) -> Option<Index> {
         let limit = |peer: &Peer| match &peer.step {
             Step::Sending(sending) => match sending.reading {
                 Reading::Running { through, .. } => Some(through),
@@ -405,23 +411,23 @@ impl Node {
     }
 
     /// The first entry of the WAL that the receiver of a snapshot may still need.
-    pub fn needed_by_receivers(&self) -> Option<u64> {
-        let needed = |(id, peer): (&u64, &Peer)| {
+    pub fn needed_by_receivers(&self) -> Option<Index> {
+        let needed = |(id, peer): (&MemberId, &Peer)| {
             // Go etcd tells no commit index. It is served from its last acknowledged entry.
-            let progress = self.raw.raft.prs().get(*id)?;
+            let progress = self.progress_of(*id)?;
             let known =
-                if progress.committed_index > 0 { progress.committed_index } else { progress.matched };
+                Index(if progress.committed_index > 0 { progress.committed_index } else { progress.matched });
             let is_served = peer.is_receiver() && !matches!(peer.step, Step::NeedsSnapshot(_));
-            is_served.then(|| known.saturating_sub(OVERLAP_ENTRIES).max(peer.snapshot.unwrap_or(0)))
+            is_served.then(|| known.saturating_sub(OVERLAP_ENTRIES).max(peer.snapshot.unwrap_or(Index::ZERO)))
         };
         self.returns.peers.iter().filter_map(needed).min()
     }
 
     /// True if this node leads, and the follower is not known to have all entries that have left the memory.
-    pub fn is_behind_memory(&self, id: u64) -> bool {
+    pub fn is_behind_memory(&self, id: MemberId) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader
-            && raft.prs().get(id).is_some_and(|peer| peer.matched < raft.store().compacted())
+            && self.progress_of(id).is_some_and(|peer| Index(peer.matched) < raft.store().compacted())
     }
 
     pub fn returns(&self) -> impl Iterator<Item = Return> {
@@ -434,8 +440,8 @@ impl Node {
                 Step::Asking { .. } | Step::Answered(_) | Step::Sending(_) => ReturnStage::FromLog,
             };
 
-            let position = self.raw.raft.prs().get(*id)?.matched.max(peer.position);
-            Some(Return { peer: *id, stage, missing_entries: self.status().commit.saturating_sub(position) })
+            let position = Index(self.progress_of(*id)?.matched).max(peer.position);
+            Some(Return { peer: *id, stage, missing_entries: self.commit().since(position) })
         })
     }
 }

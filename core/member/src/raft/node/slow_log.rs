@@ -17,11 +17,12 @@ use raft::{
     Progress, ProgressState, StateRole,
     eraftpb::{Entry, EntryType},
 };
+use units::Index;
 
 impl Node {
     /// The last entry that the local log has durably.
-    pub fn persisted_index(&self) -> u64 {
-        self.raw.raft.raft_log.persisted
+    pub fn persisted_index(&self) -> Index {
+        Index(self.raw.raft.raft_log.persisted)
     }
 
     /// How long the oldest write to the log has been waiting.
@@ -47,8 +48,8 @@ impl Node {
     }
 
     pub(super) fn tick_pace(&mut self) {
-        let copied = self.led_voters().map(|peer| peer.matched).max().unwrap_or(0);
-        self.pace.tick(self.raw.raft.raft_log.committed, copied);
+        let copied = self.led_voters().map(|peer| Index(peer.matched)).max().unwrap_or(Index::ZERO);
+        self.pace.tick(self.commit(), copied);
     }
 
     fn led_voters(&self) -> impl Iterator<Item = &Progress> {
@@ -60,20 +61,20 @@ impl Node {
     }
 
     /// Everything up to `index` is applied.
-    pub fn applied(&mut self, index: u64) {
+    pub fn applied(&mut self, index: Index) {
         self.applied = index;
         self.report_applied();
     }
 
     /// The last entry that is both applied and durable.
-    pub fn applied_index(&self) -> u64 {
-        self.raw.raft.raft_log.applied
+    pub fn applied_index(&self) -> Index {
+        Index(self.raw.raft.raft_log.applied)
     }
 
     pub(super) fn report_applied(&mut self) {
         let index = self.applied.min(self.persisted_index());
         if index > self.applied_index() {
-            self.raw.advance_apply_to(index);
+            self.raw.advance_apply_to(index.0);
         }
     }
 
@@ -84,8 +85,7 @@ impl Node {
 
     /// The next committed entry, if it may be applied before the local log has it.
     pub(super) fn early_entry(&self) -> Option<&Entry> {
-        let log = &self.raw.raft.raft_log;
-        let waits_for_log = (log.persisted..log.committed).contains(&self.handed);
+        let waits_for_log = (self.persisted_index()..self.commit()).contains(&self.handed);
         if !waits_for_log
             || !self.applies_early
             || self.sync_ticks() == 0
@@ -109,8 +109,8 @@ impl Node {
 
     /// Converts the entries that the raft crate hands out, without those that were handed out early.
     pub(super) fn hand_out(&mut self, entries: Vec<Entry>) -> Vec<raftpb::Entry> {
-        let early = entries.partition_point(|entry| entry.index <= self.handed);
-        self.handed = entries.last().map_or(0, |entry| entry.index).max(self.handed);
+        let early = entries.partition_point(|entry| Index(entry.index) <= self.handed);
+        self.handed = entries.last().map_or(Index::ZERO, |entry| Index(entry.index)).max(self.handed);
         entries.into_iter().skip(early).map(convert::entry_out).collect()
     }
 }

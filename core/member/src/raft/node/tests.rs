@@ -2,10 +2,12 @@
 
 use super::*;
 use bytes::Bytes;
+use units::{Index, MemberId, Term};
 
 fn single() -> Node {
-    let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 3 };
-    let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1], vec![]), ..NodeLog::default() };
+    let config = NodeConfig { id: MemberId(1), election_ticks: 10, pre_vote: true, seed: 3 };
+    let log =
+        NodeLog { conf_state: raftpb::ConfState::simple(vec![MemberId(1)], vec![]), ..NodeLog::default() };
     Node::new(&config, log).unwrap()
 }
 
@@ -18,7 +20,7 @@ fn drive(node: &mut Node) -> (Vec<raftpb::Entry>, Vec<ReadIndex>) {
             node.persisted(job.number);
         }
         if let Some(last) = output.committed.last() {
-            node.applied(last.index());
+            node.applied(last.raft_index());
         }
         committed.extend(output.committed);
         reads.extend(output.reads);
@@ -56,7 +58,7 @@ fn exchange(nodes: &mut [Node]) {
                     node.persisted(job.number);
                 }
                 if let Some(last) = output.committed.last() {
-                    node.applied(last.index());
+                    node.applied(last.raft_index());
                 }
                 sent.extend(output.messages);
             }
@@ -76,8 +78,8 @@ fn exchange(nodes: &mut [Node]) {
 #[test]
 fn election_timeouts_come_from_the_seed() {
     let timeouts = || -> Vec<usize> {
-        let config = NodeConfig { id: 1, election_ticks: 1000, pre_vote: true, seed: 7 };
-        let conf_state = raftpb::ConfState::simple(vec![1, 2], vec![]);
+        let config = NodeConfig { id: MemberId(1), election_ticks: 1000, pre_vote: true, seed: 7 };
+        let conf_state = raftpb::ConfState::simple(vec![MemberId(1), MemberId(2)], vec![]);
         let mut node = Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap();
         let first = node.raw.raft.randomized_election_timeout();
         for _ in 0..first {
@@ -102,8 +104,8 @@ fn election_timeouts_come_from_the_seed() {
 /// scan unapplied entries that the snapshot has replaced.
 #[test]
 fn a_snapshot_is_applied_before_the_next_campaign() {
-    let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 3 };
-    let conf_state = raftpb::ConfState::simple(vec![1, 2], vec![]);
+    let config = NodeConfig { id: MemberId(1), election_ticks: 10, pre_vote: true, seed: 3 };
+    let conf_state = raftpb::ConfState::simple(vec![MemberId(1), MemberId(2)], vec![]);
     let log = NodeLog { conf_state: conf_state.clone(), ..NodeLog::default() };
     let mut node = Node::new(&config, log).unwrap();
     let metadata = raftpb::SnapshotMetadata { conf_state: Some(conf_state), index: Some(10), term: Some(1) };
@@ -124,7 +126,7 @@ fn a_snapshot_is_applied_before_the_next_campaign() {
         assert_eq!(node.status().role, Role::Follower, "step {step}");
         node.persisted(job.number);
     }
-    node.applied(10);
+    node.applied(Index(10));
     (0..40).for_each(|_| node.tick());
     assert_eq!(node.status().role, Role::PreCandidate);
 }
@@ -133,8 +135,8 @@ fn a_snapshot_is_applied_before_the_next_campaign() {
 #[test]
 fn a_leader_that_is_removed_may_still_persist() {
     let mut nodes = [1, 2].map(|id| {
-        let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
-        let conf_state = raftpb::ConfState::simple(vec![1, 2], vec![]);
+        let config = NodeConfig { id: MemberId(id), election_ticks: 10, pre_vote: true, seed: id };
+        let conf_state = raftpb::ConfState::simple(vec![MemberId(1), MemberId(2)], vec![]);
         Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap()
     });
     for _ in 0..20 {
@@ -158,8 +160,8 @@ fn a_leader_that_is_removed_may_still_persist() {
 #[test]
 fn an_unresponsive_peer_is_only_probed() {
     let mut nodes = [1, 2, 3].map(|id| {
-        let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
-        let conf_state = raftpb::ConfState::simple(vec![1, 2, 3], vec![]);
+        let config = NodeConfig { id: MemberId(id), election_ticks: 10, pre_vote: true, seed: id };
+        let conf_state = raftpb::ConfState::simple(vec![MemberId(1), MemberId(2), MemberId(3)], vec![]);
         Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap()
     });
     (0..20).for_each(|_| nodes[0].tick());
@@ -192,15 +194,17 @@ fn a_read_index_comes_back_with_its_context() {
 #[test]
 fn a_learner_with_a_longer_log_learns_the_commit_index_from_a_candidate() {
     let commit_after_request = |log_term| {
-        let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, index, Bytes::new());
+        let entry =
+            |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(2), Index(index), Bytes::new());
         let log = NodeLog {
-            conf_state: raftpb::ConfState::simple(vec![1], vec![2]),
-            hard_state: raftpb::HardState::new(2, 0, 1),
+            conf_state: raftpb::ConfState::simple(vec![MemberId(1)], vec![MemberId(2)]),
+            hard_state: raftpb::HardState::new(Term(2), MemberId::NONE, Index(1)),
             entries: (1..=5).map(entry).collect(),
             ..NodeLog::default()
         };
         let mut node =
-            Node::new(&NodeConfig { id: 2, election_ticks: 10, pre_vote: true, seed: 3 }, log).unwrap();
+            Node::new(&NodeConfig { id: MemberId(2), election_ticks: 10, pre_vote: true, seed: 3 }, log)
+                .unwrap();
         let request = raftpb::Message {
             r#type: Some(raftpb::MessageType::MsgPreVote as i32),
             from: Some(1),
@@ -214,18 +218,19 @@ fn a_learner_with_a_longer_log_learns_the_commit_index_from_a_candidate() {
         node.step(&request).unwrap();
         node.status().commit
     };
-    assert_eq!(commit_after_request(2), 3);
-    assert_eq!(commit_after_request(1), 1, "the logs differ");
+    assert_eq!(commit_after_request(2), Index(3));
+    assert_eq!(commit_after_request(1), Index(1), "the logs differ");
 }
 
 /// Voters 1 to `voters`, of which 1 leads, and one learner after them.
 fn cluster(voters: u64) -> Vec<Node> {
     let node = |id| {
-        let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id };
-        let conf_state = raftpb::ConfState::simple((1..=voters).collect(), vec![voters + 1]);
+        let config = NodeConfig { id, election_ticks: 10, pre_vote: true, seed: id.0 };
+        let conf_state =
+            raftpb::ConfState::simple((1..=voters).map(MemberId).collect(), vec![MemberId(voters + 1)]);
         Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap()
     };
-    let mut nodes: Vec<Node> = (1..=voters + 1).map(node).collect();
+    let mut nodes: Vec<Node> = (1..=voters + 1).map(MemberId).map(node).collect();
     nodes[0].campaign();
     exchange(&mut nodes);
     nodes
@@ -253,7 +258,7 @@ fn a_read_needs_no_heartbeats_if_its_member_and_the_leader_are_a_majority() {
         nodes[reader - 1].read_index(7);
         deliver(&mut nodes, reader, 1);
         assert_eq!(deliver(&mut nodes, 1, reader), [response]);
-        let confirmed = (response == MsgReadIndexResp).then_some(ReadIndex { context: 7, index: 1 });
+        let confirmed = (response == MsgReadIndexResp).then_some(ReadIndex { context: 7, index: Index(1) });
         assert_eq!(drive(&mut nodes[reader - 1]).1, confirmed.as_slice());
     }
 }
@@ -265,22 +270,22 @@ fn a_read_index_tells_a_follower_of_a_commit_that_it_has_missed() {
     deliver(&mut nodes, 1, 2);
     deliver(&mut nodes, 2, 1);
     drive(&mut nodes[0]);
-    assert_eq!((nodes[0].status().commit, nodes[1].status().commit), (2, 1));
+    assert_eq!((nodes[0].status().commit, nodes[1].status().commit), (Index(2), Index(1)));
     nodes[1].read_index(7);
     deliver(&mut nodes, 2, 1);
     deliver(&mut nodes, 1, 2);
     let (committed, reads) = drive(&mut nodes[1]);
-    assert_eq!((committed.len(), reads), (1, vec![ReadIndex { context: 7, index: 2 }]));
+    assert_eq!((committed.len(), reads), (1, vec![ReadIndex { context: 7, index: Index(2) }]));
 }
 
 #[test]
 fn a_deposed_leader_cannot_confirm_a_read() {
     let mut nodes = cluster(3);
-    nodes[0].transfer_leader(3);
+    nodes[0].transfer_leader(MemberId(3));
     for (from, to) in [(1, 3), (3, 2), (2, 3), (3, 2), (2, 3)] {
         deliver(&mut nodes, from, to);
     }
-    assert_eq!((nodes[0].status().leader, nodes[1].status().leader), (1, 3));
+    assert_eq!((nodes[0].status().leader, nodes[1].status().leader), (MemberId(1), MemberId(3)));
     nodes[1].read_index(7);
     let request = nodes[1].poll().unwrap().messages.remove(0);
     nodes[0].step(&raftpb::Message { to: Some(1), ..request }).unwrap();
@@ -290,10 +295,11 @@ fn a_deposed_leader_cannot_confirm_a_read() {
 
 #[test]
 fn a_node_with_a_vote_floor_elects_only_a_log_that_reaches_it() {
-    for (floor, role) in [((1, 1), Role::Leader), ((1, 2), Role::PreCandidate), ((2, 1), Role::PreCandidate)]
+    for ((term, index), role) in
+        [((1, 1), Role::Leader), ((1, 2), Role::PreCandidate), ((2, 1), Role::PreCandidate)]
     {
         let mut nodes = cluster(3);
-        nodes[1].set_vote_floor(floor);
+        nodes[1].set_vote_floor(EntryId { term: Term(term), index: Index(index) });
         // Node 1 is gone. Node 2 stops counting on it, and node 3 campaigns.
         nodes[1].set_abstaining(true);
         (0..20).for_each(|_| nodes[1].tick());
@@ -303,7 +309,7 @@ fn a_node_with_a_vote_floor_elects_only_a_log_that_reaches_it() {
             deliver(&mut nodes, 3, 2);
             deliver(&mut nodes, 2, 3);
         }
-        assert_eq!(nodes[2].status().role, role, "{floor:?}");
+        assert_eq!(nodes[2].status().role, role, "({term}, {index})");
         assert_eq!(nodes[1].is_barred(), role != Role::Leader);
     }
 }
@@ -318,14 +324,17 @@ fn an_entry_that_was_committed_in_the_same_turn_is_compared_too() {
         index: Some(1),
         log_term: Some(1),
         commit: Some(2),
-        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, 2, data.into())],
+        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(2), Index(2), data.into())],
         ..Default::default()
     };
 
     let mut node = cluster(3).swap_remove(2);
     node.step(&append(1, "one past")).unwrap();
     node.step(&append(2, "another past")).unwrap();
-    assert_eq!(node.doubts.conflict.map(|conflict| (conflict.leader, conflict.index)), Some((2, 2)));
+    assert_eq!(
+        node.doubts.conflict.map(|conflict| (conflict.leader, conflict.index)),
+        Some((MemberId(2), Index(2)))
+    );
 }
 
 /// Node 3 has committed the entry at index 2. The others have forgotten it, and have written another in a new term.
@@ -335,7 +344,7 @@ fn a_leader_that_contradicts_a_committed_entry_is_not_acknowledged() {
     assert!(remembering[0].propose(vec![Bytes::from_static(b"x")]));
     exchange(&mut remembering);
     let mut nodes = cluster(3);
-    nodes[0].transfer_leader(2);
+    nodes[0].transfer_leader(MemberId(2));
     exchange(&mut nodes[..2]);
     nodes[2] = remembering.swap_remove(2);
     let mut ticks = 0;
@@ -346,8 +355,11 @@ fn a_leader_that_contradicts_a_committed_entry_is_not_acknowledged() {
         assert!(ticks < 50, "no conflict");
     }
     assert!(ticks > 30, "a leader without a majority would not have stepped down yet");
-    assert_eq!(nodes[2].lasting_conflict().map(|conflict| (conflict.leader, conflict.index)), Some((2, 2)));
-    assert_eq!((nodes[1].status().role, nodes[1].progress()[2].matched), (Role::Leader, 0));
+    assert_eq!(
+        nodes[2].lasting_conflict().map(|conflict| (conflict.leader, conflict.index)),
+        Some((MemberId(2), Index(2)))
+    );
+    assert_eq!((nodes[1].status().role, nodes[1].progress()[2].matched), (Role::Leader, Index::ZERO));
 }
 
 #[test]
@@ -361,22 +373,22 @@ fn a_new_commit_index_is_not_acknowledged_but_a_lost_acknowledgement_is_repeated
     deliver(&mut nodes, 2, 1);
     deliver(&mut nodes, 1, 3);
     assert_eq!(deliver(&mut nodes, 3, 1), []);
-    assert_eq!((nodes[2].status().commit, nodes[0].progress()[2].matched), (2, 1));
+    assert_eq!((nodes[2].status().commit, nodes[0].progress()[2].matched), (Index(2), Index(1)));
     nodes[0].tick();
     exchange(&mut nodes);
-    assert_eq!(nodes[0].progress()[2].matched, 2);
+    assert_eq!(nodes[0].progress()[2].matched, Index(2));
 }
 
 /// Node 2 of three, which has committed one entry of `term` with the data `own`.
 fn with_committed_entry(term: u64) -> Node {
     let log = NodeLog {
-        conf_state: raftpb::ConfState::simple(vec![1, 2, 3], vec![]),
-        hard_state: raftpb::HardState::new(term, 0, 1),
-        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, term, 1, "own".into())],
+        conf_state: raftpb::ConfState::simple(vec![MemberId(1), MemberId(2), MemberId(3)], vec![]),
+        hard_state: raftpb::HardState::new(Term(term), MemberId::NONE, Index(1)),
+        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(term), Index(1), "own".into())],
         ..NodeLog::default()
     };
     let mut node =
-        Node::new(&NodeConfig { id: 2, election_ticks: 10, pre_vote: true, seed: 3 }, log).unwrap();
+        Node::new(&NodeConfig { id: MemberId(2), election_ticks: 10, pre_vote: true, seed: 3 }, log).unwrap();
     drive(&mut node);
     node
 }
@@ -391,13 +403,14 @@ fn follows_after(mut node: Node, kind: raftpb::MessageType, message: raftpb::Mes
         ..message
     })
     .unwrap();
-    node.status().leader == 1
+    node.status().leader == MemberId(1)
 }
 
 #[test]
 fn a_leader_with_other_data_in_a_committed_entry_is_ignored_unless_founders_wrote_it() {
     for (term, data, follows) in [(2, "own", true), (2, "other", false), (1, "other", true)] {
-        let entries = vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, term, 1, data.into())];
+        let entries =
+            vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, Term(term), Index(1), data.into())];
         let append = raftpb::Message { entries, ..Default::default() };
         assert_eq!(
             follows_after(with_committed_entry(term), raftpb::MessageType::MsgApp, append),
@@ -410,7 +423,7 @@ fn a_leader_with_other_data_in_a_committed_entry_is_ignored_unless_founders_wrot
 #[test]
 fn a_snapshot_with_another_term_for_the_last_committed_entry_is_ignored() {
     for (index, term, follows) in [(1, 2, true), (1, 3, false), (2, 3, true)] {
-        let conf_state = Some(raftpb::ConfState::simple(vec![1, 2, 3], vec![]));
+        let conf_state = Some(raftpb::ConfState::simple(vec![MemberId(1), MemberId(2), MemberId(3)], vec![]));
         let metadata = Some(raftpb::SnapshotMetadata { conf_state, index: Some(index), term: Some(term) });
         let snapshot = Some(raftpb::Snapshot { data: None, metadata }.into());
         let message = raftpb::Message { snapshot, ..Default::default() };
@@ -427,7 +440,7 @@ fn only_a_fit_voter_campaigns_at_once_after_the_leaders_death() {
     let mut nodes = cluster(3);
     nodes[2].set_reluctance(Reluctance::Unfit);
     let roles = [1, 2, 3].map(|at| {
-        nodes[at].peer_died(1);
+        nodes[at].peer_died(MemberId(1));
         nodes[at].status().role
     });
     assert_eq!(roles, [Role::PreCandidate, Role::Follower, Role::Follower]);

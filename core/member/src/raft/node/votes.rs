@@ -15,13 +15,14 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 use std::collections::BTreeMap;
+use units::{MemberId, Term};
 
 #[derive(Debug)]
 pub struct Votes {
     /// The number of this process, which is never 0.
     pub process: u64,
     /// The latest vote of each voter that arrived before this candidate's own vote was durable.
-    early: BTreeMap<u64, Message>,
+    early: BTreeMap<MemberId, Message>,
 }
 
 impl Votes {
@@ -51,23 +52,24 @@ impl Node {
             return false;
         }
 
-        let is_early = self.is_syncing_own_vote(vote.term) && self.raw.raft.prs().get(vote.from).is_some();
+        let is_early =
+            self.is_syncing_own_vote(Term(vote.term)) && self.raw.raft.prs().get(vote.from).is_some();
         if is_early {
-            self.votes.early.insert(vote.from, vote.clone());
+            self.votes.early.insert(MemberId(vote.from), vote.clone());
         }
         !is_early
     }
 
-    fn is_syncing_own_vote(&self, term: u64) -> bool {
+    fn is_syncing_own_vote(&self, term: Term) -> bool {
         let raft = &self.raw.raft;
         let is_syncing =
             self.logged.term != term || self.pace.oldest().is_some_and(|job| job <= self.logged.job);
-        raft.state == StateRole::Candidate && raft.term == term && is_syncing
+        raft.state == StateRole::Candidate && self.term() == term && is_syncing
     }
 
     /// Counts the votes that have waited for this candidate's own.
     pub(super) fn count_early_votes(&mut self) {
-        if self.votes.early.is_empty() || self.is_syncing_own_vote(self.raw.raft.term) {
+        if self.votes.early.is_empty() || self.is_syncing_own_vote(self.term()) {
             return;
         }
 

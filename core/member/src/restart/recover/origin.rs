@@ -5,6 +5,7 @@
 
 use messages::log::{EntryId, Peer, Survivor};
 use serde::{Deserialize, Serialize};
+use units::MemberId;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Origin {
@@ -44,17 +45,17 @@ pub enum Fate {
 pub struct RecoveryPoint {
     /// The IDs of the source's cluster and member; 0 if it does not tell them.
     pub cluster_id: u64,
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub last: EntryId,
     /// The revision after the last entry, and the revision at which the restored cluster began.
     pub old_revision: i64,
     pub revision: i64,
     /// The revision to which an earlier restore had raised the source, or 0.
     pub first_revision: i64,
-    pub member_ids: Vec<u64>,
+    pub member_ids: Vec<MemberId>,
     /// Their number has no bound, so they are not stored.
     #[serde(skip)]
-    pub removed_ids: Vec<u64>,
+    pub removed_ids: Vec<MemberId>,
     /// A hash of the data that no compaction changes. A running member tells none.
     pub digest: Option<u64>,
     pub fate: Fate,
@@ -74,7 +75,7 @@ impl RecoveryPoint {
 
     /// True if a majority of `member_ids` are members at this point. One is not enough: after `--force-new-cluster`, or a
     /// second `etcdutl snapshot restore` with the same flags, two histories share the IDs of the cluster and of one member.
-    pub fn knows(&self, member_ids: &[u64]) -> bool {
+    pub fn knows(&self, member_ids: &[MemberId]) -> bool {
         2 * member_ids.iter().filter(|id| self.member_ids.contains(id)).count() > member_ids.len()
     }
 

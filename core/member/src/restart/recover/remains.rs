@@ -15,6 +15,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use units::{Index, Term};
 use wal::Wal;
 
 /// Bytes of the old database's pages that are cached. Most pages are read once.
@@ -30,7 +31,7 @@ pub struct Remains {
     pub disputed: u64,
     view: View,
     /// The highest term that the member has seen.
-    pub(super) term: u64,
+    pub(super) term: Term,
     /// The file on which `state` is based: the backend, or a received database that was not yet installed.
     pub(super) database: PathBuf,
     /// Holds the backend's file lock, which keeps the member from starting.
@@ -74,7 +75,7 @@ impl Remains {
 pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<Remains, Error> {
     let read_tx = read_database(disk, path)?;
     // Any `replay_from` but 0 keeps the member rows of etcd 3.5.
-    let options = state::Options { replay_from: 1, learners_max: usize::MAX, ..Default::default() };
+    let options = state::Options { replay_from: Index(1), learners_max: usize::MAX, ..Default::default() };
     let mut state = State::open(read_tx.clone(), options)?;
 
     let last = EntryId { term: state.consistent_term(), index: state.consistent_index() };
@@ -122,15 +123,15 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     let mut database = layout.backend();
     let mut read_tx = backend.clone();
     // The member may have stopped between logging a received snapshot and installing its database.
-    if consistent_index(&read_tx)? < snapshot.index() {
-        database = layout.received(snapshot.index());
+    if consistent_index(&read_tx)? < snapshot.raft_index() {
+        database = layout.received(snapshot.raft_index());
         read_tx = read_database(&**disk, &database)?;
     }
 
     let wal::Replay { metadata, hard_state, mut entries, end, .. } =
         Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
     let options = state::Options {
-        replay_from: snapshot.index(),
+        replay_from: snapshot.raft_index(),
         v2_store,
         learners_max: usize::MAX,
         ..Default::default()
@@ -139,26 +140,28 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
 
     // Go etcd may apply an entry before logging it. The log may then end early, or with entries that were overruled.
     let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };
-    if entries.iter().any(|entry| entry.index() == applied.index && entry.term() < applied.term) {
-        entries.retain(|entry| entry.index() < applied.index);
+    if entries.iter().any(|entry| entry.raft_index() == applied.index && entry.raft_term() < applied.term) {
+        entries.retain(|entry| entry.raft_index() < applied.index);
     }
 
-    let (term, index) = entries.last().map_or((snapshot.term(), snapshot.index()), |e| (e.term(), e.index()));
+    let (term, index) = entries
+        .last()
+        .map_or((snapshot.raft_term(), snapshot.raft_index()), |e| (e.raft_term(), e.raft_index()));
     let last = EntryId { term: term.max(applied.term), index: index.max(applied.index) };
-    if hard_state.commit() > last.index {
-        let needed = hard_state.commit();
+    if hard_state.commit_index() > last.index {
+        let needed = hard_state.commit_index();
         return Err(restart::Error::LogEndsEarly { last: last.index, needed, what: "committed", end }.into());
     }
 
-    let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));
-    let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
+    let commit = hard_state.commit_index().max(applied.index).max(implied_commit(&entries));
+    let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.raft_index() <= commit));
     let context = apply_context(&**disk, layout);
     let mut disputed = apply(&mut state, committed, &context)?;
 
     // A survivor reports its revision and members as of the commit index, so describe it before the rest is applied.
     let survivor = Survivor {
         cluster_id: metadata.cluster_id(),
-        member_id: metadata.node_id(),
+        member_id: metadata.member_id(),
         last,
         commit,
         ..survivor::from_state(&state, rest.iter().cloned())
@@ -170,14 +173,14 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
         view: state.view(),
         state,
         disputed,
-        term: hard_state.term().max(last.term),
+        term: hard_state.raft_term().max(last.term),
         database,
         _lock: backend,
     };
 
     // A restore with a wrong `--wal-dir` leaves the old log beside the new database.
     let members = remains.state.members();
-    let id = metadata.node_id();
+    let id = metadata.member_id();
     if remains.origin().is_some() && members.get(id).is_none() && !members.is_removed(id) {
         return Err(Error::OtherLog);
     }

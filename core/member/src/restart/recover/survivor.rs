@@ -7,17 +7,18 @@ use state::{
     State,
     member::{Change, Member},
 };
+use units::{MemberId, Term};
 
 /// Describes a running member.
-pub fn describe_running(cluster_id: u64, member_id: u64, node: &Node, state: &State) -> Survivor {
+pub fn describe_running(cluster_id: u64, member_id: MemberId, node: &Node, state: &State) -> Survivor {
     let status = node.status();
     let index = node.last_index();
-    let unapplied = (state.consistent_index() + 1..=index).filter_map(|index| node.entry(index));
+    let unapplied = (state.consistent_index() + 1).through(index).filter_map(|index| node.entry(index));
 
     Survivor {
         cluster_id,
         member_id,
-        last: EntryId { term: node.term_of(index).unwrap_or(0), index },
+        last: EntryId { term: node.term_of(index).unwrap_or(Term::ZERO), index },
         commit: status.commit,
         leader: status.leader,
         ..from_state(state, unapplied)
@@ -36,7 +37,12 @@ pub(super) fn from_state(state: &State, unapplied: impl Iterator<Item = raftpb::
         revision: state.revision(),
         members: state.members().iter().map(peer).collect(),
         has_alarm: !state.alarms().is_empty(),
-        suspects: state.alarms().list(AlarmType::Corrupt as i32).iter().map(|it| it.member_id).collect(),
+        suspects: state
+            .alarms()
+            .list(AlarmType::Corrupt as i32)
+            .iter()
+            .map(|it| MemberId(it.member_id))
+            .collect(),
         ..Survivor::default()
     };
 

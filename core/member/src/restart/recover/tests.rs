@@ -4,6 +4,7 @@ use super::*;
 use crate::restart::{self, Bootstrap, InitialMember, NewCluster, Opened};
 use disk::sim::{Crash, Fault, FaultOn, SimDisk};
 use proto::{Message, etcdserverpb as pb};
+use units::{Index, MemberId, Term};
 
 const BUMP: i64 = 1000;
 
@@ -40,11 +41,11 @@ fn survivor(wal_dir: &str) -> (Arc<SimDisk>, Arc<dyn Disk>, Layout) {
         let request = pb::InternalRaftRequest { id: index, put: Some(put), ..Default::default() };
         wal.append_entry(&raftpb::Entry::new(
             raftpb::EntryType::EntryNormal,
-            2,
-            index,
+            Term(2),
+            Index(index),
             request.encode_to_vec().into(),
         ));
-        wal.append_state(&raftpb::HardState::new(7, 0, index.min(5)));
+        wal.append_state(&raftpb::HardState::new(Term(7), MemberId::NONE, Index(index.min(5))));
         wal.sync().unwrap();
     }
     (sim, disk, layout)
@@ -66,7 +67,7 @@ fn check(disk: &Arc<dyn Disk>, dirs: &Layout, old: &Survivor, new: &Recovered) {
     }
     let opened = open(disk, dirs, None).unwrap();
     assert_eq!((opened.cluster_id, opened.state.revision()), (new.cluster_id, 7 + BUMP));
-    assert_eq!(opened.log.conf_state.voters, [new.member_id]);
+    assert_eq!(opened.log.conf_state.voters, [new.member_id.0]);
     assert_eq!(former_ids(&**disk), Some(format!("{:x}\n", old.cluster_id)));
     let point = disk::small_file::read(&**disk, Path::new("/d/member/recovered-at")).unwrap().unwrap();
     let point: RecoveryPoint = serde_json::from_slice(&point).unwrap();
@@ -78,7 +79,10 @@ fn check(disk: &Arc<dyn Disk>, dirs: &Layout, old: &Survivor, new: &Recovered) {
 fn uncommitted_entries_and_former_cluster_ids_are_kept() {
     let (_, disk, layout) = survivor("member/wal");
     let old = inspect(&disk, &layout).unwrap();
-    assert_eq!((old.last, old.commit, old.revision), (EntryId { term: 2, index: 9 }, 5, 3));
+    assert_eq!(
+        (old.last, old.commit, old.revision),
+        (EntryId { term: Term(2), index: Index(9) }, Index(5), 3)
+    );
     let first = recover(&disk, &layout).unwrap();
     assert_eq!(first.old_revision, 7);
     let second = recover(&disk, &layout).unwrap();
@@ -228,7 +232,12 @@ fn a_request_that_only_an_older_go_accepts_is_counted() {
     let mut wal = open(&disk, &layout, None).unwrap().wal;
     for (index, request) in (10..).zip(requests) {
         let data = pb::InternalRaftRequest { id: index, ..request }.encode_to_vec();
-        wal.append_entry(&raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, index, data.into()));
+        wal.append_entry(&raftpb::Entry::new(
+            raftpb::EntryType::EntryNormal,
+            Term(2),
+            Index(index),
+            data.into(),
+        ));
     }
     wal.sync().unwrap();
     drop(wal);

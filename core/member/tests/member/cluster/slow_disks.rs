@@ -21,7 +21,7 @@ fn put_beside(cluster: &mut Cluster, slow: usize, out: &mut Outputs) {
         let sent: Vec<_> =
             cluster.worlds.iter_mut().flat_map(|world| mem::take(&mut world.messages)).collect();
         for message in sent {
-            let to = cluster.place(message.to());
+            let to = cluster.place(message.receiver());
             cluster.worlds[to].member.step(&message).unwrap();
         }
     }

@@ -2,6 +2,7 @@
 
 use super::{Cluster, NAMES, Outputs, Payload, Renewal, pb};
 use proto::Message;
+use units::MemberId;
 
 const LEASE: i64 = 7;
 
@@ -40,7 +41,7 @@ impl Cluster {
     }
 
     /// Counts the turns of 100 ms until `leader` sends a snapshot, and lets that one fail.
-    fn fail_next_snapshot(&mut self, leader: usize, peer: u64) -> usize {
+    fn fail_next_snapshot(&mut self, leader: usize, peer: MemberId) -> usize {
         let mut turns = 0;
         while !self.worlds[leader].member.is_sending_snapshot(peer) {
             self.turn();

@@ -1,6 +1,7 @@
 //! Deadlines under a clock that the test moves.
 
 use super::*;
+use units::Time;
 
 const CHECKPOINTS: Timing = Timing { retry_ms: 7000, checkpoint_ms: Some(300_000) };
 
@@ -20,43 +21,43 @@ fn granted(id: i64) -> Event {
 fn only_the_leader_expires_leases() {
     let leases = leases(&[(1, 10)]);
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.observe(&granted(1), &leases, 0);
-    assert_eq!((deadlines.next_ms(), deadlines.remaining(1, 0)), (None, None));
-    assert_eq!(deadlines.renew(&leases, 1, 0), Renewal::NotPrimary);
-    deadlines.promote(&leases, 1000, 500);
-    assert_eq!(deadlines.next_ms(), Some(11_500));
-    assert!(deadlines.expired(11_499).is_empty());
-    assert_eq!(deadlines.expired(11_500), [1]);
+    deadlines.observe(&granted(1), &leases, Time::ZERO);
+    assert_eq!((deadlines.next_ms(), deadlines.remaining(1, Time::ZERO)), (None, None));
+    assert_eq!(deadlines.renew(&leases, 1, Time::ZERO), Renewal::NotPrimary);
+    deadlines.promote(&leases, Time(1000), 500);
+    assert_eq!(deadlines.next_ms(), Some(Time(11_500)));
+    assert!(deadlines.expired(Time(11_499)).is_empty());
+    assert_eq!(deadlines.expired(Time(11_500)), [1]);
     deadlines.demote();
-    assert!(deadlines.expired(u64::MAX).is_empty());
+    assert!(deadlines.expired(Time::MAX).is_empty());
 }
 
 #[test]
 fn an_expired_lease_is_reported_until_it_is_revoked() {
     let leases = leases(&[(-5, 2)]);
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.promote(&leases, 0, 0);
-    assert_eq!(deadlines.expired(2000), [-5]);
-    assert!(deadlines.expired(8999).is_empty());
-    assert_eq!(deadlines.expired(9000), [-5]);
-    assert_eq!(deadlines.renew(&leases, -5, 9000), Renewal::Expired);
-    assert_eq!(deadlines.remaining(-5, 9000), Some(-7));
-    deadlines.observe(&Event::Revoked { id: -5 }, &Leases::default(), 9000);
+    deadlines.promote(&leases, Time::ZERO, 0);
+    assert_eq!(deadlines.expired(Time(2000)), [-5]);
+    assert!(deadlines.expired(Time(8999)).is_empty());
+    assert_eq!(deadlines.expired(Time(9000)), [-5]);
+    assert_eq!(deadlines.renew(&leases, -5, Time(9000)), Renewal::Expired);
+    assert_eq!(deadlines.remaining(-5, Time(9000)), Some(-7));
+    deadlines.observe(&Event::Revoked { id: -5 }, &Leases::default(), Time(9000));
     assert_eq!(deadlines.next_ms(), None);
-    assert_eq!(deadlines.renew(&Leases::default(), -5, 9000), Renewal::NotFound);
+    assert_eq!(deadlines.renew(&Leases::default(), -5, Time(9000)), Renewal::NotFound);
 }
 
 #[test]
 fn renewal_restarts_the_ttl() {
     let leases = leases(&[(1, 10), (2, 5)]);
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.promote(&leases, 0, 0);
+    deadlines.promote(&leases, Time::ZERO, 0);
     assert_eq!(deadlines.by_remaining(&leases), [2, 1]);
-    assert_eq!(deadlines.renew(&leases, 1, 3000), Renewal::Renewed { ttl: 10 });
-    assert_eq!(deadlines.renew(&leases, 2, 4999), Renewal::Renewed { ttl: 5 });
-    assert_eq!((deadlines.remaining(1, 3000), deadlines.remaining(1, 3001)), (Some(10), Some(9)));
-    assert!(deadlines.expired(9998).is_empty());
-    assert_eq!(deadlines.renew(&leases, 3, 0), Renewal::NotFound);
+    assert_eq!(deadlines.renew(&leases, 1, Time(3000)), Renewal::Renewed { ttl: 10 });
+    assert_eq!(deadlines.renew(&leases, 2, Time(4999)), Renewal::Renewed { ttl: 5 });
+    assert_eq!((deadlines.remaining(1, Time(3000)), deadlines.remaining(1, Time(3001))), (Some(10), Some(9)));
+    assert!(deadlines.expired(Time(9998)).is_empty());
+    assert_eq!(deadlines.renew(&leases, 3, Time::ZERO), Renewal::NotFound);
 }
 
 #[test]
@@ -65,11 +66,11 @@ fn a_lease_expires_one_ttl_after_its_last_renewal() {
     // A new leader extends the deadline by a second, so the earliest renewal shortens it.
     for renewed_ms in [500, 1000, 2000, 6000, 6001, 10_999] {
         let mut deadlines = Deadlines::new(Timing::default());
-        deadlines.promote(&leases, 0, 1000);
-        assert_eq!(deadlines.renew(&leases, 1, renewed_ms), Renewal::Renewed { ttl: 10 });
-        assert_eq!(deadlines.clone().expired(renewed_ms + 10_000), [1]);
-        assert!(deadlines.expired(renewed_ms + 9999).is_empty());
-        assert_eq!(deadlines.expired(renewed_ms + 10_000), [1]);
+        deadlines.promote(&leases, Time::ZERO, 1000);
+        assert_eq!(deadlines.renew(&leases, 1, Time(renewed_ms)), Renewal::Renewed { ttl: 10 });
+        assert_eq!(deadlines.clone().expired(Time(renewed_ms + 10_000)), [1]);
+        assert!(deadlines.expired(Time(renewed_ms + 9999)).is_empty());
+        assert_eq!(deadlines.expired(Time(renewed_ms + 10_000)), [1]);
     }
 }
 
@@ -78,10 +79,10 @@ fn at_most_500_leases_expire_per_call() {
     let all: Vec<(i64, i64)> = (1..=900).map(|id| (id, 2)).collect();
     let leases = leases(&all);
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.promote(&leases, 0, 0);
-    assert_eq!(deadlines.expired(2000).len(), EXPIRED_MAX);
-    assert_eq!(deadlines.expired(2000).len(), 400);
-    assert_eq!(deadlines.expired(2000).len(), 0);
+    deadlines.promote(&leases, Time::ZERO, 0);
+    assert_eq!(deadlines.expired(Time(2000)).len(), EXPIRED_MAX);
+    assert_eq!(deadlines.expired(Time(2000)).len(), 400);
+    assert_eq!(deadlines.expired(Time(2000)).len(), 0);
 }
 
 #[test]
@@ -89,9 +90,12 @@ fn a_new_leader_spreads_many_deadlines() {
     let all: Vec<(i64, i64)> = (1..=3000).map(|id| (id, 10)).collect();
     let leases = leases(&all);
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.promote(&leases, 0, 1000);
+    deadlines.promote(&leases, Time::ZERO, 1000);
     let per_second = |second: u64| {
-        deadlines.by_time.range((second * 1000, i64::MIN)..((second + 1) * 1000, i64::MIN)).count()
+        deadlines
+            .by_time
+            .range((Time(second * 1000), i64::MIN)..(Time((second + 1) * 1000), i64::MIN))
+            .count()
     };
     let counts: Vec<usize> = (11..17).map(per_second).collect();
     assert_eq!(counts.iter().sum::<usize>(), 3000);
@@ -99,38 +103,38 @@ fn a_new_leader_spreads_many_deadlines() {
     // 999 leases are below the threshold for spreading.
     let few = all[..999].to_vec();
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.promote(&super::tests::leases(&few), 0, 0);
-    assert_eq!(deadlines.by_time.last().unwrap().0, 10_000);
+    deadlines.promote(&super::tests::leases(&few), Time::ZERO, 0);
+    assert_eq!(deadlines.by_time.last().unwrap().0, Time(10_000));
 }
 
 #[test]
 fn checkpoints_record_the_remaining_ttl() {
     let mut leases = leases(&[(1, 3600), (2, 300), (3, 3600)]);
     let mut deadlines = Deadlines::new(CHECKPOINTS);
-    deadlines.promote(&leases, 0, 1000);
+    deadlines.promote(&leases, Time::ZERO, 1000);
     // Lease 2 gets no checkpoint, because its TTL does not exceed the interval.
-    assert!(deadlines.checkpoints_due(&leases, 299_999).is_empty());
-    assert_eq!(deadlines.renew(&leases, 3, 299_500), Renewal::Renewed { ttl: 3600 });
+    assert!(deadlines.checkpoints_due(&leases, Time(299_999)).is_empty());
+    assert_eq!(deadlines.renew(&leases, 3, Time(299_500)), Renewal::Renewed { ttl: 3600 });
     // Lease 3 was just renewed, so it has its full TTL and needs no checkpoint.
-    assert_eq!(deadlines.checkpoints_due(&leases, 300_000), [(1, 3301)]);
+    assert_eq!(deadlines.checkpoints_due(&leases, Time(300_000)), [(1, 3301)]);
     // Applying the checkpoint schedules the next one, and a renewal must now clear it first.
     leases.by_id.get_mut(&1).unwrap().remaining_ttl = 3301;
-    deadlines.observe(&Event::Checkpointed { ids: vec![1] }, &leases, 300_010);
-    assert_eq!(deadlines.renew(&leases, 1, 300_020), Renewal::ClearCheckpoint);
-    assert_eq!(deadlines.checkpoints_due(&leases, 600_010), [(1, 3001)]);
+    deadlines.observe(&Event::Checkpointed { ids: vec![1] }, &leases, Time(300_010));
+    assert_eq!(deadlines.renew(&leases, 1, Time(300_020)), Renewal::ClearCheckpoint);
+    assert_eq!(deadlines.checkpoints_due(&leases, Time(600_010)), [(1, 3001)]);
     // The next leader continues from the checkpointed TTL.
     let mut next = Deadlines::new(CHECKPOINTS);
-    next.promote(&leases, 0, 1000);
-    assert_eq!(next.remaining(1, 0), Some(3302));
+    next.promote(&leases, Time::ZERO, 1000);
+    assert_eq!(next.remaining(1, Time::ZERO), Some(3302));
 }
 
 #[test]
 fn a_revoked_lease_leaves_no_deadline() {
     let all = leases(&[(1, 3600)]);
     let mut deadlines = Deadlines::new(CHECKPOINTS);
-    deadlines.promote(&all, 0, 0);
-    deadlines.observe(&Event::Revoked { id: 1 }, &Leases::default(), 5);
-    deadlines.observe(&Event::Revoked { id: 1 }, &Leases::default(), 5);
+    deadlines.promote(&all, Time::ZERO, 0);
+    deadlines.observe(&Event::Revoked { id: 1 }, &Leases::default(), Time(5));
+    deadlines.observe(&Event::Revoked { id: 1 }, &Leases::default(), Time(5));
     assert_eq!(deadlines.next_ms(), None);
     assert!(deadlines.by_id.is_empty() && deadlines.checkpoints.is_empty());
 }
@@ -138,13 +142,13 @@ fn a_revoked_lease_leaves_no_deadline() {
 #[test]
 fn an_extension_neither_shortens_nor_revives_a_lease() {
     let mut deadlines = Deadlines::new(Timing::default());
-    deadlines.promote(&leases(&[(1, 10)]), 0, 2000);
-    deadlines.extend(1, 0);
-    assert_eq!(deadlines.remaining(1, 0), Some(12));
+    deadlines.promote(&leases(&[(1, 10)]), Time::ZERO, 2000);
+    deadlines.extend(1, Time::ZERO);
+    assert_eq!(deadlines.remaining(1, Time::ZERO), Some(12));
 
-    deadlines.extend(1, 11_000);
-    assert!(deadlines.expired(20_999).is_empty());
+    deadlines.extend(1, Time(11_000));
+    assert!(deadlines.expired(Time(20_999)).is_empty());
 
-    deadlines.extend(1, 21_000);
-    assert_eq!(deadlines.expired(21_000), [1]);
+    deadlines.extend(1, Time(21_000));
+    assert_eq!(deadlines.expired(Time(21_000)), [1]);
 }

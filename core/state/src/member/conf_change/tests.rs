@@ -4,41 +4,45 @@ use super::*;
 use proto::raftpb::ConfChangeType::{
     ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode,
 };
+use units::MemberId;
 
-fn change(kind: ConfChangeType, id: u64, context: impl Into<Bytes>) -> Result<Change, Unreadable> {
+fn change(kind: ConfChangeType, id: MemberId, context: impl Into<Bytes>) -> Result<Change, Unreadable> {
     Change::read(&ConfChange {
         id: Some(1),
         r#type: Some(kind as i32),
-        node_id: Some(id),
+        node_id: Some(id.0),
         context: Some(context.into()),
     })
 }
 
-fn member(id: u64, url: &str, is_learner: bool) -> Member {
+fn member(id: MemberId, url: &str, is_learner: bool) -> Member {
     Member { id, peer_urls: vec![url.into()], is_learner, ..Member::default() }
 }
 
 #[test]
 fn contexts_are_etcds() {
-    let added = member(3, "http://c:2380", true);
+    let added = member(MemberId(3), "http://c:2380", true);
     assert_eq!(add_context(&added), r#"{"id":3,"peerURLs":["http://c:2380"],"isLearner":true}"#.as_bytes());
-    assert_eq!(promote_context(3), r#"{"id":3,"peerURLs":null,"isPromote":true}"#.as_bytes());
-    assert_eq!(update_context(3, vec!["u".into()]), r#"{"id":3,"peerURLs":["u"]}"#.as_bytes());
+    assert_eq!(promote_context(MemberId(3)), r#"{"id":3,"peerURLs":null,"isPromote":true}"#.as_bytes());
+    assert_eq!(update_context(MemberId(3), vec!["u".into()]), r#"{"id":3,"peerURLs":["u"]}"#.as_bytes());
 }
 
 #[test]
 fn changes_are_read() {
-    let added = member(3, "http://c:2380", true);
-    assert_eq!(change(ConfChangeAddLearnerNode, 3, add_context(&added)), Ok(Change::Add(added)));
-    assert_eq!(change(ConfChangeAddNode, 3, promote_context(3)), Ok(Change::Promote(3)));
-    assert_eq!(change(ConfChangeRemoveNode, 3, ""), Ok(Change::Remove(3)));
+    let added = member(MemberId(3), "http://c:2380", true);
+    assert_eq!(change(ConfChangeAddLearnerNode, MemberId(3), add_context(&added)), Ok(Change::Add(added)));
+    assert_eq!(
+        change(ConfChangeAddNode, MemberId(3), promote_context(MemberId(3))),
+        Ok(Change::Promote(MemberId(3)))
+    );
+    assert_eq!(change(ConfChangeRemoveNode, MemberId(3), ""), Ok(Change::Remove(MemberId(3))));
     let urls = vec!["u".to_owned()];
     assert_eq!(
-        change(ConfChangeUpdateNode, 3, update_context(3, urls.clone())),
-        Ok(Change::Update { id: 3, peer_urls: urls })
+        change(ConfChangeUpdateNode, MemberId(3), update_context(MemberId(3), urls.clone())),
+        Ok(Change::Update { id: MemberId(3), peer_urls: urls })
     );
-    assert!(change(ConfChangeAddNode, 4, promote_context(3)).is_err(), "IDs differ");
-    assert!(change(ConfChangeAddNode, 3, "").is_err(), "no context");
+    assert!(change(ConfChangeAddNode, MemberId(4), promote_context(MemberId(3))).is_err(), "IDs differ");
+    assert!(change(ConfChangeAddNode, MemberId(3), "").is_err(), "no context");
     let unknown = ConfChange { r#type: Some(9), ..ConfChange::default() };
     assert_eq!(Change::read(&unknown), Err(Unreadable::ChangeType(9)));
 }
@@ -46,28 +50,28 @@ fn changes_are_read() {
 #[test]
 fn changes_are_validated_against_the_members() {
     let mut members = Membership::new(1);
-    for member in [member(1, "a", false), member(2, "b", true)] {
+    for member in [member(MemberId(1), "a", false), member(MemberId(2), "b", true)] {
         members.members.insert(member.id, member);
     }
-    members.removed.insert(9);
+    members.removed.insert(MemberId(9));
     let update = |id, url: &str| Change::Update { id, peer_urls: vec![url.into()] };
     for (change, expected) in [
-        (Change::Add(member(3, "c", false)), Ok(())),
-        (Change::Add(member(1, "c", false)), Err(Reject::MemberExists)),
-        (Change::Add(member(9, "c", false)), Err(Reject::MemberNotFound)),
-        (Change::Add(member(3, "b", false)), Err(Reject::PeerUrlExists)),
-        (Change::Add(member(3, "c", true)), Err(Reject::TooManyLearners)),
-        (Change::Promote(2), Ok(())),
-        (Change::Promote(1), Err(Reject::MemberNotLearner)),
-        (Change::Promote(3), Err(Reject::MemberNotFound)),
-        (Change::Promote(9), Err(Reject::MemberNotFound)),
-        (Change::Remove(1), Ok(())),
-        (Change::Remove(9), Err(Reject::MemberNotFound)),
-        (Change::Remove(3), Err(Reject::MemberNotFound)),
-        (update(1, "a"), Ok(())),
-        (update(1, "b"), Err(Reject::PeerUrlExists)),
-        (update(3, "c"), Err(Reject::MemberNotFound)),
-        (update(9, "c"), Err(Reject::MemberNotFound)),
+        (Change::Add(member(MemberId(3), "c", false)), Ok(())),
+        (Change::Add(member(MemberId(1), "c", false)), Err(Reject::MemberExists)),
+        (Change::Add(member(MemberId(9), "c", false)), Err(Reject::MemberNotFound)),
+        (Change::Add(member(MemberId(3), "b", false)), Err(Reject::PeerUrlExists)),
+        (Change::Add(member(MemberId(3), "c", true)), Err(Reject::TooManyLearners)),
+        (Change::Promote(MemberId(2)), Ok(())),
+        (Change::Promote(MemberId(1)), Err(Reject::MemberNotLearner)),
+        (Change::Promote(MemberId(3)), Err(Reject::MemberNotFound)),
+        (Change::Promote(MemberId(9)), Err(Reject::MemberNotFound)),
+        (Change::Remove(MemberId(1)), Ok(())),
+        (Change::Remove(MemberId(9)), Err(Reject::MemberNotFound)),
+        (Change::Remove(MemberId(3)), Err(Reject::MemberNotFound)),
+        (update(MemberId(1), "a"), Ok(())),
+        (update(MemberId(1), "b"), Err(Reject::PeerUrlExists)),
+        (update(MemberId(3), "c"), Err(Reject::MemberNotFound)),
+        (update(MemberId(9), "c"), Err(Reject::MemberNotFound)),
     ] {
         assert_eq!(members.validate(&change), expected, "{change:?}");
     }

@@ -7,12 +7,13 @@
 use crate::hash_checks::peer_hashes::majority;
 use mvcc::{CompactionHash, HashKv};
 use std::collections::BTreeMap;
+use units::{MemberId, Time};
 
 /// The member ID of a cluster-wide alarm, used when the corrupt member cannot be identified.
-pub const NOBODY: u64 = 0;
+pub const NOBODY: MemberId = MemberId::NONE;
 
 /// Responses to `GET /members/hashkv` by member ID. `None` if there was no usable response.
-pub type PeerHashes = BTreeMap<u64, Option<HashKv>>;
+pub type PeerHashes = BTreeMap<MemberId, Option<HashKv>>;
 
 /// The input that a round needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub enum Step {
     /// The round is over. `corrupt` lists the members that need an alarm. `checked` counts the peers (periodic round)
     /// or the compactions (compaction round) that were compared.
     Over {
-        corrupt: Vec<u64>,
+        corrupt: Vec<MemberId>,
         checked: usize,
         kind: Kind,
     },
@@ -69,17 +70,17 @@ pub struct Intervals {
 #[derive(Debug)]
 pub struct Rounds {
     /// This member's ID.
-    own: u64,
+    own: MemberId,
     intervals: Intervals,
-    next_periodic_ms: u64,
-    next_compaction_ms: u64,
+    next_periodic_ms: Time,
+    next_compaction_ms: Time,
     round: Option<Round>,
     /// The revision of the newest compaction whose hash matched on all members. Only later ones are checked.
     agreed_revision: i64,
 }
 
 impl Rounds {
-    pub fn new(own: u64, intervals: Intervals, now_ms: u64) -> Rounds {
+    pub fn new(own: MemberId, intervals: Intervals, now_ms: Time) -> Rounds {
         Rounds {
             own,
             intervals,
@@ -92,8 +93,13 @@ impl Rounds {
 
     /// Starts a round if one is due and this member is the leader of a cluster with several members. `compactions` are
     /// the hashes of this member's recent compactions.
-    pub fn poll(&mut self, now_ms: u64, leads_others: bool, compactions: &[CompactionHash]) -> Option<Query> {
-        let due = |interval: Option<u64>, next: &mut u64| {
+    pub fn poll(
+        &mut self,
+        now_ms: Time,
+        leads_others: bool,
+        compactions: &[CompactionHash],
+    ) -> Option<Query> {
+        let due = |interval: Option<u64>, next: &mut Time| {
             let due = interval.is_some() && now_ms >= *next;
             if due {
                 *next = now_ms + interval.unwrap_or(0);
@@ -182,7 +188,7 @@ impl Rounds {
     fn compare(&mut self, mut left: Vec<CompactionHash>, checked: usize, peers: &PeerHashes) -> Step {
         let over = |corrupt| Step::Over { corrupt, checked, kind: Kind::Compaction };
         let own = left.remove(0);
-        let comparable: Vec<(u64, u32)> = peers
+        let comparable: Vec<(MemberId, u32)> = peers
             .iter()
             .filter_map(|(id, hash)| {
                 let hash = hash.as_ref().filter(|hash| hash.compact_revision == own.compact_revision)?;
@@ -215,7 +221,7 @@ impl Rounds {
 ///
 /// The local member is corrupt if both cover the same revisions but differ. A peer is corrupt if its hash differs from
 /// `first` for the same revisions, or if its current or compact revision is ahead of `second`.
-fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<u64> {
+fn find_mismatch(own: MemberId, first: &HashKv, second: &HashKv, peers: &PeerHashes) -> Option<MemberId> {
     let same_moment =
         first.hash_revision == second.hash_revision && first.compact_revision == second.compact_revision;
     if same_moment && first.hash != second.hash {
@@ -232,9 +238,9 @@ fn find_mismatch(own: u64, first: &HashKv, second: &HashKv, peers: &PeerHashes) 
 
 /// Returns the members whose hash differs from the majority's, or [`NOBODY`] if there is no majority.
 /// `reported` has member IDs, each with its hash. The result is grouped by hash.
-fn minority(mut reported: Vec<(u64, u32)>, members: usize) -> Vec<u64> {
+fn minority(mut reported: Vec<(MemberId, u32)>, members: usize) -> Vec<MemberId> {
     let hashes: Vec<u32> = reported.iter().map(|(_, hash)| *hash).collect();
-    let Some(right) = majority(&hashes, members / 2 + 1) else { return vec![NOBODY] };
+    let Some(right) = majority(&hashes, units::quorum(members)) else { return vec![NOBODY] };
 
     reported.sort_by_key(|(_, hash)| *hash);
     reported.into_iter().filter(|(_, hash)| *hash != right).map(|(id, _)| id).collect()
@@ -253,11 +259,12 @@ mod tests {
     }
 
     /// Runs a periodic round and returns the corrupt members.
-    fn periodic(first: HashKv, second: HashKv, peers: PeerHashes) -> Vec<u64> {
-        let mut checks = Rounds::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
-        assert_eq!(checks.poll(99, true, &[]), None);
-        assert_eq!(checks.poll(100, true, &[]), Some(Query::OwnHash));
-        assert_eq!(checks.poll(500, true, &[]), None, "one round at a time");
+    fn periodic(first: HashKv, second: HashKv, peers: PeerHashes) -> Vec<MemberId> {
+        let mut checks =
+            Rounds::new(MemberId(1), Intervals { periodic_ms: Some(100), compaction_ms: None }, Time::ZERO);
+        assert_eq!(checks.poll(Time(99), true, &[]), None);
+        assert_eq!(checks.poll(Time(100), true, &[]), Some(Query::OwnHash));
+        assert_eq!(checks.poll(Time(500), true, &[]), None, "one round at a time");
         let revision = first.hash_revision;
         assert_eq!(checks.own_hash(first), Some(Step::Next(Query::PeerHashes { revision })));
         assert_eq!(checks.peer_hashes(peers), Some(Step::Next(Query::Read)));
@@ -270,32 +277,38 @@ mod tests {
 
     #[test]
     fn what_a_periodic_round_finds() {
-        let peers = |two: HashKv| PeerHashes::from([(2, Some(two)), (3, None)]);
+        let peers = |two: HashKv| PeerHashes::from([(MemberId(2), Some(two)), (MemberId(3), None)]);
         let now = hash(7, 50, 10);
         let later = hash(9, 60, 10);
-        assert_eq!(periodic(now, later, peers(hash(7, 50, 10))), [] as [u64; 0]);
-        assert_eq!(periodic(now, hash(8, 50, 10), peers(hash(7, 50, 10))), [1]);
-        assert_eq!(periodic(now, later, peers(hash(8, 50, 10))), [2]);
-        assert_eq!(periodic(now, later, peers(hash(8, 50, 5))), [] as [u64; 0], "not comparable");
-        assert_eq!(periodic(now, later, peers(hash(7, 61, 10))), [2], "ahead of what was committed");
-        assert_eq!(periodic(now, later, peers(hash(7, 50, 11))), [2], "compacted further");
+        assert_eq!(periodic(now, later, peers(hash(7, 50, 10))), [] as [MemberId; 0]);
+        assert_eq!(periodic(now, hash(8, 50, 10), peers(hash(7, 50, 10))), [MemberId(1)]);
+        assert_eq!(periodic(now, later, peers(hash(8, 50, 10))), [MemberId(2)]);
+        assert_eq!(periodic(now, later, peers(hash(8, 50, 5))), [] as [MemberId; 0], "not comparable");
+        assert_eq!(
+            periodic(now, later, peers(hash(7, 61, 10))),
+            [MemberId(2)],
+            "ahead of what was committed"
+        );
+        assert_eq!(periodic(now, later, peers(hash(7, 50, 11))), [MemberId(2)], "compacted further");
     }
 
-    fn compactions(peers: &[(u64, Option<u32>)]) -> Vec<u64> {
-        let mut checks = Rounds::new(1, Intervals { periodic_ms: None, compaction_ms: Some(100) }, 0);
+    fn compactions(peers: &[(u64, Option<u32>)]) -> Vec<MemberId> {
+        let mut checks =
+            Rounds::new(MemberId(1), Intervals { periodic_ms: None, compaction_ms: Some(100) }, Time::ZERO);
         let own = [compaction(7, 20), compaction(8, 40)];
-        assert_eq!(checks.poll(100, true, &own), Some(Query::PeerHashes { revision: 40 }));
-        let answer = |(id, value): &(u64, Option<u32>)| (*id, value.map(|value| hash(value, 40, 30)));
+        assert_eq!(checks.poll(Time(100), true, &own), Some(Query::PeerHashes { revision: 40 }));
+        let answer =
+            |(id, value): &(u64, Option<u32>)| (MemberId(*id), value.map(|value| hash(value, 40, 30)));
         match checks.peer_hashes(peers.iter().map(answer).collect()) {
             Some(Step::Over { corrupt, .. }) => {
                 if corrupt.is_empty() {
-                    assert_eq!(checks.poll(300, true, &own), None, "what agrees is not asked again");
+                    assert_eq!(checks.poll(Time(300), true, &own), None, "what agrees is not asked again");
                 }
                 corrupt
             }
             Some(Step::Next(ask)) => {
                 assert_eq!(ask, Query::PeerHashes { revision: 20 });
-                vec![99]
+                vec![MemberId(99)]
             }
             None => panic!("no step"),
         }
@@ -303,20 +316,21 @@ mod tests {
 
     #[test]
     fn what_compactions_show() {
-        assert_eq!(compactions(&[(2, Some(8)), (3, Some(8))]), [] as [u64; 0]);
-        assert_eq!(compactions(&[(2, Some(8)), (3, Some(9))]), [3]);
-        assert_eq!(compactions(&[(2, Some(9)), (3, Some(9))]), [1]);
+        assert_eq!(compactions(&[(2, Some(8)), (3, Some(8))]), [] as [MemberId; 0]);
+        assert_eq!(compactions(&[(2, Some(8)), (3, Some(9))]), [MemberId(3)]);
+        assert_eq!(compactions(&[(2, Some(9)), (3, Some(9))]), [MemberId(1)]);
         assert_eq!(compactions(&[(2, Some(9)), (3, Some(10))]), [NOBODY]);
         assert_eq!(compactions(&[(2, Some(9)), (3, None)]), [NOBODY]);
-        assert_eq!(compactions(&[(2, Some(8)), (3, None)]), [99], "tries an older one");
+        assert_eq!(compactions(&[(2, Some(8)), (3, None)]), [MemberId(99)], "tries an older one");
     }
 
     #[test]
     fn rounds_keep_their_pace_and_may_be_given_up() {
-        let mut checks = Rounds::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
+        let mut checks =
+            Rounds::new(MemberId(1), Intervals { periodic_ms: Some(100), compaction_ms: None }, Time::ZERO);
         let mut begun = Vec::new();
         for now_ms in (0..500).step_by(10) {
-            if checks.poll(now_ms, true, &[]).is_some() {
+            if checks.poll(Time(now_ms), true, &[]).is_some() {
                 begun.push(now_ms);
                 checks.give_up();
             }
@@ -327,10 +341,14 @@ mod tests {
 
     #[test]
     fn equal_intervals_starve_neither_kind() {
-        let mut checks = Rounds::new(1, Intervals { periodic_ms: Some(100), compaction_ms: Some(100) }, 0);
+        let mut checks = Rounds::new(
+            MemberId(1),
+            Intervals { periodic_ms: Some(100), compaction_ms: Some(100) },
+            Time::ZERO,
+        );
         let asked = [100, 200, 300, 400].map(|now_ms| {
             checks.give_up();
-            checks.poll(now_ms, true, &[compaction(7, 20)])
+            checks.poll(Time(now_ms), true, &[compaction(7, 20)])
         });
         let periodic = Some(Query::OwnHash);
         let compaction = Some(Query::PeerHashes { revision: 20 });
@@ -339,19 +357,20 @@ mod tests {
 
     #[test]
     fn it_says_how_many_it_compared() {
-        let mut checks = Rounds::new(1, Intervals { periodic_ms: None, compaction_ms: Some(1) }, 0);
-        checks.poll(1, true, &[compaction(7, 20), compaction(8, 40)]).unwrap();
-        assert!(matches!(checks.peer_hashes(PeerHashes::from([(2, None)])), Some(Step::Next(_))));
+        let mut checks =
+            Rounds::new(MemberId(1), Intervals { periodic_ms: None, compaction_ms: Some(1) }, Time::ZERO);
+        checks.poll(Time(1), true, &[compaction(7, 20), compaction(8, 40)]).unwrap();
+        assert!(matches!(checks.peer_hashes(PeerHashes::from([(MemberId(2), None)])), Some(Step::Next(_))));
         let over = Step::Over { corrupt: Vec::new(), checked: 2, kind: Kind::Compaction };
-        assert_eq!(checks.peer_hashes(PeerHashes::from([(2, Some(hash(7, 20, 10)))])), Some(over));
+        assert_eq!(checks.peer_hashes(PeerHashes::from([(MemberId(2), Some(hash(7, 20, 10)))])), Some(over));
     }
 
     #[test]
     fn only_a_leader_of_others_asks() {
         let intervals = Intervals { periodic_ms: Some(100), compaction_ms: Some(100) };
-        let mut checks = Rounds::new(1, intervals, 0);
-        assert_eq!(checks.poll(1000, false, &[compaction(1, 20)]), None);
-        let mut off = Rounds::new(1, Intervals::default(), 0);
-        assert_eq!(off.poll(1000, true, &[compaction(1, 20)]), None);
+        let mut checks = Rounds::new(MemberId(1), intervals, Time::ZERO);
+        assert_eq!(checks.poll(Time(1000), false, &[compaction(1, 20)]), None);
+        let mut off = Rounds::new(MemberId(1), Intervals::default(), Time::ZERO);
+        assert_eq!(off.poll(Time(1000), true, &[compaction(1, 20)]), None);
     }
 }

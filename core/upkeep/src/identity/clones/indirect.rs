@@ -17,6 +17,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
 };
+use units::{Term, Time};
 
 /// Maximum number of questions that a member answers at once. Each peer asks one at a time.
 const QUESTIONS_MAX: usize = 32;
@@ -25,7 +26,7 @@ const QUESTIONS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub struct IndirectCheck {
     in_flight: BTreeSet<u64>,
-    next_ms: u64,
+    next_ms: Time,
     pub state: CheckState,
 }
 
@@ -44,7 +45,7 @@ impl IndirectCheck {
     /// A member that has never taken part in an election does not wait for the first check.
     pub fn new(member: &Member) -> IndirectCheck {
         let state =
-            if member.consensus().status().term <= 1 { CheckState::Clear } else { CheckState::Pending };
+            if member.consensus().status().term <= Term(1) { CheckState::Clear } else { CheckState::Pending };
         IndirectCheck { state, ..IndirectCheck::default() }
     }
 

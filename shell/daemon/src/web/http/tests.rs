@@ -4,6 +4,7 @@ use super::*;
 use bytes::Bytes;
 use config::flags::gates::Gates;
 use proto::etcdserverpb::AlarmType;
+use units::{Index, MemberId, Term};
 
 /// The inputs that a test can vary.
 struct World {
@@ -34,7 +35,7 @@ impl World {
             is_learner: false,
             is_outvoted: false,
             outcomes: ReadResults { serializable: Ok(()), linearizable: Ok(()) },
-            metrics: Metrics::new(1, &Gates::default(), false),
+            metrics: Metrics::new(MemberId(1), &Gates::default(), false),
         }
     }
 
@@ -46,15 +47,20 @@ impl World {
             is_learner: self.is_learner,
             is_outvoted: self.is_outvoted,
             raft: RaftStatus {
-                id: 10,
-                term: 2,
-                vote: 10,
-                commit: 4,
-                lead: 10,
+                id: MemberId(10),
+                term: Term(2),
+                vote: MemberId(10),
+                commit: Index(4),
+                lead: MemberId(10),
                 state: "StateLeader",
-                applied: 4,
-                progress: vec![Progress { id: 10, matched: 4, next: 5, state: "StateReplicate" }],
-                lead_transferee: 0,
+                applied: Index(4),
+                progress: vec![Progress {
+                    id: MemberId(10),
+                    matched: Index(4),
+                    next: Index(5),
+                    state: "StateReplicate",
+                }],
+                lead_transferee: MemberId::NONE,
             },
             arguments: &self.arguments,
         }

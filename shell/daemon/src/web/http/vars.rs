@@ -7,30 +7,31 @@ use call::{
 };
 use serde_json::{Map, Value, json};
 use telemetry::metrics::Process;
+use units::{Index, MemberId, Term};
 
 /// The content of the variable `raft.status`. IDs are shown in hexadecimal.
 #[derive(Clone, Debug, Default)]
 pub struct RaftStatus {
-    pub id: u64,
-    pub term: u64,
-    pub vote: u64,
-    pub commit: u64,
-    pub lead: u64,
+    pub id: MemberId,
+    pub term: Term,
+    pub vote: MemberId,
+    pub commit: Index,
+    pub lead: MemberId,
     /// `StateLeader`, `StateFollower`, `StateCandidate` or `StatePreCandidate`.
     pub state: &'static str,
-    pub applied: u64,
+    pub applied: Index,
     /// Empty unless this member is the leader.
     pub progress: Vec<Progress>,
     /// The member to which leadership is being transferred, or 0 if no transfer is in progress.
-    pub lead_transferee: u64,
+    pub lead_transferee: MemberId,
 }
 
 /// A member's replication progress, as the leader knows it.
 #[derive(Clone, Debug)]
 pub struct Progress {
-    pub id: u64,
-    pub matched: u64,
-    pub next: u64,
+    pub id: MemberId,
+    pub matched: Index,
+    pub next: Index,
     /// `StateReplicate`, `StateProbe` or `StateSnapshot`.
     pub state: &'static str,
 }
@@ -50,7 +51,7 @@ pub fn variables(facts: &MemberStatus<'_>) -> HttpResponse {
 }
 
 fn raft_status(raft: &RaftStatus) -> String {
-    let hex = |id: u64| format!("\"{id:x}\"");
+    let hex = |id: MemberId| format!("\"{id:x}\"");
     let progress: Map<String, Value> = raft
         .progress
         .iter()

@@ -20,6 +20,7 @@ use proto::{
     raftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType},
 };
 use server::PeerEvent;
+use units::MemberId;
 
 /// Longer than two syncs of a fast disk, and shorter than an election timeout.
 const SETTLE: Micros = 320 * MS;
@@ -119,7 +120,7 @@ impl World {
         leader: usize,
         [voter, gone]: [usize; 2],
     ) -> Result<(), String> {
-        const ID: u64 = 4;
+        const ID: MemberId = MemberId(4);
         let successor = self.hosts.len();
         let context = |field| format!(r#"{{"id":{ID},"peerURLs":["http://successor:2380"],"{field}":true}}"#);
         self.propose_change(leader, ConfChangeType::ConfChangeAddLearnerNode, ID, context("isLearner"))?;
@@ -165,7 +166,7 @@ impl World {
         let mut appends = appends.into_iter().filter(|append| !append.entries.is_empty());
         let (first, second) =
             appends.next().zip(appends.next()).ok_or("the leader has not sent two appends")?;
-        let index = second.index();
+        let index = second.raft_index();
 
         // The appends change places, and so do their responses.
         self.late_messages.wanted.push(((follower, leader), MessageType::MsgAppResp));
@@ -174,7 +175,7 @@ impl World {
         self.run_for(SETTLE);
         for is_rejection in [false, true] {
             let is_wanted = |message: &&Message| {
-                (message.from(), message.index(), message.reject()) == (id, index, is_rejection)
+                (message.sender(), message.raft_index(), message.reject()) == (id, index, is_rejection)
             };
             let response = self.late_messages.held.iter().find(is_wanted).ok_or("a response is missing")?;
             self.message(leader, response.clone());
@@ -249,13 +250,13 @@ impl World {
         &mut self,
         slot: usize,
         kind: ConfChangeType,
-        id: u64,
+        id: MemberId,
         context: String,
     ) -> Result<(), String> {
         let change = ConfChange {
             id: None,
             r#type: Some(kind as i32),
-            node_id: Some(id),
+            node_id: Some(id.0),
             context: Some(context.into()),
         };
         self.change_member(slot, |member| member.node_mut().propose_conf_change(&change).then_some(()))
@@ -282,13 +283,13 @@ impl World {
     }
 
     fn envelope(&self, kind: MessageType, from: usize, to: usize) -> Message {
-        let [from, to] = [from, to].map(|slot| Some(self.hosts[slot].member_id));
+        let [from, to] = [from, to].map(|slot| Some(self.hosts[slot].member_id.0));
         Message { r#type: Some(kind as i32), from, to, ..Message::default() }
     }
 
     /// Delivers the last message of a hand-over.
     fn order_campaign(&mut self, leader: usize, follower: usize) {
-        let term = self.env.member(leader).map(|member| member.consensus().status().term);
+        let term = self.env.member(leader).map(|member| member.consensus().status().term.0);
         self.message(
             follower,
             Message { term, ..self.envelope(MessageType::MsgTimeoutNow, leader, follower) },

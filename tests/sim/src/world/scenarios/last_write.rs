@@ -9,6 +9,7 @@ use crate::{
 use disk::{Disk, sim::Crash};
 use member::restart;
 use std::sync::Arc;
+use units::Index;
 
 /// Go etcd's interval between two commits, and two of the slowest simulated syncs.
 const KEPT_AFTER: Micros = 410 * MS;
@@ -27,7 +28,8 @@ impl World {
         let opened = restart::open_as_new_cluster(&copy, &boot::layout(), bolt, state, || {
             unreachable!("it has a log")
         });
-        let kept = opened.map_err(|error| error.to_string())?.forced.map_or(0, |forced| forced.commit);
+        let kept =
+            opened.map_err(|error| error.to_string())?.forced.map_or(Index::ZERO, |forced| forced.commit);
         if kept < index {
             return Err(format!("m{slot} has applied entry {index}, but keeps only {kept}"));
         }
@@ -35,7 +37,7 @@ impl World {
     }
 
     /// Stops the clients after a write, and waits for [`KEPT_AFTER`] without another. Returns a lower bound of its index.
-    fn await_last_write(&mut self, slot: usize) -> Option<u64> {
+    fn await_last_write(&mut self, slot: usize) -> Option<Index> {
         let position =
             |world: &World| world.env.member(slot).map(|it| (it.state().revision(), it.applied_index()));
         let mut index = None;

@@ -10,6 +10,7 @@ use crate::{boot, schedule::SECOND, simulation::Simulation};
 use disk::sim::Crash;
 use member::Member;
 use proto::raftpb;
+use units::MemberId;
 use wal::Wal;
 
 impl World {
@@ -42,7 +43,7 @@ impl World {
             context: Some(format!(r#"{{"id":{voters},"peerURLs":["http://v{voters}:2380"]}}"#).into()),
         };
         for _ in 0..CUE_WITHIN / SECOND {
-            if self.survivor().state().members().get(voters).is_some() {
+            if self.survivor().state().members().get(MemberId(voters)).is_some() {
                 return Ok(());
             }
             if self.leader().is_some() {
@@ -61,10 +62,14 @@ impl World {
         let node = self.survivor().consensus().node();
         // Write the new term before the entries, as a real follower does.
         let standing = node.status();
-        if standing.term > replay.hard_state.term() {
-            log.append_state(&raftpb::HardState::new(standing.term, 0, replay.hard_state.commit()));
+        if standing.term > replay.hard_state.raft_term() {
+            log.append_state(&raftpb::HardState::new(
+                standing.term,
+                MemberId::NONE,
+                replay.hard_state.commit_index(),
+            ));
         }
-        for index in replay.hard_state.commit() + 1..=node.last_index() {
+        for index in (replay.hard_state.commit_index() + 1).through(node.last_index()) {
             log.append_entry(&node.entry(index).expect("the plan keeps the log in memory"));
         }
         log.sync()

@@ -14,6 +14,7 @@ use crate::{
         world::{SWITCH_LOGS_MAX, World},
     },
 };
+use units::Index;
 
 /// The metric may be this many seconds too low, which is the time that a writer has to notice a loss.
 const NOTICE: f64 = 60.0;
@@ -42,7 +43,7 @@ pub struct Ledger {
     parsed: HashMap<String, Object>,
     logs: BTreeMap<Life, usize>,
     /// The highest entry of each life that can be restored.
-    reach: BTreeMap<Life, u64>,
+    reach: BTreeMap<Life, Index>,
     restores: BTreeMap<Life, Restore>,
     /// The time at which each site has last added to a restorable chain.
     shipped: [Option<Duration>; 2],
@@ -137,8 +138,9 @@ impl Ledger {
     ) -> Result<(), (Violation, String)> {
         let life = life_of(sites, restored.chain);
         let index = restored.replica.index();
-        let truth = sites[life.0].shared().cluster.histories[life.1].get(..index as usize).map(Truth::after);
-        let is_passed_over = |(other, reach): (&Life, &u64)| {
+        let truth =
+            sites[life.0].shared().cluster.histories[life.1].get(..index.0 as usize).map(Truth::after);
+        let is_passed_over = |(other, reach): (&Life, &Index)| {
             if *other == life { *reach > index } else { !self.supersedes(life, *other) }
         };
         if truth != Some(Truth::of(&mut restored.replica))

@@ -1,6 +1,7 @@
 //! The result of a round, on which the writer acts.
 
 use follow::Tail;
+use units::MemberId;
 
 use crate::{catalog::LogBranch, format::name::ChainName, writer::maintenance::ChainHealth};
 
@@ -23,5 +24,5 @@ pub enum Advice {
 pub struct Resumption {
     pub branch: LogBranch,
     pub tail: Tail,
-    pub member_id: u64,
+    pub member_id: MemberId,
 }

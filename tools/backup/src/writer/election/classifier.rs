@@ -5,6 +5,7 @@ use std::{collections::HashMap, time::Duration};
 
 use follow::{Lost, Probe, Tail};
 use jiff::Timestamp;
+use units::MemberId;
 
 use super::listing::{Listing, Scope};
 use crate::{
@@ -29,7 +30,7 @@ enum ChainOwner {
 #[derive(Clone, Copy)]
 pub struct PeerWriter {
     pub chain: ChainName,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// True if the chain can be restored.
     pub is_sound: bool,
     /// True if the chain names a predecessor.
@@ -53,7 +54,7 @@ pub struct ActiveWriters {
 #[derive(Default)]
 pub struct ChainClassifier {
     /// The writers, by chain and member ID, that are known to be of this cluster, and until when.
-    trusted: HashMap<(ChainName, u64), Duration>,
+    trusted: HashMap<(ChainName, MemberId), Duration>,
 }
 
 impl ChainClassifier {

@@ -7,6 +7,7 @@ use super::{
     foreign_writer::ForeignWriter,
 };
 use crate::format::name::ChainName;
+use units::MemberId;
 
 #[derive(Clone, Copy)]
 pub enum Role {
@@ -30,7 +31,7 @@ impl Role {
 
 pub struct ElectionFacts<'a> {
     pub role: Role,
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub active: &'a ActiveWriters,
     /// The rounds in a row, with this one, that have found a branch whose last entry the member's log lacks.
     pub unsure_rounds: u64,
@@ -80,7 +81,7 @@ pub fn decide(facts: &ElectionFacts<'_>) -> Decision {
 
 /// Returns the writer of this cluster for which this host must stand by; of several, the one with the newest chain. A
 /// standby defers to any. Between two writers, a restorable chain wins, and then the lower member ID.
-pub fn prevailing_peer(active: &ActiveWriters, role: Role, member_id: u64) -> Option<PeerWriter> {
+pub fn prevailing_peer(active: &ActiveWriters, role: Role, member_id: MemberId) -> Option<PeerWriter> {
     active.peers.iter().copied().rfind(|peer| match role {
         Role::Standby { .. } => true,
         Role::Writer { is_complete, .. } if is_complete != peer.is_sound => peer.is_sound,

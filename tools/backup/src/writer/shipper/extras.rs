@@ -6,6 +6,7 @@ use std::{collections::VecDeque, os::unix::fs::FileExt as _, sync::Arc, time::Du
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Base, Hash, Probe};
+use units::{Index, MemberId};
 
 use crate::{
     catalog::LogBranch,
@@ -49,7 +50,7 @@ pub struct Extras {
 struct PendingHash {
     hash: Hash,
     /// The commit index of the first probe after the hash; `None` until then.
-    index: Option<u64>,
+    index: Option<Index>,
 }
 
 struct Parts {
@@ -64,7 +65,7 @@ impl Extras {
         Extras { base: Some(Parts { base: Arc::new(base), stored: 0, count }), ..Extras::default() }
     }
 
-    pub fn after(branch: &LogBranch, member_id: u64, cx: &Context) -> Extras {
+    pub fn after(branch: &LogBranch, member_id: MemberId, cx: &Context) -> Extras {
         let age = match branch.hashes().last().map(|hash| hash.kind) {
             Some(Kind::Hash { time, .. }) => cx.host.now().duration_since(time).unsigned_abs(),
             _ => HASH_INTERVAL,
@@ -204,7 +205,7 @@ impl Extras {
         if let Some(Probe { commit, .. }) = probe.copied() {
             match &mut self.hash {
                 // The branch gets no further entries, but the probe shows that the hash is of this history.
-                Some(pending) if self.is_ending => pending.index = Some(0),
+                Some(pending) if self.is_ending => pending.index = Some(Index::ZERO),
                 Some(pending) => pending.index = pending.index.or(Some(commit)),
                 None if !self.is_ending && self.asking.is_none() && now >= self.hash_due => {
                     let asks_peers = self.noted.is_none();

@@ -3,19 +3,25 @@
 use super::*;
 use crate::planner::choice;
 use messages::log::Survivor;
+use units::{Index, MemberId, Term};
 
 /// The last members are the voters. The first survivor is the local one.
 fn plan(voters: u64, logs: &[(u64, u64)], has_pending_change: bool) -> Plan {
-    let peer = |id| Peer { id, name: format!("m{id}"), peer_urls: Vec::new(), is_voter: id + voters > 5 };
+    let peer = |id| Peer {
+        id: MemberId(id),
+        name: format!("m{id}"),
+        peer_urls: Vec::new(),
+        is_voter: id + voters > 5,
+    };
     let survivor = |(member_id, &(term, index))| {
         let members = (1..=5).map(peer).collect();
-        let last = EntryId { term, index };
+        let last = EntryId { term: Term(term), index: Index(index) };
         Source::running(
             "url",
             Survivor { member_id, last, members, has_pending_change, revision: 2, ..Survivor::default() },
         )
     };
-    let mut sources: Vec<Source> = (1..).zip(logs).map(survivor).collect();
+    let mut sources: Vec<Source> = (1..).map(MemberId).zip(logs).map(survivor).collect();
     sources[0].kind = Kind::Own;
 
     let at = choice::newest(&sources, choice::Among::All).unwrap();
@@ -53,7 +59,7 @@ fn only_voters_count_for_the_quorum_and_the_loss() {
 #[test]
 fn only_a_voter_proves_that_a_leader_exists() {
     for (voters, proves) in [(5, true), (4, false)] {
-        let facts = Survivor { leader: 2, ..plan(voters, &[(2, 9)], false).data().facts.clone() };
+        let facts = Survivor { leader: MemberId(2), ..plan(voters, &[(2, 9)], false).data().facts.clone() };
         assert_eq!(running::has_leader(&facts), proves);
     }
 }
@@ -67,7 +73,7 @@ fn force_covers_only_an_unidentified_process_at_a_lost_member() {
         (2, Occupant::Member, [false, false]),
         (1, Occupant::OtherCluster, [false, false]),
     ] {
-        let listeners = [Listener { id, url: String::new(), occupant }];
+        let listeners = [Listener { id: MemberId(id), url: String::new(), occupant }];
         assert_eq!(
             [false, true].map(|forced| roster(&plan, "m2").check_listeners(&listeners, forced).is_ok()),
             expected

@@ -7,6 +7,7 @@ use crate::raft::convert;
 use messages::log::EntryId;
 use raft::eraftpb::Entry;
 use std::collections::VecDeque;
+use units::{Index, Term};
 
 /// At most about this many chunks are in memory for one follower.
 const CHUNKS_AHEAD: usize = 8;
@@ -31,9 +32,9 @@ pub struct Feed {
     bytes: usize,
     chunk_bytes: usize,
     /// The first message reaches at least to this index, so that the follower can compare its committed entries.
-    compared: u64,
+    compared: Index,
     /// `None` until the follower has shown that its log matches.
-    acknowledged: Option<u64>,
+    acknowledged: Option<Index>,
     /// The number of `entries` in flight.
     sent: usize,
     sent_bytes: usize,
@@ -51,13 +52,13 @@ fn weight(entry: &Entry) -> usize {
 }
 
 fn id_of(entry: &Entry) -> EntryId {
-    EntryId { term: entry.term, index: entry.index }
+    EntryId { term: Term(entry.term), index: Index(entry.index) }
 }
 
 impl Feed {
-    pub fn new(start: u64, compared: u64, chunk_bytes: usize) -> Feed {
+    pub fn new(start: Index, compared: Index, chunk_bytes: usize) -> Feed {
         Feed {
-            before: EntryId { term: 0, index: start },
+            before: EntryId { term: Term::ZERO, index: start },
             entries: VecDeque::new(),
             bytes: 0,
             chunk_bytes,
@@ -80,24 +81,24 @@ impl Feed {
         self.sent.checked_sub(1).map_or(self.before, |last| id_of(&self.entries[last]))
     }
 
-    fn last_read(&self) -> u64 {
+    fn last_read(&self) -> Index {
         self.before.index + self.entries.len() as u64
     }
 
     /// True if more should be read. The entries after `compacted` are in memory anyway.
-    pub fn wants_entries(&self, compacted: u64) -> bool {
+    pub fn wants_entries(&self, compacted: Index) -> bool {
         let has_room = self.bytes < CHUNKS_AHEAD * self.chunk_bytes;
         // Even without room, the first message needs all entries up to `compared`.
         let wanted = if has_room { compacted } else { self.compared };
         self.last_read() < wanted
     }
 
-    pub fn extend(&mut self, start_term: u64, entries: Vec<Entry>) {
+    pub fn extend(&mut self, start_term: Term, entries: Vec<Entry>) {
         assert!(
-            entries.first().is_none_or(|first| first.index == self.last_read() + 1),
+            entries.first().is_none_or(|first| Index(first.index) == self.last_read() + 1),
             "entries have no gap"
         );
-        if self.before.term == 0 {
+        if self.before.term == Term::ZERO {
             self.before.term = start_term;
         }
 
@@ -106,7 +107,7 @@ impl Feed {
         self.drop_acknowledged();
     }
 
-    pub fn on_acknowledged(&mut self, index: u64) {
+    pub fn on_acknowledged(&mut self, index: Index) {
         // Before the first message, an acknowledgement can only be a late one.
         if index < self.before.index || !self.has_matched() && self.sent == 0 {
             return;
@@ -138,7 +139,7 @@ impl Feed {
     }
 
     /// The follower lacks the entry at `index`. Sending starts over at the next tick.
-    pub fn on_rejected(&mut self, index: u64) {
+    pub fn on_rejected(&mut self, index: Index) {
         let has_lost_first = !self.has_matched() && self.has_asked;
         let is_in_flight = (self.before.index..=self.last_sent().index).contains(&index);
         if self.sent == 0 || !(has_lost_first || is_in_flight) {
@@ -187,7 +188,7 @@ impl Feed {
         let mut entries = Vec::new();
         for entry in self.entries.range(self.sent..) {
             let is_full = self.sent_bytes >= bytes_max || entries.len() >= MESSAGE_ENTRIES_MAX;
-            if is_full && entry.index > self.compared {
+            if is_full && Index(entry.index) > self.compared {
                 break;
             }
             self.sent_bytes += weight(entry);

@@ -9,6 +9,7 @@ use crate::{
     },
 };
 use raft::eraftpb::Message;
+use units::Index;
 
 /// A small put and its later tombstone take up to about this many times as much room in the database as in the log.
 const GROWTH_FACTOR: u64 = 4;
@@ -19,7 +20,7 @@ pub struct WalPolicy {
     /// The limit on the missed entries, at most the size of a snapshot. `None` if the operator has limited catching up.
     pub bytes_max: Option<u64>,
     /// The entries up to this index must not be replayed.
-    pub floor: u64,
+    pub floor: Index,
     /// The size of one read, and of one message.
     pub chunk_bytes: usize,
 }
@@ -35,15 +36,15 @@ impl WalPolicy {
 /// A follower's rejection of the leader's last entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
-    last: u64,
+    last: Index,
     /// `None` from a follower that makes no remarks: Go etcd, or an earlier build.
-    commit: Option<u64>,
+    commit: Option<Index>,
     pub remarks: Remarks,
 }
 
 pub(super) enum Reading {
     Idle(Box<LogReader>),
-    Running { number: u64, through: u64 },
+    Running { number: u64, through: Index },
 }
 
 pub(super) struct Sending {
@@ -54,7 +55,7 @@ pub(super) struct Sending {
 
 impl Sending {
     /// True if raft can take over. A follower that takes no new entries would reject those in flight, and return at once.
-    pub fn is_complete(&self, matched: u64, compacted: u64) -> bool {
+    pub fn is_complete(&self, matched: Index, compacted: Index) -> bool {
         let is_taking = matched > self.answer.last;
         self.feed.has_matched()
             && (matched >= compacted || is_taking && self.feed.last_sent().index >= compacted)
@@ -68,7 +69,7 @@ pub(super) enum Step {
     InRaft,
     /// Empty appends ask where the follower's log ends. The first one was at the index `since`.
     Asking {
-        since: u64,
+        since: Index,
     },
     Answered(Answer),
     Sending(Box<Sending>),
@@ -80,11 +81,11 @@ pub(super) enum Step {
 pub(super) struct Peer {
     pub step: Step,
     /// The index of the snapshot that this leader has sent.
-    pub snapshot: Option<u64>,
+    pub snapshot: Option<Index>,
     /// True while the follower says that it absorbs a snapshot, which may be an earlier leader's.
     absorbs_snapshot: bool,
     /// The follower's last entry, as far as it has told.
-    pub position: u64,
+    pub position: Index,
     pub silent_ticks: usize,
 }
 
@@ -95,7 +96,7 @@ impl Peer {
     }
 
     /// `matched` is raft's record from before this response, and `compacted` the last entry that has left the memory.
-    pub fn on_response(&mut self, response: &Message, matched: u64, compacted: u64) {
+    pub fn on_response(&mut self, response: &Message, matched: Index, compacted: Index) {
         let remarks = match Extension::read(response) {
             Some(Extension::AppendResponse(remarks)) => remarks,
             _ => Remarks::default(),
@@ -106,31 +107,33 @@ impl Peer {
             return;
         }
 
-        self.position = self.position.max(response.index);
-        let has_caught_up = response.index >= compacted.max(self.snapshot.unwrap_or(0));
+        let index = Index(response.index);
+        self.position = self.position.max(index);
+        let has_caught_up = index >= compacted.max(self.snapshot.unwrap_or(Index::ZERO));
         match &mut self.step {
-            Step::Sending(sending) => sending.feed.on_acknowledged(response.index),
-            Step::NeedsSnapshot(_) if response.index > matched => {
-                self.step = Step::Asking { since: compacted }
-            }
+            Step::Sending(sending) => sending.feed.on_acknowledged(index),
+            Step::NeedsSnapshot(_) if index > matched => self.step = Step::Asking { since: compacted },
             Step::InRaft if has_caught_up && !remarks.absorbs_snapshot => *self = Peer::default(),
             _ => {}
         }
     }
 
-    fn on_rejection(&mut self, response: &Message, remarks: Remarks, matched: u64) {
+    fn on_rejection(&mut self, response: &Message, remarks: Remarks, matched: Index) {
+        let index = Index(response.index);
+        let last = Index(response.reject_hint);
+
         match &mut self.step {
             // An answer from before the follower's last acknowledgement is out of date.
-            Step::Asking { since } if response.index >= *since && response.reject_hint >= matched => {
-                self.position = response.reject_hint;
+            Step::Asking { since } if index >= *since && last >= matched => {
+                self.position = last;
                 self.step = Step::Answered(Answer {
-                    last: response.reject_hint,
-                    commit: remarks.room.is_some().then_some(response.commit),
+                    last,
+                    commit: remarks.room.is_some().then_some(Index(response.commit)),
                     remarks,
                 });
             }
             Step::Sending(sending) => {
-                sending.feed.on_rejected(response.index);
+                sending.feed.on_rejected(index);
                 if sending.feed.is_contradicted() {
                     self.step = Step::NeedsSnapshot(SnapshotCause::Contradicted);
                 }
@@ -140,7 +143,7 @@ impl Peer {
     }
 
     /// Chooses the entry after which sending begins. The follower is known to have had this log up to `shared`.
-    pub fn choose_start(&mut self, answer: Answer, shared: u64, compacted: u64) -> u64 {
+    pub fn choose_start(&mut self, answer: Answer, shared: Index, compacted: Index) -> Index {
         // A snapshot may be delivered, and then lost in a crash.
         self.snapshot.take_if(|index| match answer.commit {
             Some(commit) => commit < *index,
@@ -151,25 +154,25 @@ impl Peer {
             Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
             Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
             // Go etcd compares no entries, and diverged logs often have the same terms. So its answer is not enough.
-            None if answer.last < shared => 0,
+            None if answer.last < shared => Index::ZERO,
             None => shared.min(compacted.saturating_sub(1)),
         };
-        start.max(self.snapshot.unwrap_or(0))
+        start.max(self.snapshot.unwrap_or(Index::ZERO))
     }
 
     /// Returns the step that sends the entries after `start`, unless there is a reason against it that needs no reading.
     pub fn plan(
         &self,
         answer: Answer,
-        start: u64,
+        start: Index,
         files: Option<&LogFiles>,
         policy: WalPolicy,
     ) -> Result<Step, SnapshotCause> {
         let dry_run_bytes_max = if self.snapshot.is_some() {
             None
-        } else if answer.last == 0 {
+        } else if answer.last == Index::ZERO {
             return Err(SnapshotCause::Empty);
-        } else if start == 0 || answer.remarks.cannot_compare {
+        } else if start == Index::ZERO || answer.remarks.cannot_compare {
             return Err(SnapshotCause::Incomparable);
         } else if self.absorbs_snapshot {
             Some(u64::MAX)
@@ -181,7 +184,7 @@ impl Peer {
 
         let files = files.ok_or(SnapshotCause::Purged)?.clone();
         let reader = LogReader::new(files, start, policy.chunk_bytes, dry_run_bytes_max);
-        let feed = Feed::new(start, answer.commit.unwrap_or(0), policy.chunk_bytes);
+        let feed = Feed::new(start, answer.commit.unwrap_or(Index::ZERO), policy.chunk_bytes);
         Ok(Step::Sending(Box::new(Sending { answer, feed, reading: Reading::Idle(Box::new(reader)) })))
     }
 }
