@@ -174,10 +174,6 @@ fn text(arg: &Arg) -> String {
     String::from_utf8_lossy(arg).into_owned()
 }
 
-fn bad_args(message: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::BAD_ARGS, message)
-}
-
 /// Parses `--consistency`.
 fn is_serializable(option: &str) -> Result<bool, Failure> {
     match option {

@@ -42,6 +42,11 @@ impl Failure {
     }
 }
 
+/// A failure with the exit code [`BAD_ARGS`].
+pub fn bad_args(message: impl Display) -> Failure {
+    Failure::new(BAD_ARGS, message)
+}
+
 /// Like `eprintln!`, but exits instead of panicking if standard error is a closed pipe.
 #[macro_export]
 macro_rules! complain {

@@ -17,14 +17,13 @@ mod writer_options;
 use std::time::Duration;
 
 use cobra::{
-    exit::Outcome,
+    exit::{Outcome, bad_args},
     flag::Flags,
     format::{Format, WRITE_OUT},
 };
 use follow::Interrupt;
 
 pub use exits::DAMAGED;
-use exits::bad_args;
 use options::StoreOptions;
 pub use restore::explain_damage;
 pub use table::COMMAND;

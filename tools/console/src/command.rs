@@ -6,7 +6,7 @@ use backup::{Source, flags::INSTANCE};
 use client::{Config, Login};
 use cobra::{
     complain,
-    exit::{self, Failure, Outcome, write_line},
+    exit::{self, Failure, Outcome, bad_args, write_line},
     flag::{Flag, Flags},
     parse::Arg,
     resolve::Invocation,
@@ -123,10 +123,6 @@ impl Port {
         }
         Ok(Port { guard: Guard::new(listener.local_addr().map_err(unbound)?), listener })
     }
-}
-
-fn bad_args(message: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::BAD_ARGS, message)
 }
 
 fn address(flags: &Flags) -> Result<SocketAddr, Failure> {

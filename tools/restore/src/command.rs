@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
 use cobra::{
-    exit::{self, Outcome},
+    exit::{self, Outcome, bad_args},
     flag::{Flag, Kind, Values},
     parse::Arg,
     resolve::Invocation,
@@ -16,7 +16,7 @@ use follow::flags::{WAL_DIR, WORK_DIR};
 use crate::{
     first_host, join,
     options::{Mode, Options, check_mode},
-    prompt::{Confirmation, bad_args},
+    prompt::Confirmation,
     settings, unattended,
 };
 

@@ -1,7 +1,7 @@
 //! The restore on the first host: from the sources to the only member of a new cluster.
 
 use backup::{REVISION_MARGIN, Target};
-use cobra::exit::{Failure, Outcome, write_line};
+use cobra::exit::{Failure, Outcome, bad_args, write_line};
 use ctl::{
     Session, Shell,
     planner::{
@@ -18,7 +18,7 @@ use units::MemberId;
 
 use crate::{
     options::Options,
-    prompt::{Confirmation, bad_args, confirm},
+    prompt::{Confirmation, confirm},
     stored,
 };
 

@@ -11,7 +11,7 @@ use std::{thread, time::Duration};
 use client::{CallOptions, Client, ServerStream, method};
 use cobra::{
     complain,
-    exit::{self, Failure, Outcome, write_line},
+    exit::{self, Failure, Outcome, bad_args, write_line},
 };
 use ctl::{
     Replacement, Session,
@@ -31,7 +31,7 @@ use units::{MemberId, Term};
 
 use crate::{
     options::Options,
-    prompt::{Confirmation, bad_args, confirm},
+    prompt::{Confirmation, confirm},
     stored,
 };
 

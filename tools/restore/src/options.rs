@@ -7,11 +7,14 @@ use backup::{
     ReplayOptions, StoreAccess,
     flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
 };
-use cobra::{exit::Outcome, flag::Flags};
+use cobra::{
+    exit::{Outcome, bad_args},
+    flag::Flags,
+};
 use follow::flags::WorkDir;
 use terminal::argument;
 
-use crate::prompt::{Confirmation, bad_args};
+use crate::prompt::Confirmation;
 
 /// The flags that only a continuous backup can use.
 const BACKUP_FLAGS: [&str; 6] =

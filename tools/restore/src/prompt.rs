@@ -1,13 +1,7 @@
-//! Refusals, and the question before a change.
+//! The question before a change.
 
-use std::fmt::Display;
-
-use cobra::exit::{self, Failure, write_line, write_out};
+use cobra::exit::{Failure, write_line, write_out};
 use ctl::planner::refused;
-
-pub fn bad_args(cause: impl Display) -> Failure {
-    Failure::new(exit::BAD_ARGS, cause)
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Confirmation {

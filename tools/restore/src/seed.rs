@@ -9,7 +9,7 @@ use backup::{
 };
 use cobra::{
     complain,
-    exit::{self, Failure, Outcome, write_line},
+    exit::{self, Failure, Outcome, bad_args, write_line},
     flag::Flags,
 };
 use ctl::planner::{Directory, Host, Plan, Source, report};
@@ -22,7 +22,6 @@ use tokio::runtime::Handle;
 use crate::{
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
     options::ReadOptions,
-    prompt::bad_args,
     stored,
 };
 

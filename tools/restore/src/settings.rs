@@ -2,11 +2,12 @@
 
 use std::{env, ffi::OsString, net::IpAddr};
 
-use cobra::{exit::Failure, flag::Flags};
+use cobra::{
+    exit::{Failure, bad_args},
+    flag::Flags,
+};
 use ctl::planner::{Directory, Host};
 use notation::{Url, parse_urls};
-
-use crate::prompt::bad_args;
 
 /// Also sets `--secret-file` to the member's secret, unless the caller has TLS settings.
 pub fn host(flags: &mut Flags) -> Result<Host, Failure> {

@@ -3,7 +3,10 @@
 use std::{fs, os::unix::fs::FileExt as _, path::Path};
 
 use backup::{Rebuilt, Target};
-use cobra::{complain, exit::Failure};
+use cobra::{
+    complain,
+    exit::{Failure, bad_args},
+};
 use ctl::planner::{Damage, Data, Directory, Host, Kind, Shipped, Source, refused, salvage};
 use disk::RealDisk;
 use follow::{Interrupt, Replica, Scratch};
@@ -12,10 +15,7 @@ use notation::os_error;
 use rustix::fs::{FlockOperation, flock};
 use terminal::{argument, line};
 
-use crate::{
-    options::{Options, ReadOptions},
-    prompt::bad_args,
-};
+use crate::options::{Options, ReadOptions};
 
 /// The first bytes of compressed files, each with the program that unpacks it.
 const DECOMPRESSORS: [(&[u8], &str); 5] = [

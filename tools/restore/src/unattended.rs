@@ -14,7 +14,7 @@ use std::{
     path::{self, Path},
 };
 
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use ctl::{
     Session,
     planner::{Host, Kind, Source, refused, report},
@@ -28,7 +28,6 @@ use self::quorum_check::{QuorumCheck, RestoreNeed};
 use crate::{
     first_host,
     options::{Options, UnattendedOptions},
-    prompt::bad_args,
     stored,
 };
 

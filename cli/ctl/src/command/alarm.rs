@@ -4,10 +4,9 @@ use client::{CallOptions, Client, Error, method};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 
-use super::bad_args;
 use crate::cli::Invocation;
 use crate::session::Session;
-use cobra::exit::{self, Outcome};
+use cobra::exit::{self, Outcome, bad_args};
 
 pub async fn list(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {

@@ -3,10 +3,9 @@
 use client::{CallOptions, Client, Error, EtcdError, method};
 use proto::etcdserverpb as pb;
 
-use super::bad_args;
 use crate::cli::Invocation;
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
 const ROOT: &str = "root";
 

@@ -4,9 +4,9 @@ use client::method;
 use notation::parse_int;
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
-use cobra::exit::{self, Outcome, write_line};
+use cobra::exit::{self, Outcome, bad_args, write_line};
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let [revision] = run.args.as_slice() else {

@@ -7,9 +7,9 @@ use client::method;
 use notation::quote;
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, range_of};
+use super::range_of;
 use crate::cli::Invocation;
-use cobra::exit::{Failure, Outcome};
+use cobra::exit::{Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
 

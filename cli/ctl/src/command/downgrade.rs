@@ -4,10 +4,10 @@ use client::method;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::print::Downgraded;
-use cobra::exit::Outcome;
+use cobra::exit::{Outcome, bad_args};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {

@@ -3,11 +3,10 @@
 use client::queue::{Observer, Ticket};
 use client::{Client, Error};
 
-use super::bad_args;
 use super::concurrency::{SessionLease, Signals, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome};
+use cobra::exit::{self, Failure, Outcome, bad_args};
 
 /// The TTL of the candidate's lease, in seconds. If this process is killed, it stays the leader for at most this long.
 const TTL: i64 = 60;

@@ -4,10 +4,10 @@ use client::{CallOptions, Client, Error, ServerStream, method};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
-use super::{bad_args, is_serializable, range_of};
+use super::{is_serializable, range_of};
 use crate::cli::Invocation;
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome};
+use cobra::exit::{self, Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::format::Format;
 use cobra::parse::Arg;

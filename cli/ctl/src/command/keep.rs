@@ -8,12 +8,12 @@ use messages::{
 use notation::hex;
 use serde::de::DeserializeOwned;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::program;
 use crate::session::Session;
 use crate::shell::Shell;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let winner = match run.args.as_slice() {

@@ -5,11 +5,11 @@ use client::{CallOptions, method};
 use notation::parse_int;
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, hex_i64, text};
+use super::{hex_i64, text};
 use crate::cli::Invocation;
 use crate::print::{Granted, KeptAlive, Leases, Revoked, TimeToLive};
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::format::Format;
 use cobra::parse::Arg;
 

@@ -6,12 +6,11 @@ use std::process::{ExitStatus, Stdio};
 
 use client::queue::Ticket;
 
-use super::bad_args;
 use super::child::{signal_text, spawn_text};
 use super::concurrency::{SessionLease, Signals, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome};
+use cobra::exit::{self, Failure, Outcome, bad_args};
 use cobra::parse::Arg;
 
 const KEY_VARIABLE: &str = "ETCD_LOCK_KEY";

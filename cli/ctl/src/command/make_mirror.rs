@@ -9,11 +9,11 @@ use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
 use proto::mvccpb::event::EventType;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::prompt;
 use crate::session::{Session, load_tls};
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::flag::Flags;
 
 /// Keys per range request during the initial copy.

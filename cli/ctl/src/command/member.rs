@@ -5,11 +5,11 @@ use notation::quote;
 use proto::etcdserverpb as pb;
 
 use super::quorum::{self, Change};
-use super::{bad_args, hex_u64, is_serializable, member_notes, text};
+use super::{hex_u64, is_serializable, member_notes, text};
 use crate::cli::Invocation;
 use crate::print::{MemberChange, Printable};
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome, write_out};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_out};
 use cobra::format::Format;
 
 pub async fn list(run: &mut Invocation) -> Outcome {

@@ -3,11 +3,11 @@
 use client::method;
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, hex_u64};
+use super::hex_u64;
 use crate::cli::Invocation;
 use crate::print::LeaderMoved;
 use crate::session::Session;
-use cobra::exit::{self, Outcome};
+use cobra::exit::{self, Outcome, bad_args};
 
 /// Finds the leader among the endpoints by their status, and sends the transfer request to it.
 pub async fn run(run: &mut Invocation) -> Outcome {

@@ -6,9 +6,8 @@ use client::method;
 use notation::parse_int;
 use proto::etcdserverpb as pb;
 
-use super::bad_args;
 use crate::cli::Invocation;
-use cobra::exit::{Failure, Outcome};
+use cobra::exit::{Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
 

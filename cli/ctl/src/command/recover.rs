@@ -3,13 +3,12 @@
 
 mod roster;
 
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::flag::Flags;
 use messages::log::EntryId;
 use terminal::argument;
 
 use self::roster::Roster;
-use super::bad_args;
 use crate::cli::Invocation;
 use crate::planner::{Directory, Host, Kind, Plan, Source, choice, refused, report, running};
 use crate::program;

@@ -1,10 +1,9 @@
 //! `member release`: ends the wait of `--quorate-stop-wait`, where no second signal can be sent.
 
 use client::{Client, http};
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use messages::release::{PATH, Released};
 
-use super::bad_args;
 use crate::cli::Invocation;
 use crate::session::Session;
 

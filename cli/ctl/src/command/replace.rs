@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 use self::plan::{Options, ReplacementPlanner, Step};
 use super::member::{check_urls, environment, peer_urls};
 use super::quorum::status_of;
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::complain;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
 /// The marker lease's TTL in seconds: an interrupted replacement can be resumed for a week.
 const MARKER_TTL_S: i64 = 7 * 24 * 3600;

@@ -4,10 +4,10 @@ use client::{method, prefix_range_end};
 use proto::authpb::{Permission, permission::Type};
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::print::{Permissions, RoleAction, RoleList};
-use cobra::exit::{Failure, Outcome};
+use cobra::exit::{Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
 

@@ -14,11 +14,11 @@ use client::{CallOptions, Client, ServerStream, method};
 use notation::{GoDuration, os_error, si_size};
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::logging;
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::{complain, parse::Arg, resolve, spec::Command};
 use zap::Level;
 

@@ -6,11 +6,11 @@ use client::{Client, http};
 use messages::stoppable::{self, Answer, StopAction};
 use std::time::{Duration, Instant};
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::complain;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
 /// The pause between two rounds of requests with `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,13 +9,13 @@ use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 
-use super::{bad_args, del, get, put};
+use super::{del, get, put};
 use crate::cli::Invocation;
 use crate::cli::action::Action;
 use crate::cli::table::{PROGRAM, TXN_OPS};
 use crate::scan::{Scanner, words};
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::help;
 use cobra::resolve::{Resolved, resolve};
 

@@ -4,12 +4,12 @@ use client::{CallOptions, method};
 use proto::authpb::UserAddOptions;
 use proto::etcdserverpb as pb;
 
-use super::{bad_args, text};
+use super::text;
 use crate::cli::Invocation;
 use crate::print::{Permissions, UserAction, UserRead};
 use crate::prompt;
 use crate::session::Session;
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
 pub async fn add(run: &mut Invocation) -> Outcome {
     let name = one_argument(run, "user add command requires user name as its argument")?;

@@ -22,7 +22,7 @@ use crate::cli::table::WATCH;
 use crate::print::Printer;
 use crate::scan::words;
 use crate::session::{Session, WATCH_END, WATCH_KEY};
-use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::flag::Flags;
 use cobra::parse::{Arg, parse};
 use cobra::resolve::HELP;
@@ -57,7 +57,7 @@ impl Defaults {
         let defaults = Defaults { key: variable(WATCH_KEY), end: variable(WATCH_END) };
         if defaults.key.is_empty() && !defaults.end.is_empty() {
             let text = format!("{WATCH_KEY} is empty but got {WATCH_END}={}", quote(&defaults.end));
-            return Err(super::bad_args(text));
+            return Err(bad_args(text));
         }
         Ok(defaults)
     }
@@ -73,10 +73,10 @@ pub async fn run(run: &mut Invocation, argv: &[Arg]) -> Outcome {
         return interactive(run, &defaults).await;
     }
 
-    let target = from_command_line(argv, &run.args, &defaults).map_err(super::bad_args)?;
+    let target = from_command_line(argv, &run.args, &defaults).map_err(bad_args)?;
     let session = Session::open(run)?;
     let client = session.client().await?;
-    let request = create_request(&run.flags, &target.keys).map_err(super::bad_args)?;
+    let request = create_request(&run.flags, &target.keys).map_err(bad_args)?;
 
     let mut watcher = Watcher::new(&client);
     if let Err(error) = watcher.create(request).await {
@@ -299,7 +299,7 @@ async fn execute_line(
             complain!("Invalid command {shown} (command type or key is not provided)");
         }
         Some(b"watch") => {
-            let (flags, target) = from_line(&words, defaults).map_err(super::bad_args)?;
+            let (flags, target) = from_line(&words, defaults).map_err(bad_args)?;
             match create_request(&flags, &target.keys) {
                 Ok(request) => {
                     consumers.add(target.command);

@@ -7,10 +7,6 @@ use crate::error::Error;
 /// The exit code for a chain that is damaged, or that differs from the cluster.
 pub const DAMAGED: i32 = exit::INVALID_INPUT;
 
-pub fn bad_args(message: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::BAD_ARGS, message)
-}
-
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         let code = match &error {

@@ -1,17 +1,14 @@
 //! `backup expire`: the only way to delete the last chain of a history.
 
 use cobra::{
-    exit::{self, Failure, Outcome, write_line},
+    exit::{self, Failure, Outcome, bad_args, write_line},
     flag::Flags,
 };
 use follow::Interrupt;
 use jiff::{SignedDuration, Timestamp};
 use terminal::counted;
 
-use super::{
-    exits::bad_args,
-    options::{RetentionOptions, StoreOptions},
-};
+use super::options::{RetentionOptions, StoreOptions};
 use crate::{
     candidate::age,
     catalog::{Chain, histories},

@@ -1,9 +1,11 @@
 //! Reads the flags that several commands have.
 
-use cobra::{exit::Failure, flag::Flags};
+use cobra::{
+    exit::{Failure, bad_args},
+    flag::Flags,
+};
 use jiff::SignedDuration;
 
-use super::exits::bad_args;
 use crate::{
     flags::FROM, location::StoreAccess, moment::parse_duration, retention::Retention, source::Source,
 };

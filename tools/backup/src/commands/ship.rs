@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cobra::exit::{self, Failure, Outcome};
+use cobra::exit::{self, Failure, Outcome, bad_args};
 use ctl::{Session, TOOL_LOGGER as LOGGER};
 use follow::{
     Interrupt, Remote,
@@ -15,9 +15,7 @@ use follow::{
 };
 use notation::os_error;
 
-use super::{
-    exits::bad_args, machine::Machine, metrics_page, table::Invocation, writer_options::WriterOptions,
-};
+use super::{machine::Machine, metrics_page, table::Invocation, writer_options::WriterOptions};
 use crate::{
     archive::Archive,
     location::Location,

@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use cobra::{exit::Failure, flag::Flags};
+use cobra::{
+    exit::{Failure, bad_args},
+    flag::Flags,
+};
 use follow::{
     Log,
     flags::{DATA_DIR, WAL_DIR},
 };
 use jiff::SignedDuration;
 
-use super::{
-    exits::bad_args,
-    options::{RetentionOptions, duration},
-};
+use super::options::{RetentionOptions, duration};
 use crate::{flags::IDENTITY, location::StoreAccess, writer::Settings};
 
 /// Small enough for one put, and for several to be in memory.

@@ -2,7 +2,7 @@
 
 use cobra::{
     complain,
-    exit::{Failure, Outcome, write_line},
+    exit::{Failure, Outcome, bad_args, write_line},
     flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -12,7 +12,7 @@ use ctl::Session;
 use terminal::{counted, json, name};
 
 use super::{
-    setup::{AFTER, REV, SHOW_SECRETS, after, bad_args, connect, limit, not_negative, of_prefix, progress},
+    setup::{AFTER, REV, SHOW_SECRETS, after, connect, limit, not_negative, of_prefix, progress},
     text::key_argument,
 };
 use crate::{

@@ -2,7 +2,7 @@
 
 use cobra::{
     complain,
-    exit::{Failure, Outcome, write_line, write_out},
+    exit::{Failure, Outcome, bad_args, write_line, write_out},
     flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -12,7 +12,7 @@ use ctl::Session;
 use terminal::{Align, Columns, Palette, counted, grouped, json, name};
 
 use super::{
-    setup::{AFTER, REV, after, bad_args, connect, limit, not_negative, of_prefix, progress},
+    setup::{AFTER, REV, after, connect, limit, not_negative, of_prefix, progress},
     text::key_argument,
 };
 use crate::list::{Entry, ListOptions, Listing, list};

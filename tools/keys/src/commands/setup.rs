@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use cobra::{
-    exit::{self, Failure},
+    exit::{self, Failure, bad_args},
     flag::{Flag, Flags},
     parse::Arg,
 };
@@ -72,10 +72,6 @@ pub fn after(flags: &Flags, argv: &[Arg]) -> Option<Vec<u8>> {
         value => value,
     });
     Some(values.rfind(|value| String::from_utf8_lossy(value) == text).unwrap_or(text.as_bytes()).to_vec())
-}
-
-pub fn bad_args(message: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::BAD_ARGS, message)
 }
 
 /// Converts the error of a command that reads a whole prefix.

@@ -7,7 +7,7 @@ use backup::{
     flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
 };
 use cobra::{
-    exit::{self, Failure, Outcome, write_line, write_out},
+    exit::{self, Failure, Outcome, bad_args, write_line, write_out},
     flag::{Flag, Flags, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -19,9 +19,7 @@ use terminal::{Palette, json};
 use tokio::runtime::Handle;
 
 use super::{
-    setup::{
-        SHOW_MANAGED, SHOW_SECRETS, bad_args, connect, limit, not_negative, of_prefix, progress, reveal,
-    },
+    setup::{SHOW_MANAGED, SHOW_SECRETS, connect, limit, not_negative, of_prefix, progress, reveal},
     undo_report::Report,
     undo_source::{self, Opened, Origin, snapshot_path},
 };

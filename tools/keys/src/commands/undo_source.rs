@@ -8,7 +8,7 @@ use backup::{
 };
 use client::method;
 use cobra::{
-    exit::{self, Failure},
+    exit::{self, Failure, bad_args},
     flag::Flags,
 };
 use follow::{Interrupt, Replica, Scratch};
@@ -16,7 +16,7 @@ use proto::etcdserverpb::MemberListRequest;
 use tokio::runtime::Handle;
 use units::MemberId;
 
-use super::{setup::bad_args, undo_report::Backup};
+use super::undo_report::Backup;
 use crate::{cluster::Cluster, pages::count, window::Span};
 
 pub struct Opened {

@@ -4,7 +4,7 @@ use std::{ops::ControlFlow, path::Path};
 
 use cobra::{
     complain,
-    exit::{self, Failure, Outcome, write_line, write_out},
+    exit::{self, Failure, Outcome, bad_args, write_line, write_out},
     flag::{Flag, Flags, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -15,7 +15,7 @@ use follow::flags::{WORK_DIR, work_dir};
 use notation::si_size;
 use terminal::{Align, Columns, Palette, Progress, grouped, json, name};
 
-use super::setup::{bad_args, connect, of_prefix, progress};
+use super::setup::{connect, of_prefix, progress};
 use crate::{
     error::Error,
     usage::{self, Download, GROUPS_MAX, Question, Size, Source, Usage},

@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cobra::{complain, exit::Failure};
+use cobra::{
+    complain,
+    exit::{Failure, bad_args},
+};
 use ctl::{
     Session,
     planner::{Data, Host, Kind, Source, running},
@@ -18,7 +21,6 @@ use units::MemberId;
 use crate::{
     hosts::{HostState, ListedHost, RETRY_INTERVAL},
     options::UnattendedOptions,
-    prompt::bad_args,
 };
 
 /// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
