@@ -16,7 +16,7 @@ mod source;
 pub use directory::Directory;
 pub use host::Host;
 pub use plan::Plan;
-pub use source::{Damage, Data, Kind, Shipped, Source, salvage};
+pub use source::{BackupInfo, Damage, Data, Kind, Source, salvage_advice};
 
 use cobra::exit::{self, Failure};
 

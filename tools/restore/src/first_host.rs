@@ -6,7 +6,7 @@ use ctl::{
     Session, Shell,
     planner::{
         Data, Host, Kind, Plan, Source,
-        choice::{self, Among},
+        choice::{self, Eligible},
         refused, report, running,
     },
 };
@@ -76,29 +76,29 @@ pub fn choose(
     options: &Options<'_>,
     flag: fn(&str) -> String,
 ) -> Result<Plan, Failure> {
-    let is_earlier = options.read.replay.target.resolve()? != Target::Latest;
-    let among = if is_earlier {
-        Among::Backups
+    let is_point_in_time = options.read.replay.target.resolve()? != Target::Latest;
+    let eligible = if is_point_in_time {
+        Eligible::Backups
     } else if options.is_copy() && sources.iter().any(|source| source.kind < Kind::Replaced) {
-        Among::Given
+        Eligible::Given
     } else {
-        Among::All
+        Eligible::All
     };
     let choice = match options.chosen_source {
         Some(name) => Ok(named(host, &sources, name)),
-        None => choice::newest(&sources, among).map(Some),
+        None => choice::newest(&sources, eligible).map(Some),
     };
     write_line(&report::table(&sources, choice.ok().flatten()))?;
 
-    let at = choice.map_err(|doubt| refused(report::doubt(doubt, &sources, flag)))?;
+    let at = choice.map_err(|error| refused(report::choice_error(error, &sources, flag)))?;
     let at =
         at.ok_or_else(|| bad_args("--use must name a source of this table, and one that has intact data"))?;
-    if is_earlier && sources[at].kind != Kind::Backup {
+    if is_point_in_time && sources[at].kind != Kind::Backup {
         return Err(bad_args("only a continuous backup has earlier moments"));
     }
 
     let mut plan = Plan::new(sources, at);
-    plan.is_earlier = is_earlier;
+    plan.is_point_in_time = is_point_in_time;
     Ok(plan)
 }
 

@@ -137,7 +137,7 @@ impl Cluster<'_> {
     }
 
     fn changes(&self, host: &Host) -> Replacement {
-        Replacement::of_nobody(self.session.clone(), self.client.clone(), host.peer_urls.clone())
+        Replacement::for_new_member(self.session.clone(), self.client.clone(), host.peer_urls.clone())
     }
 
     /// A second copy of wrong data could outvote the right one.
@@ -191,7 +191,7 @@ impl Cluster<'_> {
             let Some(text) = report::given_up(&cluster, name, data, loss) else { continue };
             write_line(&text)?;
 
-            if loss > Loss::Overruled && !self.options.is_forced && !choice::is_listed(&cluster, data) {
+            if loss > Loss::Overruled && !self.options.is_forced && !choice::was_given_up(&cluster, data) {
                 let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
                 return Err(refused(format!(
                     "{} has newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\

@@ -87,7 +87,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     }
 
     let mut plan = Plan::new(vec![read(&options, interrupt)?], 0);
-    plan.is_earlier = target != Target::Latest;
+    plan.is_point_in_time = target != Target::Latest;
     // A volume may have come back during a long download.
     if let Some(member) = find_member(others, interrupt)? {
         return skip(format!("{member:?} has data"));

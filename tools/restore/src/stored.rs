@@ -7,7 +7,7 @@ use cobra::{
     complain,
     exit::{Failure, bad_args},
 };
-use ctl::planner::{Damage, Data, Directory, Host, Kind, Shipped, Source, refused, salvage};
+use ctl::planner::{BackupInfo, Damage, Data, Directory, Host, Kind, Source, refused, salvage_advice};
 use disk::RealDisk;
 use follow::{Interrupt, Replica, Scratch};
 use member::restart::recover;
@@ -77,7 +77,7 @@ pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
                 Some((_, program)) => {
                     format!("it is compressed. Unpack it with {program}, and give the result.")
                 }
-                None => format!("{}. {}", line(reason), salvage(name.as_ref())),
+                None => format!("{}. {}", line(reason), salvage_advice(name.as_ref())),
             };
             source.damage = Some(Damage { text, end: None });
         }
@@ -107,8 +107,13 @@ pub fn store(url: &str, options: &ReadOptions, interrupt: &Interrupt) -> Result<
     if let Some(Rebuilt { replayed, label, revision_max, hides_history }) = rebuilt {
         let has_other_history = hides_history || !wanted.selector.is_empty();
         let time = backup::moment::show(replayed.time);
-        source.shipped =
-            Some(Shipped { time, age: backup::age(replayed.time), revision_max, has_other_history, label });
+        source.backup = Some(BackupInfo {
+            time,
+            age: backup::age(replayed.time),
+            revision_max,
+            has_other_history,
+            label,
+        });
         load_replica(&mut source, replayed.replica, replayed.chain.cluster_id)?;
     }
     Ok(source)

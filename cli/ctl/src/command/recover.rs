@@ -141,8 +141,8 @@ async fn plan(options: &Options<'_>, session: &Session) -> Result<Plan, Failure>
         )));
     }
 
-    let at = choice::newest(&sources, choice::Among::All).map_err(|error| {
-        let choices = report::doubt(error, &sources, |name| format!("--use {}", argument(name)));
+    let at = choice::newest(&sources, choice::Eligible::All).map_err(|error| {
+        let choices = report::choice_error(error, &sources, |name| format!("--use {}", argument(name)));
         refused(format!("{choices}\nOnly `quorate restore` has that flag (docs/restore.md)."))
     })?;
     Ok(Plan::new(sources, at))

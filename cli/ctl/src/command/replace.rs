@@ -79,7 +79,7 @@ pub struct Replacement {
 impl Replacement {
     /// For a member at `urls` that replaces nobody.
     #[must_use]
-    pub fn of_nobody(session: Session, client: Client, urls: Vec<String>) -> Replacement {
+    pub fn for_new_member(session: Session, client: Client, urls: Vec<String>) -> Replacement {
         let options = Options { target: String::new(), urls, name: String::new(), forced: false };
         Replacement { session, client, options }
     }

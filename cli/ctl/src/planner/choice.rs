@@ -43,7 +43,7 @@ pub enum Loss {
 
 /// The sources that may be chosen, according to the operator's flags.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Among {
+pub enum Eligible {
     All,
     /// The sources in `--from`. The data of the last rehearsal must not win against them.
     Given,
@@ -73,11 +73,11 @@ impl Rank {
 }
 
 /// Returns the position of the source that contains all others.
-pub fn newest(sources: &[Source], among: Among) -> Result<usize, ChoiceError> {
-    let is_eligible = |kind: Kind| match among {
-        Among::All => true,
-        Among::Given => !kind.is_in_data_dir(),
-        Among::Backups => kind == Kind::Backup,
+pub fn newest(sources: &[Source], eligible: Eligible) -> Result<usize, ChoiceError> {
+    let is_eligible = |kind: Kind| match eligible {
+        Eligible::All => true,
+        Eligible::Given => !kind.is_in_data_dir(),
+        Eligible::Backups => kind == Kind::Backup,
     };
     let mut all: Vec<_> = candidates(sources).filter(|it| is_eligible(it.source.kind)).collect();
     if all.is_empty() {
@@ -101,7 +101,7 @@ pub fn newest(sources: &[Source], among: Among) -> Result<usize, ChoiceError> {
     }
 
     let may_lack_writes =
-        among != Among::Backups && sources.iter().any(|other| may_have_had_more(other, data));
+        eligible != Eligible::Backups && sources.iter().any(|other| may_have_had_more(other, data));
     if may_lack_writes { Err(ChoiceError::Damaged(at)) } else { Ok(at) }
 }
 
@@ -177,7 +177,7 @@ pub fn divergence(one: &Data, other: &Data) -> Option<i64> {
 }
 
 /// True if a restore of `cluster` has shown this data to the operator, who has given it up.
-pub fn is_listed(cluster: &Data, old: &Data) -> bool {
+pub fn was_given_up(cluster: &Data, old: &Data) -> bool {
     // A member that was running during that restore has reported its last entry, but no digest.
     let is_same_running_member = |listed: &RecoveryPoint| {
         listed.digest.is_none() && listed.member_id == old.point.member_id && listed.last == old.point.last

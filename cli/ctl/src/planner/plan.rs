@@ -30,8 +30,8 @@ pub struct Plan {
     at: usize,
     /// One for each source that was compared.
     losses: Vec<Loss>,
-    /// True for a point-in-time restore.
-    pub is_earlier: bool,
+    /// True if the operator has named a time or a revision to restore.
+    pub is_point_in_time: bool,
     /// True for a second cluster beside the original.
     pub is_copy: bool,
 }
@@ -39,7 +39,7 @@ pub struct Plan {
 impl Plan {
     /// The source at `at` must have data.
     pub fn new(sources: Vec<Source>, at: usize) -> Plan {
-        let mut plan = Plan { sources, at, losses: Vec::new(), is_earlier: false, is_copy: false };
+        let mut plan = Plan { sources, at, losses: Vec::new(), is_point_in_time: false, is_copy: false };
         let loss =
             |other: &Source| other.data.as_ref().map_or(Loss::Nothing, |it| choice::loss(plan.data(), it));
         plan.losses = plan.sources.iter().map(loss).collect();
@@ -106,7 +106,7 @@ impl Plan {
             }
         }
 
-        if self.is_earlier {
+        if self.is_point_in_time {
             // The old cluster may go on if this restore is abandoned. So the point ends at the highest revision seen here,
             // and an old member with later writes does not give up its data automatically.
             let seen = self
@@ -130,7 +130,7 @@ impl Plan {
             other.revision = revision;
         }
 
-        let is_rollback = self.is_earlier || previous.is_some_and(|origin| !origin.is_newest);
+        let is_rollback = self.is_point_in_time || previous.is_some_and(|origin| !origin.is_newest);
         let gives_up_writes = self.losses.iter().any(|loss| *loss > Loss::Overruled);
         Origin {
             point,
@@ -142,13 +142,13 @@ impl Plan {
 
     /// Makes `host` the only member of a new cluster, whose revision is `margin` above all that clients may have seen.
     pub fn write(mut self, host: &Host, margin: i64) -> Result<Recovered, Failure> {
-        let shipped = self.sources.iter().flat_map(|source| &source.shipped).map(|it| it.revision_max);
+        let backed_up = self.sources.iter().flat_map(|source| &source.backup).map(|it| it.revision_max);
         let stored = self.sources.iter().flat_map(|source| &source.data).map(Data::revision);
-        let highest = shipped.chain(stored).max().unwrap_or(0);
+        let highest = backed_up.chain(stored).max().unwrap_or(0);
         let revision = highest.checked_add(margin).ok_or_else(|| refused("the revision is too large"))?;
 
         let same_history = self.rejected().filter(|it| it.loss != Loss::Other).map(|it| it.source);
-        let backup = [self.chosen()].into_iter().chain(same_history).find_map(|it| it.shipped.as_ref());
+        let backup = [self.chosen()].into_iter().chain(same_history).find_map(|it| it.backup.as_ref());
         let founder = Founder {
             name: host.name.clone(),
             peer_urls: host.peer_urls.clone(),
@@ -188,7 +188,7 @@ mod tests {
 
     /// Takes cluster 1 back to revision 5.
     fn earlier(others: impl IntoIterator<Item = Source>) -> Plan {
-        Plan { is_earlier: true, ..Plan::new([source(1, 5)].into_iter().chain(others).collect(), 0) }
+        Plan { is_point_in_time: true, ..Plan::new([source(1, 5)].into_iter().chain(others).collect(), 0) }
     }
 
     /// The data that `plan` would write, as cluster 2.

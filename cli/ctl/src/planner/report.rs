@@ -31,7 +31,7 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
             point.map(|point| point.old_revision.to_string()),
             data.and_then(|data| data.remains.as_ref())
                 .map(|it| it.state.mvcc().keys_of_clients().to_string()),
-            source.shipped.as_ref().map(|shipped| shipped.age.clone()),
+            source.backup.as_ref().map(|backup| backup.age.clone()),
             Some(format!("{}{}", state(source, sources), if chosen == Some(at) { ", chosen" } else { "" })),
         ];
         cells.map(|cell| cell.unwrap_or_else(|| "-".into()))
@@ -98,7 +98,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
 }
 
 /// Shows each choice with its loss. `flag` writes the text that chooses the source with this name.
-pub fn doubt(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) -> String) -> String {
+pub fn choice_error(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) -> String) -> String {
     let cause = match error {
         ChoiceError::NothingIntact => {
             return "no source has intact data. Name a backup or a snapshot with --from, or run this on a host that has data.".into();
@@ -169,7 +169,7 @@ pub fn disputed(source: &Source) -> Option<String> {
 pub fn losses(plan: &Plan) -> Vec<String> {
     let chosen = argument(&plan.chosen().name);
     let mut lines = Vec::new();
-    if plan.is_earlier && !plan.is_copy {
+    if plan.is_point_in_time && !plan.is_copy {
         // An old member under `auto` is judged by its revision, which these changes do not raise.
         lines.push(format!(
             "You give up the later writes in {chosen}, and those on all hosts of that cluster.\n\
@@ -185,7 +185,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
             lines.push(format!("{name} is damaged, and may have had later writes."));
         }
         lines.extend(disputed(source));
-        if source.shipped.as_ref().is_some_and(|shipped| shipped.has_other_history) {
+        if source.backup.as_ref().is_some_and(|backup| backup.has_other_history) {
             lines.push(format!("You give up any other history in {name}. `quorate backup list` shows them."));
         }
     }
@@ -210,7 +210,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
 /// Says what the restore will do, and what will be missing.
 pub fn plan(host: &Host, plan: &Plan) -> String {
     let revision = plan.data().last_write().old_revision;
-    let time = plan.chosen().shipped.as_ref().map(|shipped| format!(" ({})", shipped.time));
+    let time = plan.chosen().backup.as_ref().map(|backup| format!(" ({})", backup.time));
     let mut lines = vec![
         format!(
             "{} becomes the only member of a new cluster, at {}.",

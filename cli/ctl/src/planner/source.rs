@@ -52,7 +52,7 @@ pub struct Source {
     /// `None` if no part of the source can be used.
     pub data: Option<Data>,
     pub damage: Option<Damage>,
-    pub shipped: Option<Shipped>,
+    pub backup: Option<BackupInfo>,
     /// The working copy that `data` reads. Dropping it deletes the file.
     pub copy: Option<Box<dyn Any + Send + Sync>>,
 }
@@ -65,7 +65,7 @@ pub struct Damage {
 }
 
 /// The facts that only a continuous backup has. A file has no reliable age, since it may have been downloaded.
-pub struct Shipped {
+pub struct BackupInfo {
     pub time: String,
     pub age: String,
     /// The highest revision in the store.
@@ -164,7 +164,7 @@ impl Data {
 
 impl Source {
     pub fn new(name: &str, kind: Kind) -> Source {
-        Source { name: name.to_owned(), kind, data: None, damage: None, shipped: None, copy: None }
+        Source { name: name.to_owned(), kind, data: None, damage: None, backup: None, copy: None }
     }
 
     pub fn running(endpoint: &str, facts: Survivor) -> Source {
@@ -230,7 +230,7 @@ impl Source {
                     }
                     Err(error @ recover::Error::InUse) => return Err(busy(error, "Stop that member first.")),
                     Err(_) if !layout.backend().exists() => "No database was found.".to_owned(),
-                    Err(_) => salvage(&layout.backend()),
+                    Err(_) => salvage_advice(&layout.backend()),
                 };
                 source.damage =
                     Some(Damage { text: format!("{}. {remedy}", line(error.to_string())), end: None });
@@ -280,7 +280,7 @@ pub fn candidates(sources: &[Source]) -> impl Iterator<Item = Candidate<'_>> {
 }
 
 /// The advice for a damaged database file.
-pub fn salvage(file: &Path) -> String {
+pub fn salvage_advice(file: &Path) -> String {
     let file = argument(file.display().to_string());
     format!(
         "If nothing better is left, `quorate salvage {file} --output salvaged.db` makes a source of its intact pages."

@@ -24,7 +24,7 @@ fn plan(voters: u64, logs: &[(u64, u64)], has_pending_change: bool) -> Plan {
     let mut sources: Vec<Source> = (1..).map(MemberId).zip(logs).map(survivor).collect();
     sources[0].kind = Kind::Own;
 
-    let at = choice::newest(&sources, choice::Among::All).unwrap();
+    let at = choice::newest(&sources, choice::Eligible::All).unwrap();
     Plan::new(sources, at)
 }
 
