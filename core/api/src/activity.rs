@@ -54,7 +54,7 @@ struct Tracked {
     identity: Identity,
     address: Option<IpAddr>,
     key: Box<[u8]>,
-    since_ms: Time,
+    since: Time,
     /// The number of calls for which it counts.
     weight: u64,
     /// Not yet in the tables, and without the weight.
@@ -63,7 +63,7 @@ struct Tracked {
 
 #[derive(Debug, Default)]
 struct Window {
-    since_ms: Time,
+    since: Time,
     clients: Table<Client>,
     prefixes: Table<Box<[u8]>>,
     /// By the index in [`Rpc::ALL`].
@@ -81,7 +81,7 @@ pub struct Activity {
     /// The slowest calls of the current window, slowest first, each with the time at which it has ended.
     slowest: Vec<(Time, SlowEntry)>,
     previous_slowest: Vec<(Time, SlowEntry)>,
-    slow_since_ms: Time,
+    slow_since: Time,
 }
 
 impl Activity {
@@ -94,34 +94,34 @@ impl Activity {
             previous_window: Window::default(),
             slowest: Vec::new(),
             previous_slowest: Vec::new(),
-            slow_since_ms: Time::ZERO,
+            slow_since: Time::ZERO,
         }
     }
 
     #[inline]
-    pub fn on_event(&mut self, event: &Event, tokens: &Tokens, now_ms: Time) {
+    pub fn on_event(&mut self, event: &Event, tokens: &Tokens, now: Time) {
         match event {
             Event::Call { id, method, metadata, body } => {
                 let rpc = Rpc::ALL[*method];
                 let is_small = body.len() < LARGE_BYTES && subject::is_brief(rpc, body);
                 if let Some(weight) = self.sampler.weigh(is_small) {
-                    self.calls.insert(*id, Tracked::new(rpc, metadata, body, weight, tokens, now_ms));
+                    self.calls.insert(*id, Tracked::new(rpc, metadata, body, weight, tokens, now));
                 }
             }
             Event::Open { id, method, metadata } => {
-                self.calls.insert(*id, Tracked::new(Rpc::ALL[*method], metadata, &[], 1, tokens, now_ms));
+                self.calls.insert(*id, Tracked::new(Rpc::ALL[*method], metadata, &[], 1, tokens, now));
             }
             Event::Message { id, body } => {
                 let counts = Counts { calls: 1, bytes_in: body.len() as u64, bytes_out: 0 };
                 self.on_message(*id, counts, || subject::watched_key(body), tokens);
             }
-            Event::Closed { id } => self.end(*id, 0, tokens, now_ms),
+            Event::Closed { id } => self.end(*id, 0, tokens, now),
             _ => {}
         }
     }
 
     /// Counts the responses of a turn, just before they are delivered.
-    pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now_ms: Time) {
+    pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now: Time) {
         for batch in outbox.batches_mut().iter().filter(|batch| !batch.is_empty()) {
             batch.each(|id, part, message| match part {
                 ResponsePart::Chunk { remaining: 1.., len } | ResponsePart::Message { len } => {
@@ -136,7 +136,7 @@ impl Activity {
                 | ResponsePart::Chunk { .. }
                 | ResponsePart::Finish
                 | ResponsePart::Fail(_) => {
-                    self.end(id, message.len(), tokens, now_ms);
+                    self.end(id, message.len(), tokens, now);
                 }
                 _ => {}
             });
@@ -145,17 +145,16 @@ impl Activity {
         self.sampler.seen = 0;
     }
 
-    pub fn tick(&mut self, now_ms: Time) {
+    pub fn tick(&mut self, now: Time) {
         self.charge.set(self.calls.len() * (size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX));
 
-        if now_ms >= self.window.since_ms + WINDOW_MS {
-            self.previous_window =
-                mem::replace(&mut self.window, Window { since_ms: now_ms, ..Window::default() });
+        if now >= self.window.since + WINDOW_MS {
+            self.previous_window = mem::replace(&mut self.window, Window { since: now, ..Window::default() });
         }
 
-        if now_ms >= self.slow_since_ms + SLOW_WINDOW_MS {
+        if now >= self.slow_since + SLOW_WINDOW_MS {
             self.previous_slowest = mem::take(&mut self.slowest);
-            self.slow_since_ms = now_ms;
+            self.slow_since = now;
         }
     }
 
@@ -180,17 +179,17 @@ impl Activity {
     }
 
     #[inline]
-    fn end(&mut self, id: CallId, bytes: usize, tokens: &Tokens, now_ms: Time) {
+    fn end(&mut self, id: CallId, bytes: usize, tokens: &Tokens, now: Time) {
         if let Some(call) = self.calls.remove(&id) {
-            self.count_ended(call, bytes, tokens, now_ms);
+            self.count_ended(call, bytes, tokens, now);
         }
     }
 
-    fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: Time) {
+    fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now: Time) {
         call.pending.bytes_out += bytes as u64;
         self.window.add(&mut call, None, tokens);
 
-        let took_ms = now_ms - call.since_ms;
+        let took_ms = now - call.since;
         let slowest = &mut self.slowest;
         let to_beat_ms = slowest.get(SLOW_CALLS_MAX - 1).map_or(SLOW_MS_MIN - 1, |(_, last)| last.took_ms);
         if took_ms > to_beat_ms && !subject::waits_by_design(call.rpc) {
@@ -202,25 +201,25 @@ impl Activity {
                 took_ms,
                 age_ms: 0,
             };
-            slowest.insert(slowest.partition_point(|(_, other)| other.took_ms >= took_ms), (now_ms, entry));
+            slowest.insert(slowest.partition_point(|(_, other)| other.took_ms >= took_ms), (now, entry));
             slowest.truncate(SLOW_CALLS_MAX);
         }
     }
 
-    pub fn report(&self, member: &Member, now_ms: Time) -> Report {
-        let Activity { previous_window: before, window: now, .. } = self;
+    pub fn report(&self, member: &Member, now: Time) -> Report {
+        let Activity { previous_window: before, window: current, .. } = self;
         let aged =
-            |(ended_ms, entry): &(Time, SlowEntry)| SlowEntry { age_ms: now_ms - *ended_ms, ..entry.clone() };
+            |(ended_at, entry): &(Time, SlowEntry)| SlowEntry { age_ms: now - *ended_at, ..entry.clone() };
         let mut slowest: Vec<_> = self.previous_slowest.iter().chain(&self.slowest).map(aged).collect();
         slowest.sort_by_key(|entry| Reverse(entry.took_ms));
         slowest.truncate(SLOW_CALLS_MAX);
 
         Report {
             member_id: member.settings().member_id,
-            span_ms: now_ms - before.since_ms,
-            clients: before.clients.rows_with(&now.clients, client_name),
-            prefixes: before.prefixes.rows_with(&now.prefixes, |prefix| quote(prefix)),
-            methods: before.methods.rows_with(&now.methods, |index| Rpc::ALL[*index].name().to_owned()),
+            span_ms: now - before.since,
+            clients: before.clients.rows_with(&current.clients, client_name),
+            prefixes: before.prefixes.rows_with(&current.prefixes, |prefix| quote(prefix)),
+            methods: before.methods.rows_with(&current.methods, |index| Rpc::ALL[*index].name().to_owned()),
             watchers: member.hub().watcher_count(),
             watch_streams: member.hub().stream_count(),
             leases: member.state().leases().len(),
@@ -230,21 +229,14 @@ impl Activity {
 }
 
 impl Tracked {
-    fn new(
-        rpc: Rpc,
-        metadata: &Metadata,
-        body: &[u8],
-        weight: u64,
-        tokens: &Tokens,
-        now_ms: Time,
-    ) -> Tracked {
+    fn new(rpc: Rpc, metadata: &Metadata, body: &[u8], weight: u64, tokens: &Tokens, now: Time) -> Tracked {
         let key = subject::key(rpc, body);
         Tracked {
             rpc,
             identity: Identity::of(metadata, tokens),
             address: metadata.peer.map(|peer| peer.ip().to_canonical()),
             key: key[..key.len().min(KEY_BYTES_MAX)].into(),
-            since_ms: now_ms,
+            since: now,
             weight,
             // Each message of a stream counts as a call, and its opening does not.
             pending: Counts {

@@ -74,7 +74,7 @@ impl Api {
 
     /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
     pub fn event(&mut self, event: Event, cx: &mut Context<'_>) -> Option<(CallId, Origin, HttpRequest)> {
-        self.activity.on_event(&event, &self.shared.tokens, cx.now_ms);
+        self.activity.on_event(&event, &self.shared.tokens, cx.now);
 
         let env = &mut self.shared.env(cx);
         if !self.services.auth.may_defer(env) {
@@ -145,12 +145,12 @@ impl Api {
 
     /// Counts the responses in the outbox. Call it just before they are delivered.
     pub fn before_delivery(&mut self, cx: &mut Context<'_>) {
-        self.activity.on_responses(cx.outbox, &self.shared.tokens, cx.now_ms);
+        self.activity.on_responses(cx.outbox, &self.shared.tokens, cx.now);
     }
 
     /// Reports the recent calls.
-    pub fn activity(&self, member: &Member, now_ms: Time) -> Report {
-        self.activity.report(member, now_ms)
+    pub fn activity(&self, member: &Member, now: Time) -> Report {
+        self.activity.report(member, now)
     }
 
     pub fn walks(&mut self) -> &mut Walks {
@@ -177,11 +177,11 @@ impl Api {
 
     /// Runs timers and fails expired calls. Call it at least once per heartbeat.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        self.activity.tick(cx.now_ms);
+        self.activity.tick(cx.now);
         self.services.tick(&mut self.shared.env(cx));
 
         let Shared { waits, budget, backlogs, .. } = &self.shared;
-        self.memory_waits.sample(cx.now_ms, |work| match work {
+        self.memory_waits.sample(cx.now, |work| match work {
             Work::SlowClients => backlogs.has_waiting(),
             Work::Watchers => budget.room(work) == 0 && cx.member.hub().lacks_room(),
             Work::Lists => {

@@ -60,9 +60,13 @@ impl Auth {
             Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } => {
                 match self.awaited(Rpc::ALL[*method], metadata, env) {
                     Ok(None) => return Some(event),
-                    Ok(Some(awaited)) => {
-                        self.deferred.defer(*id, awaited, env.server_deadline().server_ms, event, env.budget)
-                    }
+                    Ok(Some(awaited)) => self.deferred.defer(
+                        *id,
+                        awaited,
+                        env.server_deadline().server_time,
+                        event,
+                        env.budget,
+                    ),
                     Err(status) => {
                         env.fail(*id, &status);
                         return None;
@@ -123,7 +127,7 @@ impl Auth {
     /// Updates the tokens after applied entries.
     pub fn observe(&mut self, events: Vec<state::auth::Event>, env: &mut Env<'_>) {
         for event in events {
-            env.tokens.observe(event, env.now_ms);
+            env.tokens.observe(event, env.now);
         }
 
         // A token of etcd 3.5.2 or older names its own entry, and so waits for one entry too many.
@@ -134,7 +138,7 @@ impl Auth {
     }
 
     pub fn release_deferred(&mut self, env: &Env<'_>) -> Vec<Event> {
-        self.deferred.release(env.member.applied_index(), env.now_ms)
+        self.deferred.release(env.member.applied_index(), env.now)
     }
 
     pub fn has_work(&self) -> bool {

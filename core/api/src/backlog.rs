@@ -59,8 +59,8 @@ impl Backlogs {
         self.is_memory_short = is_short;
     }
 
-    pub fn tick(&mut self, now_ms: Time) {
-        self.period = 1 + now_ms.0 / PERIOD_MS;
+    pub fn tick(&mut self, now: Time) {
+        self.period = 1 + now.0 / PERIOD_MS;
     }
 
     pub fn open(&mut self, id: CallId) {

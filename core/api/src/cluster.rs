@@ -164,7 +164,7 @@ pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     access::check_role(Role::Root, &call.credentials, env)?;
     checks::peer_tls(&peer_urls, env)?;
 
-    let unix_s = (env.config.unix_origin_ms + env.now_ms.0) / 1000;
+    let unix_s = (env.config.unix_origin_ms + env.now.0) / 1000;
     let id = membership::member_id(&peer_urls, "", Some(unix_s as i64));
     let added = membership::Member { id, peer_urls, is_learner: request.is_learner, ..Default::default() };
     checks::add(&added, env)?;

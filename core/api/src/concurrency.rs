@@ -292,7 +292,7 @@ impl Run {
 
         let (rpc, body) = request.encode();
         self.may_have_written |= !matches!(rpc, Rpc::Range | Rpc::Watch);
-        env.timer.current = CallTiming::start(rpc, None, env.now_ms);
+        env.timer.current = CallTiming::start(rpc, None, env.now);
         access::check_role(rpc.role(), &self.credentials, env)?;
 
         let call = Call {

@@ -6,41 +6,41 @@ use units::{MemberId, Time};
 
 #[derive(Debug, Default)]
 pub struct Connected {
-    active_since_ms: BTreeMap<MemberId, Time>,
+    active_since: BTreeMap<MemberId, Time>,
 }
 
 impl Connected {
     /// Marks a peer as connected. A peer that is already connected keeps its earlier time.
-    pub fn active(&mut self, id: MemberId, now_ms: Time) {
-        self.active_since_ms.entry(id).or_insert(now_ms);
+    pub fn active(&mut self, id: MemberId, now: Time) {
+        self.active_since.entry(id).or_insert(now);
     }
 
     /// Marks a peer as disconnected or removed.
     pub fn inactive(&mut self, id: MemberId) {
-        self.active_since_ms.remove(&id);
+        self.active_since.remove(&id);
     }
 
     pub fn is_active(&self, id: MemberId) -> bool {
-        self.active_since_ms.contains_key(&id)
+        self.active_since.contains_key(&id)
     }
 
     pub fn active_count(&self) -> usize {
-        self.active_since_ms.len()
+        self.active_since.len()
     }
 
-    /// True if the peer has been connected without interruption since before `since_ms`.
-    pub fn is_connected_since(&self, id: MemberId, since_ms: Time) -> bool {
-        self.active_since_ms.get(&id).is_some_and(|at| *at < since_ms)
+    /// True if the peer has been connected without interruption since before `since`.
+    pub fn is_connected_since(&self, id: MemberId, since: Time) -> bool {
+        self.active_since.get(&id).is_some_and(|at| *at < since)
     }
 
-    /// Counts the members of `ids` that have been connected since before `since_ms`. The local member always counts.
-    pub fn connected_since(&self, local_id: MemberId, ids: &[MemberId], since_ms: Time) -> usize {
-        ids.iter().filter(|id| **id == local_id || self.is_connected_since(**id, since_ms)).count()
+    /// Counts the members of `ids` that have been connected since before `since`. The local member always counts.
+    pub fn connected_since(&self, local_id: MemberId, ids: &[MemberId], since: Time) -> usize {
+        ids.iter().filter(|id| **id == local_id || self.is_connected_since(**id, since)).count()
     }
 
     /// Returns the member of `ids` that has been connected longest.
     pub fn longest_active(&self, ids: &[MemberId]) -> Option<MemberId> {
-        let active = ids.iter().filter_map(|id| Some((self.active_since_ms.get(id)?, id)));
+        let active = ids.iter().filter_map(|id| Some((self.active_since.get(id)?, id)));
         active.min().map(|(_, id)| *id)
     }
 }

@@ -45,7 +45,7 @@ pub struct Postponed {
     pub body: Vec<u8>,
     pub credentials: Credentials,
     /// The client's deadline, and whether the server sets one too.
-    pub client_ms: Option<Time>,
+    pub client_at: Option<Time>,
     pub is_limited: bool,
     pub _charge: call::Charge,
 }

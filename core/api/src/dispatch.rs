@@ -143,11 +143,11 @@ impl Services {
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
         let credentials = self.admit(rpc, metadata, &body, env)?;
-        env.timer.current = CallTiming::start(rpc, metadata.peer, env.now_ms);
+        env.timer.current = CallTiming::start(rpc, metadata.peer, env.now);
 
         // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
-        let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
-        let deadline = Deadline { client_ms, ..env.server_deadline() };
+        let client_at = metadata.timeout.map(|t| (env.now + 2).saturating_add(t.as_millis() as u64));
+        let deadline = Deadline { client_at, ..env.server_deadline() };
         self.handle(rpc, Call { id, body, credentials, deadline }, metadata, env)
     }
 
@@ -264,10 +264,10 @@ impl Services {
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {
-        env.tokens.tick(env.now_ms);
+        env.tokens.tick(env.now);
         self.start_deferred_calls(env);
         self.fail_expired(env);
-        env.backlogs.tick(env.now_ms);
+        env.backlogs.tick(env.now);
         self.ranges.tick(env);
         self.maintenance.tick(env);
         self.watches.tick(env);

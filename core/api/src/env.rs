@@ -33,7 +33,7 @@ pub struct Context<'a> {
     /// The member's results, and the jobs for other threads.
     pub out: &'a mut Outputs,
     pub outbox: &'a mut Outbox,
-    pub now_ms: Time,
+    pub now: Time,
 }
 
 /// The state of the API that belongs to no single service.
@@ -64,20 +64,8 @@ impl Shared {
 
     pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
         let Shared { config, budget, connected, waits, backlogs, tokens, timer } = self;
-        let Context { member, out, outbox, now_ms } = cx;
-        Env {
-            member,
-            out,
-            outbox,
-            now_ms: *now_ms,
-            config,
-            budget,
-            connected,
-            waits,
-            backlogs,
-            tokens,
-            timer,
-        }
+        let Context { member, out, outbox, now } = cx;
+        Env { member, out, outbox, now: *now, config, budget, connected, waits, backlogs, tokens, timer }
     }
 }
 
@@ -86,7 +74,7 @@ pub struct Env<'a> {
     pub member: &'a mut Member,
     pub out: &'a mut Outputs,
     pub outbox: &'a mut Outbox,
-    pub now_ms: Time,
+    pub now: Time,
     pub config: &'a Config,
     pub budget: &'a Budget,
     pub connected: &'a Connected,
@@ -122,7 +110,7 @@ impl Env<'_> {
     }
 
     pub fn caller(&mut self, credentials: &Credentials) -> Result<Caller, Refusal> {
-        credentials.identify(self.member.state().auth(), self.tokens, self.now_ms)
+        credentials.identify(self.member.state().auth(), self.tokens, self.now)
     }
 
     pub fn is_leader(&self) -> bool {
@@ -152,7 +140,7 @@ impl Env<'_> {
 
     /// The server's request timeout, counted from now.
     pub fn server_deadline(&self) -> Deadline {
-        Deadline::at(self.now_ms + self.member.settings().request_timeout_ms)
+        Deadline::at(self.now + self.member.settings().request_timeout_ms)
     }
 
     /// Proposes a request in the name of its caller. The result becomes the response.
@@ -213,14 +201,14 @@ impl Env<'_> {
     /// Resumes the call when the entries that are committed now have been applied.
     pub fn wait_for_apply(&mut self, requester: impl Into<Requester>, next: impl Into<Continuation>) {
         let index = self.member.consensus().commit_max();
-        self.wait(requester, WaitFor::Applied(index), next, Deadline::at(self.now_ms + APPLY_TIMEOUT_MS));
+        self.wait(requester, WaitFor::Applied(index), next, Deadline::at(self.now + APPLY_TIMEOUT_MS));
     }
 
     /// Queues the request for [`crate::forward`], which sends it to the leader. The call waits for the leader's
     /// response.
     pub fn forward(&mut self, requester: impl Into<Requester>, next: impl Into<Continuation>) {
         let ticket = self.wait(requester, WaitFor::Leader, next, self.server_deadline());
-        self.waits.schedule_forward(ticket, self.now_ms);
+        self.waits.schedule_forward(ticket, self.now);
     }
 
     /// Resumes the call with the result of a job for a reader thread. `job` receives the tag that identifies the wait.
@@ -248,6 +236,6 @@ impl Env<'_> {
     }
 
     fn new_wait(&self, requester: Requester, reason: WaitFor, next: Continuation) -> Wait {
-        Wait { requester, reason, next, since_ms: self.now_ms, timing: self.timer.current }
+        Wait { requester, reason, next, since: self.now, timing: self.timer.current }
     }
 }

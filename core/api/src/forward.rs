@@ -50,12 +50,11 @@ impl Forwarder {
 
         let follower = Follower { id: env.member.settings().member_id.0, term: status.term.0 };
         let mut local = Vec::new();
-        for ticket in env.waits.take_due_forwards(env.now_ms) {
+        for ticket in env.waits.take_due_forwards(env.now) {
             let Some(wait) = env.waits.get(ticket) else { continue };
             match env.member.state().members().get(status.leader) {
                 Some(leader) if !env.is_leader() => {
-                    let left_ms =
-                        (wait.since_ms + env.member.settings().request_timeout_ms).since(env.now_ms);
+                    let left_ms = (wait.since + env.member.settings().request_timeout_ms).since(env.now);
                     env.outbox.requests.push(request(
                         ticket,
                         &wait.next,
@@ -65,7 +64,7 @@ impl Forwarder {
                     ));
                 }
                 Some(_) if has_lessor || !is_about_lease(wait) => local.extend(env.waits.take(ticket)),
-                _ => env.waits.schedule_forward(ticket, env.now_ms + LEADER_POLL_MS),
+                _ => env.waits.schedule_forward(ticket, env.now + LEADER_POLL_MS),
             }
         }
         local
@@ -84,7 +83,7 @@ pub fn complete(
 ) -> Option<(Wait, LeaderResponse)> {
     let wait = env.waits.get(ticket)?;
     let Some(response) = answer.and_then(|answer| parse(&wait.next, &answer)) else {
-        env.waits.schedule_forward(ticket, env.now_ms + RETRY_MS);
+        env.waits.schedule_forward(ticket, env.now + RETRY_MS);
         return None;
     };
     Some((env.waits.take(ticket)?, response))

@@ -49,7 +49,7 @@ enum Waiter {
 struct Unconfirmed {
     waiter: Waiter,
     proof: Proof,
-    since_ms: Time,
+    since: Time,
 }
 
 /// The renewals in progress.
@@ -128,9 +128,9 @@ impl Leases {
 
     /// Retries the renewals that wait for a confirmation or a revocation.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        while let Some(&Unconfirmed { proof, since_ms, .. }) = self.unconfirmed.front() {
+        while let Some(&Unconfirmed { proof, since, .. }) = self.unconfirmed.front() {
             let awaits = proof.is_pending(env);
-            if awaits && env.now_ms < since_ms + env.member.settings().request_timeout_ms {
+            if awaits && env.now < since + env.member.settings().request_timeout_ms {
                 break;
             }
 
@@ -200,11 +200,9 @@ impl Leases {
         match state {
             Ok(StreamState::Open) => {}
             Ok(StreamState::AwaitsRevocation) => self.expired.push(Waiter::Stream(id)),
-            Ok(StreamState::AwaitsProof(proof)) => self.unconfirmed.push_back(Unconfirmed {
-                waiter: Waiter::Stream(id),
-                proof,
-                since_ms: env.now_ms,
-            }),
+            Ok(StreamState::AwaitsProof(proof)) => {
+                self.unconfirmed.push_back(Unconfirmed { waiter: Waiter::Stream(id), proof, since: env.now })
+            }
             Ok(StreamState::Finished) => {
                 self.close(id);
                 env.finish(id);
@@ -230,7 +228,7 @@ impl Leases {
             self.unconfirmed.push_back(Unconfirmed {
                 waiter: Waiter::Peer(id, renewals, confirmation),
                 proof: Proof::Leadership(confirmation),
-                since_ms: env.now_ms,
+                since: env.now,
             });
             return;
         }

@@ -5,14 +5,14 @@ use units::Time;
 
 #[derive(Debug, Default)]
 pub struct MemoryWaits {
-    sampled_ms: Option<Time>,
+    sampled_at: Option<Time>,
     total_ms: [u64; Work::ALL.len()],
     current_ms: [u64; Work::ALL.len()],
 }
 
 impl MemoryWaits {
-    pub(crate) fn sample(&mut self, now_ms: Time, is_waiting: impl Fn(Work) -> bool) {
-        let elapsed_ms = now_ms - self.sampled_ms.replace(now_ms).unwrap_or(now_ms);
+    pub(crate) fn sample(&mut self, now: Time, is_waiting: impl Fn(Work) -> bool) {
+        let elapsed_ms = now - self.sampled_at.replace(now).unwrap_or(now);
         for work in Work::ALL {
             if is_waiting(work) {
                 self.total_ms[work as usize] += elapsed_ms;

@@ -155,11 +155,11 @@ impl Ranges {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
 
         // A slow read skips the fast path, which keeps no details for the log.
-        let is_slow = env.timer.is_slow_read(env.now_ms);
+        let is_slow = env.timer.is_slow_read(env.now);
         let header = headers::fields(env.member);
         if !is_slow && let Some(row) = env.member.state_mut().range_cached(&request) {
             env.outbox.reply(id, |out| row.encode(header, out));
-            env.timer.count_read(false, env.member, env.now_ms);
+            env.timer.count_read(false, env.member, env.now);
             return Ok(());
         }
 
@@ -212,7 +212,7 @@ impl Ranges {
         match answer {
             Ok(RangeStart::Reply(reply)) => {
                 env.reply_kv(id, &reply);
-                env.timer.record_read(logged_request, &reply, None, false, env.member, env.now_ms);
+                env.timer.record_read(logged_request, &reply, None, false, env.member, env.now);
             }
             Ok(RangeStart::Task(task)) => self.start_scan(id, task, env),
             Err(failure) => self.fail(id, failure, env),
@@ -303,7 +303,7 @@ impl Ranges {
 
         let in_stream = matches!(scan.task, Task::Stream(_));
         scan.task.end(env.member.state_mut());
-        env.timer.count_failed_read(env.member, env.now_ms);
+        env.timer.count_failed_read(env.member, env.now);
         env.fail(id, &status::response_exceeds_memory(bytes, bytes_max, in_stream));
     }
 
@@ -313,7 +313,7 @@ impl Ranges {
             Ok(RangeStep::Again) => return Some(Task::Unary(task)),
             Ok(RangeStep::Reply(reply)) => {
                 env.reply_kv(id, &reply);
-                env.timer.record_read(task.take_request(), &reply, None, true, env.member, env.now_ms);
+                env.timer.record_read(task.take_request(), &reply, None, true, env.member, env.now);
             }
             Ok(RangeStep::Fetch(fetch)) => {
                 self.fetch(id, FetchStep::Response(task.take_request()), fetch, env)
@@ -394,7 +394,7 @@ impl Ranges {
                       rest: Option<&ChunkedResponse>,
                       env: &mut Env<'_>| {
             if request.is_some() {
-                env.timer.record_read(request, reply, rest, true, env.member, env.now_ms);
+                env.timer.record_read(request, reply, rest, true, env.member, env.now);
             }
         };
 
@@ -472,7 +472,7 @@ impl Ranges {
     }
 
     fn fail(&mut self, id: CallId, failure: Failure, env: &mut Env<'_>) {
-        env.timer.count_failed_read(env.member, env.now_ms);
+        env.timer.count_failed_read(env.member, env.now);
         match failure {
             Failure::Reject(reject) => env.fail(id, &status::of_reject(&reject)),
             Failure::Fault(fault) => self.fault = Some(fault),

@@ -22,7 +22,7 @@ const COUNTED_BYTES_MAX: usize = 1 << 20;
 pub struct SlowCall {
     pub path: &'static str,
     pub remote: Option<SocketAddr>,
-    pub since_ms: Time,
+    pub since: Time,
     pub took_ms: u64,
     pub request: SlowRequest,
     pub response_bytes: usize,
@@ -52,14 +52,14 @@ pub(crate) struct CallTiming {
     /// `None` for stream messages and requests of other members, which are not measured.
     pub rpc: Option<Rpc>,
     pub remote: Option<SocketAddr>,
-    pub since_ms: Time,
+    pub since: Time,
     /// Milliseconds until the ReadIndex round confirmed that the read is linearizable.
     pub read_index_ms: u64,
 }
 
 impl CallTiming {
-    pub fn start(rpc: Rpc, remote: Option<SocketAddr>, now_ms: Time) -> CallTiming {
-        CallTiming { rpc: Some(rpc), remote, since_ms: now_ms, read_index_ms: 0 }
+    pub fn start(rpc: Rpc, remote: Option<SocketAddr>, now: Time) -> CallTiming {
+        CallTiming { rpc: Some(rpc), remote, since: now, read_index_ms: 0 }
     }
 
     pub fn read_op(&self) -> Option<Op> {
@@ -109,28 +109,28 @@ impl CallTimer {
     }
 
     /// True if the current read has already taken long enough to be logged.
-    pub fn is_slow_read(&self, now_ms: Time) -> bool {
-        now_ms - self.current.since_ms > self.slow_read_ms.min(self.slow_request_ms)
+    pub fn is_slow_read(&self, now: Time) -> bool {
+        now - self.current.since > self.slow_read_ms.min(self.slow_request_ms)
     }
 
     pub fn record_write(
         &mut self,
         request_id: u64,
-        proposed_ms: Time,
+        proposed_at: Time,
         result: &Result<Reply, Reject>,
         member: &mut Member,
-        now_ms: Time,
+        now: Time,
     ) {
         let Some(rpc) = self.current.rpc else { return };
         if let Some(op) = methods::op(rpc) {
-            member.times_mut().requested(op, true, now_ms - proposed_ms);
+            member.times_mut().requested(op, true, now - proposed_at);
         }
 
-        if now_ms - self.current.since_ms <= self.slow_request_ms || self.omit_if_full() {
+        if now - self.current.since <= self.slow_request_ms || self.omit_if_full() {
             return;
         }
 
-        let trace = member.trace_request(request_id, self.current.since_ms);
+        let trace = member.trace_request(request_id, self.current.since);
         let (entry, steps) = trace.map_or((None, None), |(entry, steps)| (Some(entry), steps));
         let response_bytes = match result {
             Ok(Reply::Put(answer) | Reply::DeleteRange(answer) | Reply::Txn(answer)) => match answer {
@@ -139,7 +139,7 @@ impl CallTimer {
             },
             _ => 0,
         };
-        self.keep(rpc, SlowRequest::Write { entry, steps }, response_bytes, None, now_ms);
+        self.keep(rpc, SlowRequest::Write { entry, steps }, response_bytes, None, now);
     }
 
     /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in. With `rest`,
@@ -151,18 +151,18 @@ impl CallTimer {
         rest: Option<&ChunkedResponse>,
         spans_turns: bool,
         member: &mut Member,
-        now_ms: Time,
+        now: Time,
     ) {
-        self.count_read(spans_turns, member, now_ms);
-        if self.current.read_op().is_some() && self.is_slow_read(now_ms) {
-            self.keep_read(request, reply, rest, member, now_ms);
+        self.count_read(spans_turns, member, now);
+        if self.current.read_op().is_some() && self.is_slow_read(now) {
+            self.keep_read(request, reply, rest, member, now);
         }
     }
 
     /// Records a successful read in the metrics only.
-    pub fn count_read(&self, spans_turns: bool, member: &mut Member, now_ms: Time) {
+    pub fn count_read(&self, spans_turns: bool, member: &mut Member, now: Time) {
         let Some(op) = self.current.read_op() else { return };
-        let took_ms = now_ms - self.current.since_ms;
+        let took_ms = now - self.current.since;
         let times = member.times_mut();
         times.requested(op, true, took_ms);
         match (op, spans_turns) {
@@ -172,9 +172,9 @@ impl CallTimer {
         }
     }
 
-    pub fn count_failed_read(&self, member: &mut Member, now_ms: Time) {
+    pub fn count_failed_read(&self, member: &mut Member, now: Time) {
         let Some(op) = self.current.read_op() else { return };
-        member.times_mut().requested(op, false, now_ms - self.current.since_ms);
+        member.times_mut().requested(op, false, now - self.current.since);
         if op == Op::Range {
             member.times_mut().ranged(false);
         }
@@ -187,10 +187,10 @@ impl CallTimer {
         reply: &KvReply,
         rest: Option<&ChunkedResponse>,
         member: &Member,
-        now_ms: Time,
+        now: Time,
     ) {
-        let CallTiming { rpc: Some(rpc), since_ms, read_index_ms, .. } = self.current else { return };
-        self.slow_reads += u64::from(now_ms - since_ms > self.slow_read_ms);
+        let CallTiming { rpc: Some(rpc), since, read_index_ms, .. } = self.current else { return };
+        self.slow_reads += u64::from(now - since > self.slow_read_ms);
         if self.omit_if_full() {
             return;
         }
@@ -206,7 +206,7 @@ impl CallTimer {
         } else {
             SlowRequest::Txn { read_index_ms }
         };
-        self.keep(rpc, request, bytes + rest_bytes, rows, now_ms);
+        self.keep(rpc, request, bytes + rest_bytes, rows, now);
     }
 
     /// Counts the current call as omitted, and returns true, if no more slow calls can be kept.
@@ -222,14 +222,14 @@ impl CallTimer {
         request: SlowRequest,
         response_bytes: usize,
         response_rows: Option<i64>,
-        now_ms: Time,
+        now: Time,
     ) {
-        let CallTiming { remote, since_ms, .. } = self.current;
+        let CallTiming { remote, since, .. } = self.current;
         self.slow_calls.push(SlowCall {
             path: rpc.path(),
             remote,
-            since_ms,
-            took_ms: now_ms - since_ms,
+            since,
+            took_ms: now - since,
             request,
             response_bytes,
             response_rows,

@@ -17,7 +17,7 @@ use units::{MemberId, Time, quorum};
 pub struct Timeouts {
     was_leader: bool,
     /// The last time at which this member became the leader.
-    elected_ms: Option<Time>,
+    elected_at: Option<Time>,
     expired_reads: u64,
 }
 
@@ -25,7 +25,7 @@ impl Timeouts {
     pub fn observe_leadership(&mut self, env: &Env<'_>) {
         let is_leader = env.is_leader();
         if is_leader && !self.was_leader {
-            self.elected_ms = Some(env.now_ms);
+            self.elected_at = Some(env.now);
         }
         self.was_leader = is_leader;
     }
@@ -36,7 +36,7 @@ impl Timeouts {
 
     /// Removes the expired waits, and withdraws their proposals if those are still queued.
     pub fn take_expired(&mut self, env: &mut Env<'_>) -> Vec<(Wait, Status)> {
-        let expired = env.waits.take_expired(env.now_ms);
+        let expired = env.waits.take_expired(env.now);
         if expired.is_empty() {
             return Vec::new();
         }
@@ -49,7 +49,7 @@ impl Timeouts {
             self.expired_reads += u64::from(wait.reason == WaitFor::Read);
             let status = match wait.reason {
                 WaitFor::Proposal if unproposed.contains(&ticket) => status::deadline_exceeded(),
-                WaitFor::Proposal => self.proposal_timeout(wait.since_ms, env),
+                WaitFor::Proposal => self.proposal_timeout(wait.since, env),
                 WaitFor::Read if by_client => status::deadline_exceeded(),
                 WaitFor::Recipe => status::deadline_exceeded(),
                 WaitFor::Transfer if by_client => status::transfer_timeout(),
@@ -66,11 +66,11 @@ impl Timeouts {
 
     /// Returns the status for a proposal that has timed out. As in etcd, the text names the likely cause, if there is
     /// one: a leader change or a lost connection.
-    fn proposal_timeout(&self, proposed_ms: Time, env: &Env<'_>) -> Status {
+    fn proposal_timeout(&self, proposed_at: Time, env: &Env<'_>) -> Status {
         let settings = env.member.settings();
-        if let Some(elected_ms) = self.elected_ms {
-            let lost_ms = elected_ms.saturating_sub(2 * settings.election_ms);
-            if lost_ms < proposed_ms && proposed_ms < elected_ms {
+        if let Some(elected_at) = self.elected_at {
+            let lost_at = elected_at.saturating_sub(2 * settings.election_ms);
+            if lost_at < proposed_at && proposed_at < elected_at {
                 return status::timeout_leader_lost();
             }
         }
@@ -79,9 +79,9 @@ impl Timeouts {
             MemberId::NONE => true,
             leader if leader == settings.member_id => {
                 let members: Vec<MemberId> = env.member.state().members().iter().map(|m| m.id).collect();
-                env.connected.connected_since(leader, &members, proposed_ms) >= quorum(members.len())
+                env.connected.connected_since(leader, &members, proposed_at) >= quorum(members.len())
             }
-            leader => env.connected.is_connected_since(leader, proposed_ms),
+            leader => env.connected.is_connected_since(leader, proposed_at),
         };
         if was_connected { status::timeout() } else { status::timeout_connection_lost() }
     }

@@ -38,11 +38,11 @@ impl Walks {
         tally: Tally,
         limit: usize,
         member: &mut Member,
-        now_ms: Time,
+        now: Time,
     ) -> Option<(u64, ReadJob)> {
         // A walk whose job is in flight still holds memory, so only `on_slice` may remove it.
-        self.walks.retain(|_, (progress, polled_ms)| {
-            matches!(progress, Progress::Reading { .. }) || now_ms < *polled_ms + PATIENCE_MS
+        self.walks.retain(|_, (progress, polled_at)| {
+            matches!(progress, Progress::Reading { .. }) || now < *polled_at + PATIENCE_MS
         });
         if self.walks.len() == WALKS_MAX {
             return None;
@@ -50,7 +50,7 @@ impl Walks {
 
         let tag = member.next_id();
         let walk = Box::new(UsageWalk::new(member.state().revision(), tally, limit));
-        self.walks.insert(tag, (Progress::Reading { read_bytes: 0 }, now_ms));
+        self.walks.insert(tag, (Progress::Reading { read_bytes: 0 }, now));
         Some((tag, ReadJob::Usage { tag, view: member.state_mut().view(), walk }))
     }
 
@@ -60,10 +60,10 @@ impl Walks {
         tag: u64,
         mut walk: Box<UsageWalk>,
         member: &mut Member,
-        now_ms: Time,
+        now: Time,
     ) -> Option<ReadJob> {
-        let (progress, polled_ms) = self.walks.get_mut(&tag)?;
-        if now_ms >= *polled_ms + PATIENCE_MS {
+        let (progress, polled_at) = self.walks.get_mut(&tag)?;
+        if now >= *polled_at + PATIENCE_MS {
             self.walks.remove(&tag);
         } else if let Some(largest) = walk.take_result() {
             *progress = Progress::Done { revision: walk.revision, largest };
@@ -78,9 +78,9 @@ impl Walks {
     }
 
     /// Forgets a walk that has ended.
-    pub fn poll(&mut self, id: u64, now_ms: Time) -> Option<Progress> {
-        if let (Progress::Reading { read_bytes }, polled_ms) = self.walks.get_mut(&id)? {
-            *polled_ms = now_ms;
+    pub fn poll(&mut self, id: u64, now: Time) -> Option<Progress> {
+        if let (Progress::Reading { read_bytes }, polled_at) = self.walks.get_mut(&id)? {
+            *polled_at = now;
             return Some(Progress::Reading { read_bytes: *read_bytes });
         }
         self.walks.remove(&id).map(|(progress, _)| progress)

@@ -79,7 +79,7 @@ pub struct Wait {
     pub requester: Requester,
     pub reason: WaitFor,
     pub next: Continuation,
-    pub since_ms: Time,
+    pub since: Time,
     pub timing: CallTiming,
 }
 
@@ -88,19 +88,19 @@ pub struct Wait {
 pub struct Deadline {
     /// `u64::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this
     /// value.
-    pub server_ms: Time,
-    pub client_ms: Option<Time>,
+    pub server_time: Time,
+    pub client_at: Option<Time>,
 }
 
 impl Deadline {
-    pub const NONE: Deadline = Deadline { server_ms: Time::MAX, client_ms: None };
+    pub const NONE: Deadline = Deadline { server_time: Time::MAX, client_at: None };
 
-    pub fn at(server_ms: Time) -> Deadline {
-        Deadline { server_ms, client_ms: None }
+    pub fn at(server_time: Time) -> Deadline {
+        Deadline { server_time, client_at: None }
     }
 
     pub fn client_only(self) -> Deadline {
-        Deadline { server_ms: Time::MAX, ..self }
+        Deadline { server_time: Time::MAX, ..self }
     }
 }
 
@@ -176,12 +176,12 @@ impl Waits {
             | WaitFor::Recipe => {}
         }
 
-        match (deadline.server_ms, wait.requester) {
+        match (deadline.server_time, wait.requester) {
             (Time::MAX, Requester::Client(call)) => drop(self.unbounded.insert(call, ticket)),
             (Time::MAX, Requester::Peer(_)) => {}
-            (server_ms, _) => self.server_timers[timer_queue(wait.reason)].push_back((server_ms, ticket)),
+            (server_time, _) => self.server_timers[timer_queue(wait.reason)].push_back((server_time, ticket)),
         }
-        if let Some(at) = deadline.client_ms.filter(|at| *at < deadline.server_ms) {
+        if let Some(at) = deadline.client_at.filter(|at| *at < deadline.server_time) {
             self.client_timers.push(Reverse((at, ticket)));
         }
 
@@ -247,8 +247,8 @@ impl Waits {
         !self.readable.is_empty()
     }
 
-    pub fn schedule_forward(&mut self, ticket: Ticket, at_ms: Time) {
-        self.forwards.push((at_ms, ticket));
+    pub fn schedule_forward(&mut self, ticket: Ticket, at: Time) {
+        self.forwards.push((at, ticket));
     }
 
     /// Makes the selected requests to the leader due now, whether they are scheduled or in flight.
@@ -263,8 +263,8 @@ impl Waits {
         );
     }
 
-    pub fn take_due_forwards(&mut self, now_ms: Time) -> Vec<Ticket> {
-        self.forwards.extract_if(.., |(at_ms, _)| *at_ms <= now_ms).map(|(_, ticket)| ticket).collect()
+    pub fn take_due_forwards(&mut self, now: Time) -> Vec<Ticket> {
+        self.forwards.extract_if(.., |(at, _)| *at <= now).map(|(_, ticket)| ticket).collect()
     }
 
     pub fn take_applied(&mut self, index: Index) -> Vec<Wait> {
@@ -287,9 +287,9 @@ impl Waits {
         Some(wait)
     }
 
-    pub fn take_expired(&mut self, now_ms: Time) -> Vec<Expired> {
+    pub fn take_expired(&mut self, now: Time) -> Vec<Expired> {
         let mut ended = Vec::new();
-        while let Some((ticket, by_client)) = self.due(now_ms) {
+        while let Some((ticket, by_client)) = self.due(now) {
             if let Some(wait) = self.take(ticket) {
                 self.proposals.failed += u64::from(wait.reason == WaitFor::Proposal);
                 ended.push(Expired { ticket, wait, by_client });
@@ -300,15 +300,13 @@ impl Waits {
         ended
     }
 
-    fn due(&mut self, now_ms: Time) -> Option<(Ticket, bool)> {
-        if self.client_timers.peek().is_some_and(|Reverse((at, _))| *at <= now_ms) {
+    fn due(&mut self, now: Time) -> Option<(Ticket, bool)> {
+        if self.client_timers.peek().is_some_and(|Reverse((at, _))| *at <= now) {
             return self.client_timers.pop().map(|Reverse((_, ticket))| (ticket, true));
         }
 
-        let due = self
-            .server_timers
-            .iter_mut()
-            .find(|timers| timers.front().is_some_and(|(at, _)| *at <= now_ms))?;
+        let due =
+            self.server_timers.iter_mut().find(|timers| timers.front().is_some_and(|(at, _)| *at <= now))?;
         due.pop_front().map(|(_, ticket)| (ticket, false))
     }
 
@@ -370,7 +368,7 @@ mod tests {
             requester: Requester::Client(call(stream)),
             reason,
             next: Continuation::Respond,
-            since_ms: Time::ZERO,
+            since: Time::ZERO,
             timing: CallTiming::default(),
         }
     }
@@ -378,8 +376,8 @@ mod tests {
     #[test]
     fn proposals_wait_until_their_result_or_fail() {
         let mut waits = Waits::default();
-        for (ticket, server_ms) in [(1, 100), (2, 200), (3, u64::MAX), (4, 300)] {
-            waits.add(ticket, Deadline::at(Time(server_ms)), wait(ticket as u32, WaitFor::Proposal));
+        for (ticket, server_time) in [(1, 100), (2, 200), (3, u64::MAX), (4, 300)] {
+            waits.add(ticket, Deadline::at(Time(server_time)), wait(ticket as u32, WaitFor::Proposal));
         }
         let counts = |pending, failed| ProposalCounts { pending, failed };
         assert_eq!(waits.proposal_counts(), counts(4, 0));
@@ -396,7 +394,7 @@ mod tests {
     #[test]
     fn each_wait_ends_once() {
         let mut waits = Waits::default();
-        let deadline = Deadline { server_ms: Time(1000), client_ms: Some(Time(500)) };
+        let deadline = Deadline { server_time: Time(1000), client_at: Some(Time(500)) };
         for (ticket, index) in [(1, 5), (2, 7), (3, 9)] {
             waits.add(ticket, deadline, wait(ticket as u32, WaitFor::Applied(Index(index))));
         }

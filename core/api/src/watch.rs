@@ -41,7 +41,7 @@ struct Stream {
     sender: Sender,
     credentials: Credentials,
     requires_leader: bool,
-    next_progress_ms: Time,
+    next_progress_at: Time,
     /// The interval between this stream's progress notifications.
     period_ms: u64,
     is_blocked: bool,
@@ -69,13 +69,13 @@ pub struct Watches {
     by_call: CallMap<StreamId>,
     streams: FxHashMap<StreamId, Stream>,
     next_stream: StreamId,
-    /// The streams on which a watcher has asked for progress notifications, by their `next_progress_ms`.
+    /// The streams on which a watcher has asked for progress notifications, by their `next_progress_at`.
     progress_timers: BTreeSet<(Time, StreamId)>,
     encodings: Encodings,
     loading: Loading,
     /// The number of watchers that were refused for lack of memory.
     refused_count: u64,
-    next_refusal_log_ms: Time,
+    next_refusal_log_at: Time,
     /// The sum of the streams' `pending_events`.
     pending_events: usize,
     /// The random number generator that varies the streams' progress periods.
@@ -105,7 +105,7 @@ impl Watches {
             sender: Sender::new(id),
             credentials,
             requires_leader,
-            next_progress_ms: env.now_ms + period_ms,
+            next_progress_at: env.now + period_ms,
             period_ms,
             is_blocked: false,
             pending_events: 0,
@@ -126,7 +126,7 @@ impl Watches {
             env.member.hub_mut().close(stream);
             self.loading.remove(stream, id);
             if let Some(closed) = self.streams.remove(&stream) {
-                self.progress_timers.remove(&(closed.next_progress_ms, stream));
+                self.progress_timers.remove(&(closed.next_progress_at, stream));
                 self.pending_events -= closed.pending_events;
             }
         }
@@ -219,15 +219,15 @@ impl Watches {
         if request.progress_notify
             && let Some(state) = self.streams.get(&stream)
         {
-            self.progress_timers.insert((state.next_progress_ms, stream));
+            self.progress_timers.insert((state.next_progress_at, stream));
         }
     }
 
     /// Clients match the text of the refusal, so only the log can name the remedy.
     fn count_refusal(&mut self, env: &Env<'_>) {
         self.refused_count += 1;
-        if env.now_ms >= self.next_refusal_log_ms {
-            self.next_refusal_log_ms = env.now_ms + REFUSAL_LOG_MS;
+        if env.now >= self.next_refusal_log_at {
+            self.next_refusal_log_at = env.now + REFUSAL_LOG_MS;
             let watchers = env.member.hub().watcher_count();
             let bytes = env.member.hub().bytes();
             log::warn!(watchers, bytes; "refused a watcher for lack of memory; raise the member's memory or --quorate-client-memory-bytes");
@@ -352,12 +352,12 @@ impl Watches {
         self.check_held(env);
 
         let revision = env.member.state().revision();
-        while let Some(&(_, id)) = self.progress_timers.first().filter(|(at_ms, _)| *at_ms <= env.now_ms) {
+        while let Some(&(_, id)) = self.progress_timers.first().filter(|(at, _)| *at <= env.now) {
             self.progress_timers.pop_first();
             let stream = self.streams.get_mut(&id).expect("a closed stream has no timer");
             // With a period of 0, the timer would be due again at once, and this loop would not end.
-            stream.next_progress_ms = env.now_ms + stream.period_ms.max(1);
-            self.progress_timers.insert((stream.next_progress_ms, id));
+            stream.next_progress_at = env.now + stream.period_ms.max(1);
+            self.progress_timers.insert((stream.next_progress_at, id));
             env.member.times_mut().swept_watches();
             env.member.hub_mut().progress_tick(id, revision);
         }

@@ -97,7 +97,7 @@ struct Context<'a> {
     member: &'a mut Member,
     seen: &'a Observations,
     out: &'a mut Outputs,
-    now_ms: Time,
+    now: Time,
     /// True once the local member has been told to stop.
     is_stopping: bool,
 }
@@ -116,7 +116,7 @@ impl Context<'_> {
 #[derive(Debug, Default)]
 pub struct Autopilot {
     config: Config,
-    started_ms: Time,
+    started_at: Time,
     seen: Observations,
     /// Set while this member leads.
     leader: Option<Leader>,
@@ -131,13 +131,13 @@ pub struct Autopilot {
 
 impl Autopilot {
     /// Call this before the member's first turn.
-    pub fn new(mut config: Config, member: &mut Member, now_ms: Time) -> Autopilot {
+    pub fn new(mut config: Config, member: &mut Member, now: Time) -> Autopilot {
         if config.auto.is_some() {
             HostPoller::postpone_elections(member);
         }
 
         let host_poller = HostPoller::new(take(&mut config.lineage));
-        Autopilot { config, host_poller, started_ms: now_ms, ..Autopilot::default() }
+        Autopilot { config, host_poller, started_at: now, ..Autopilot::default() }
     }
 
     pub fn is_auto(&self) -> bool {
@@ -145,20 +145,14 @@ impl Autopilot {
     }
 
     /// Call this once per heartbeat interval. Returns a reason if the member must give up its data.
-    pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: Time) -> Option<Rejoin> {
-        self.seen.tick(member, connected, now_ms);
-        self.tick_stop_guard(member, now_ms);
-        self.follow_leadership(member, now_ms);
+    pub fn tick(&mut self, member: &mut Member, connected: &Connected, now: Time) -> Option<Rejoin> {
+        self.seen.tick(member, connected, now);
+        self.tick_stop_guard(member, now);
+        self.follow_leadership(member, now);
 
         let is_stopping = self.stop_guard.is_some();
-        let mut cx = Context {
-            config: &self.config,
-            member,
-            seen: &self.seen,
-            out: &mut self.out,
-            now_ms,
-            is_stopping,
-        };
+        let mut cx =
+            Context { config: &self.config, member, seen: &self.seen, out: &mut self.out, now, is_stopping };
         if let Some(leader) = &mut self.leader {
             leader.tick(&mut cx);
         }
@@ -169,24 +163,24 @@ impl Autopilot {
     }
 
     /// Begins or ends the leader's duties. A question can arrive between an election and the next tick.
-    fn follow_leadership(&mut self, member: &Member, now_ms: Time) {
+    fn follow_leadership(&mut self, member: &Member, now: Time) {
         let term = member.consensus().is_leader().then(|| member.consensus().status().term);
         if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
             deposed.stop_requests.on_deposed(&mut self.out);
         }
         if let Some(term) = term {
-            self.leader.get_or_insert_with(|| Leader::new(term, now_ms));
+            self.leader.get_or_insert_with(|| Leader::new(term, now));
         }
     }
 
     /// Records that a raft message of this peer has arrived.
-    pub fn on_heard(&mut self, peer: MemberId, now_ms: Time) {
-        self.seen.on_heard(peer, now_ms);
+    pub fn on_heard(&mut self, peer: MemberId, now: Time) {
+        self.seen.on_heard(peer, now);
     }
 
     /// Records that the connection to this peer has begun or ended.
-    pub fn on_connection(&mut self, peer: MemberId, is_connected: bool, now_ms: Time) {
-        self.seen.on_connection(peer, is_connected, now_ms);
+    pub fn on_connection(&mut self, peer: MemberId, is_connected: bool, now: Time) {
+        self.seen.on_connection(peer, is_connected, now);
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
@@ -219,22 +213,22 @@ impl Autopilot {
     }
 
     /// Takes a query that another member has forwarded. Exactly one response with this ID follows.
-    pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now_ms: Time) {
-        self.follow_leadership(member, now_ms);
+    pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now: Time) {
+        self.follow_leadership(member, now);
 
         let requester = Requester::Peer(id);
         match &mut self.leader {
             Some(leader) if query.cluster_id == member.settings().cluster_id => {
-                leader.stop_requests.push(requester, query.member, query.action, now_ms, &mut self.out)
+                leader.stop_requests.push(requester, query.member, query.action, now, &mut self.out)
             }
             _ => self.out.answer(requester, Verdict::No("the leader has changed".into())),
         }
     }
 
     /// Starts to wait until the local member is safe to stop, unless it waits already. Returns true once it may stop.
-    pub fn request_stop(&mut self, now_ms: Time) -> bool {
+    pub fn request_stop(&mut self, now: Time) -> bool {
         let wait_ms = self.config.stop_wait_ms;
-        wait_ms == 0 || self.stop_guard.get_or_insert_with(|| StopGuard::new(wait_ms, now_ms)).is_released()
+        wait_ms == 0 || self.stop_guard.get_or_insert_with(|| StopGuard::new(wait_ms, now)).is_released()
     }
 
     /// Lets the local member stop, whether or not that is safe. Returns false if it has not been told to stop.
@@ -244,7 +238,7 @@ impl Autopilot {
         true
     }
 
-    fn tick_stop_guard(&mut self, member: &mut Member, now_ms: Time) {
+    fn tick_stop_guard(&mut self, member: &mut Member, now: Time) {
         let Some(guard) = &mut self.stop_guard else { return };
         if let Some(verdict) = self.out.own_verdict.take() {
             guard.on_verdict(verdict);
@@ -255,12 +249,12 @@ impl Autopilot {
             member,
             seen: &self.seen,
             out: &mut self.out,
-            now_ms,
+            now,
             is_stopping: true,
         };
         let must_ask = guard.tick(&mut cx);
         if must_ask {
-            self.ask_leader(Requester::StopGuard, None, StopAction::Reserve, member, now_ms);
+            self.ask_leader(Requester::StopGuard, None, StopAction::Reserve, member, now);
         }
     }
 
@@ -271,9 +265,9 @@ impl Autopilot {
         name: Option<&str>,
         action: StopAction,
         member: &Member,
-        now_ms: Time,
+        now: Time,
     ) {
-        self.ask_leader(Requester::Local { token }, name, action, member, now_ms);
+        self.ask_leader(Requester::Local { token }, name, action, member, now);
     }
 
     fn ask_leader(
@@ -282,14 +276,14 @@ impl Autopilot {
         name: Option<&str>,
         action: StopAction,
         member: &Member,
-        now_ms: Time,
+        now: Time,
     ) {
-        self.follow_leadership(member, now_ms);
+        self.follow_leadership(member, now);
         let settings = member.settings();
         let name = name.map_or_else(|| notation::hex(settings.member_id), str::to_owned);
 
         if let Some(leader) = &mut self.leader {
-            leader.stop_requests.push(requester, name, action, now_ms, &mut self.out);
+            leader.stop_requests.push(requester, name, action, now, &mut self.out);
             return;
         }
 
@@ -309,8 +303,8 @@ impl Autopilot {
     }
 
     /// Describes the members and newcomers that are not in their ordinary state, as this member sees them.
-    pub fn member_notes(&self, member: &Member, now_ms: Time) -> Vec<MemberNote> {
-        notes::list(&self.config, member, &self.seen, now_ms)
+    pub fn member_notes(&self, member: &Member, now: Time) -> Vec<MemberNote> {
+        notes::list(&self.config, member, &self.seen, now)
     }
 
     /// The number of rival clusters that need an operator.
@@ -365,7 +359,7 @@ impl Autopilot {
     }
 
     /// Answers the query of a newcomer or of another member.
-    pub fn report(&mut self, query: Query, member: &Member, now_ms: Time) -> Report {
+    pub fn report(&mut self, query: Query, member: &Member, now: Time) -> Report {
         let settings = member.settings();
         let members = member.state().members();
         let is_own_cluster = query.cluster_id == settings.cluster_id;
@@ -402,7 +396,7 @@ impl Autopilot {
             (Some(host), _) => {
                 let accepted = check_quota(query.quota_bytes, member)
                     .and_then(|()| relocation::check_reachable(member, &host.peer_urls))
-                    .and_then(|()| self.seen.on_application(host, now_ms));
+                    .and_then(|()| self.seen.on_application(host, now));
                 accepted.err().or_else(|| self.leader.as_ref()?.obstacle())
             }
         };
@@ -418,7 +412,7 @@ impl Autopilot {
             auto_members: Some(attribute_sync::auto_members(members)),
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
-            uptime_ms: Some(now_ms - self.started_ms),
+            uptime_ms: Some(now - self.started_at),
             disk_wait_ms: failing::disk_wait_ms(member),
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
             is_full: Some(matches!(obstacle, Some(Obstacle::Full { .. }))),

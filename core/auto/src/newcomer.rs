@@ -69,7 +69,7 @@ pub struct Newcomer {
     requests: Requests,
     /// The round in flight, with the source's answer at its start.
     round: Option<(Round, Addresses)>,
-    next_round_ms: Time,
+    next_round_at: Time,
     /// See [`EmptyReport::listed`].
     listed: Vec<Host>,
     /// The ID of the cluster to which this host applies; 0 if there is none.
@@ -83,7 +83,7 @@ pub struct Newcomer {
 #[derive(Debug, Default)]
 struct Waiting {
     reason: String,
-    since_ms: Time,
+    since: Time,
     /// True if the reason is that the cluster has all its voters.
     is_spare: bool,
 }
@@ -92,7 +92,7 @@ struct Waiting {
 struct Lookup {
     latest: Option<Addresses>,
     in_flight: bool,
-    started_ms: Option<Time>,
+    started_at: Option<Time>,
 }
 
 impl Newcomer {
@@ -108,7 +108,7 @@ impl Newcomer {
             lookup: Lookup::default(),
             requests: Requests::default(),
             round: None,
-            next_round_ms: Time::ZERO,
+            next_round_at: Time::ZERO,
             listed: Vec::new(),
             target: 0,
             member_urls: Vec::new(),
@@ -174,7 +174,7 @@ impl Newcomer {
     }
 
     /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
-    pub fn turn(&mut self, now_ms: Time) -> io::Result<Vec<Action>> {
+    pub fn turn(&mut self, now: Time) -> io::Result<Vec<Action>> {
         let mut actions = Vec::new();
         let election_ms = self.auto.election_ms;
         if let Some((round, _)) = &mut self.round {
@@ -206,25 +206,25 @@ impl Newcomer {
                 Err(reason) if reason == self.waiting.reason => {}
                 Err(reason) => {
                     self.waiting.reason = reason.clone();
-                    self.waiting.since_ms = now_ms;
+                    self.waiting.since = now;
                     actions.push(Action::Waiting(reason));
                 }
             }
 
-            let is_eager = now_ms < self.waiting.since_ms + EAGER_TIMEOUTS * election_ms;
-            self.next_round_ms = now_ms + if is_eager { election_ms / 5 } else { election_ms };
+            let is_eager = now < self.waiting.since + EAGER_TIMEOUTS * election_ms;
+            self.next_round_at = now + if is_eager { election_ms / 5 } else { election_ms };
         }
 
         let pause_ms =
             election_ms * if self.target == 0 { LOOKUP_TIMEOUTS } else { APPLICANT_LOOKUP_TIMEOUTS };
-        let is_lookup_due = self.lookup.started_ms.is_none_or(|started_ms| now_ms >= started_ms + pause_ms);
+        let is_lookup_due = self.lookup.started_at.is_none_or(|started_at| now >= started_at + pause_ms);
         if !self.lookup.in_flight && is_lookup_due {
             self.lookup.in_flight = true;
-            self.lookup.started_ms = Some(now_ms);
+            self.lookup.started_at = Some(now);
             actions.push(Action::LookUp);
         }
 
-        if self.round.is_none() && now_ms >= self.next_round_ms {
+        if self.round.is_none() && now >= self.next_round_at {
             self.round =
                 self.lookup.latest.clone().map(|addresses| (self.start_round(&addresses), addresses));
         }

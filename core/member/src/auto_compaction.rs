@@ -29,47 +29,47 @@ pub struct AutoCompaction {
     /// Periodic samples of the revision, oldest first. Once the queue is full, the first sample is one retention period
     /// old.
     samples: VecDeque<i64>,
-    next_sample_ms: Time,
-    last_success_ms: Time,
+    next_sample_at: Time,
+    last_success_at: Time,
     last_revision: i64,
     first_done: bool,
 }
 
 impl AutoCompaction {
-    pub fn new(policy: Policy, now_ms: Time) -> Self {
+    pub fn new(policy: Policy, now: Time) -> Self {
         AutoCompaction {
             policy,
             samples: VecDeque::new(),
-            next_sample_ms: match policy {
-                Policy::Periodic { .. } => now_ms,
-                Policy::Revision { .. } => now_ms + REVISION_INTERVAL_MS,
+            next_sample_at: match policy {
+                Policy::Periodic { .. } => now,
+                Policy::Revision { .. } => now + REVISION_INTERVAL_MS,
             },
-            last_success_ms: now_ms,
+            last_success_at: now,
             last_revision: 0,
             first_done: false,
         }
     }
 
-    /// Returns the revision to compact at, if a compaction is due. Call this again at [`AutoCompaction::wake_ms`].
-    pub fn poll(&mut self, now_ms: Time, current_revision: i64, leader: bool) -> Option<i64> {
-        if now_ms < self.next_sample_ms {
+    /// Returns the revision to compact at, if a compaction is due. Call this again at [`AutoCompaction::wake_at`].
+    pub fn poll(&mut self, now: Time, current_revision: i64, leader: bool) -> Option<i64> {
+        if now < self.next_sample_at {
             return None;
         }
 
         match self.policy {
             Policy::Revision { retention } => {
-                self.next_sample_ms = now_ms + REVISION_INTERVAL_MS;
+                self.next_sample_at = now + REVISION_INTERVAL_MS;
                 let revision = current_revision - retention;
                 (leader && revision > 0 && revision != self.last_revision).then_some(revision)
             }
             Policy::Periodic { retention_ms } => {
                 let interval = retention_ms.min(HOUR_MS);
                 let step = (interval / SAMPLES_PER_INTERVAL).max(1);
-                self.next_sample_ms = now_ms + step;
+                self.next_sample_at = now + step;
 
                 if self.samples.is_empty() {
                     // The retention period starts at the first sample, so that a slow startup does not shorten it.
-                    self.last_success_ms = now_ms;
+                    self.last_success_at = now;
                 }
                 self.samples.push_back(current_revision);
                 let window = (retention_ms / step + 1) as usize;
@@ -79,22 +79,22 @@ impl AutoCompaction {
 
                 let wait = if self.first_done { interval } else { retention_ms };
                 let revision = *self.samples.front()?;
-                let due = now_ms.since(self.last_success_ms) >= wait;
+                let due = now.since(self.last_success_at) >= wait;
                 (leader && due && revision != self.last_revision).then_some(revision)
             }
         }
     }
 
     /// Records that the compaction at `revision` succeeded, or that the store was already compacted there.
-    pub fn done(&mut self, revision: i64, now_ms: Time) {
+    pub fn done(&mut self, revision: i64, now: Time) {
         self.last_revision = revision;
-        self.last_success_ms = now_ms;
+        self.last_success_at = now;
         self.first_done = true;
     }
 
     /// When to poll next.
-    pub fn wake_ms(&self) -> Time {
-        self.next_sample_ms
+    pub fn wake_at(&self) -> Time {
+        self.next_sample_at
     }
 }
 
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(compacted.last(), Some(&(60, 51)));
     }
 
-    /// A caller that sleeps until `wake_ms` misses no compaction.
+    /// A caller that sleeps until `wake_at` misses no compaction.
     #[test]
     fn wake_time_misses_no_sample() {
         for policy in [Policy::Periodic { retention_ms: HOUR_MS }, Policy::Revision { retention: 10 }] {
@@ -143,9 +143,9 @@ mod tests {
             let mut now = Time::ZERO;
             let mut looks = 0;
             while now < Time(HOUR_MS) {
-                now = now.max(auto.wake_ms());
+                now = now.max(auto.wake_at());
                 auto.poll(now, 1000, true);
-                assert!(auto.wake_ms() > now);
+                assert!(auto.wake_at() > now);
                 looks += 1;
             }
             assert_eq!(looks, if matches!(policy, Policy::Revision { .. }) { 12 } else { 11 });

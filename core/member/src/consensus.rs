@@ -83,7 +83,7 @@ struct Round {
     tokens: Vec<u64>,
     /// The ID (raft's context) of each ReadIndex request sent for this round. A response to any of them completes it.
     contexts: Vec<u64>,
-    retry_at_ms: Time,
+    retry_at: Time,
     /// The round began after the last stall, so its answer confirms the leadership.
     ends_stall: bool,
 }
@@ -106,7 +106,7 @@ pub struct Consensus {
     /// True once an entry of the term in `status` is committed.
     committed_in_term: bool,
     /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
-    now_ms: Time,
+    now: Time,
     stall_ms: u64,
     /// True if this member stalled as the leader, and has not yet confirmed that it is still the leader.
     stalled: bool,
@@ -128,7 +128,7 @@ impl Consensus {
             contexts,
             status,
             committed_in_term: false,
-            now_ms: Time::ZERO,
+            now: Time::ZERO,
             stall_ms: u64::MAX,
             stalled: false,
         }
@@ -147,14 +147,14 @@ impl Consensus {
 
     /// Advances the clock and detects a stall. Call this before [`Consensus::step`], because the messages may have
     /// arrived during a stall.
-    pub fn set_time(&mut self, now_ms: Time) {
-        if now_ms.since(self.now_ms) >= self.stall_ms && self.is_leader() {
+    pub fn set_time(&mut self, now: Time) {
+        if now.since(self.now) >= self.stall_ms && self.is_leader() {
             self.stalled = true;
             if let Some(round) = &mut self.round {
                 round.ends_stall = false;
             }
         }
-        self.now_ms = self.now_ms.max(now_ms);
+        self.now = self.now.max(now);
     }
 
     /// Pauses or resumes the submission of proposals to raft.
@@ -195,7 +195,7 @@ impl Consensus {
             raftpb::MessageType::MsgProp if self.may_propose() => step_forwarded(&mut self.node, message),
             raftpb::MessageType::MsgProp => {
                 if !is_misdirected(&self.node, message) {
-                    self.proposals.queue.push_forwarded(message, self.now_ms, self.queued_bytes_max);
+                    self.proposals.queue.push_forwarded(message, self.now, self.queued_bytes_max);
                 }
                 Ok(())
             }
@@ -238,7 +238,7 @@ impl Consensus {
     }
 
     fn queue(&mut self, request_id: u64, data: Bytes, term: Option<Term>) -> bool {
-        let proposal = Proposal { request_id, data, term, since_ms: self.now_ms, is_repeat: false };
+        let proposal = Proposal { request_id, data, term, since: self.now, is_repeat: false };
         self.proposals.queue.push(proposal, self.queued_bytes_max)
     }
 
@@ -316,14 +316,14 @@ impl Consensus {
     }
 
     /// Runs raft until it has no more output.
-    pub fn turn(&mut self, now_ms: Time) -> Turn {
+    pub fn turn(&mut self, now: Time) -> Turn {
         let mut turn = Turn::default();
-        self.set_time(now_ms);
+        self.set_time(now);
         self.submit(&mut turn);
 
-        let overdue = self.round.as_ref().filter(|round| now_ms >= round.retry_at_ms);
+        let overdue = self.round.as_ref().filter(|round| now >= round.retry_at);
         turn.retried = overdue.and_then(|round| round.contexts.last().copied());
-        self.begin_round(now_ms);
+        self.begin_round(now);
 
         loop {
             while let Some(output) = self.node.poll() {
@@ -343,10 +343,10 @@ impl Consensus {
             if !self.committed_in_term && self.node.committed_in_term() {
                 self.committed_in_term = true;
                 if let Some(round) = &mut self.round {
-                    round.retry_at_ms = now_ms;
+                    round.retry_at = now;
                 }
             }
-            if !self.begin_round(now_ms) {
+            if !self.begin_round(now) {
                 return turn;
             }
         }
@@ -375,17 +375,16 @@ impl Consensus {
     }
 
     /// Starts a round for the waiting reads, or retries an overdue one. Returns true if it requested a read index.
-    fn begin_round(&mut self, now_ms: Time) -> bool {
+    fn begin_round(&mut self, now: Time) -> bool {
         let needed = self.needs_round();
         match &mut self.round {
-            Some(round) if now_ms < round.retry_at_ms => return false,
-            Some(round) => round.retry_at_ms = now_ms + READ_RETRY_MS,
+            Some(round) if now < round.retry_at => return false,
+            Some(round) => round.retry_at = now + READ_RETRY_MS,
             None if !needed => return false,
             None => {
                 let tokens = std::mem::take(&mut self.waiting_reads);
-                let retry_at_ms = now_ms + READ_RETRY_MS;
-                self.round =
-                    Some(Round { tokens, contexts: Vec::new(), retry_at_ms, ends_stall: self.stalled });
+                let retry_at = now + READ_RETRY_MS;
+                self.round = Some(Round { tokens, contexts: Vec::new(), retry_at, ends_stall: self.stalled });
             }
         }
 
@@ -448,9 +447,9 @@ impl Consensus {
 
     /// Drops the forwarded proposals, and the copies of proposals in flight, that are older than `timeout_ms`.
     pub fn expire(&mut self, timeout_ms: u64) {
-        let cutoff_ms = self.now_ms.saturating_sub(timeout_ms);
-        self.proposals.queue.expire_forwarded(cutoff_ms);
-        self.proposals.in_flight.expire(cutoff_ms);
+        let cutoff = self.now.saturating_sub(timeout_ms);
+        self.proposals.queue.expire_forwarded(cutoff);
+        self.proposals.in_flight.expire(cutoff);
     }
 
     /// Request IDs of the proposals that raft has never had, and that are queued because there is no leader.

@@ -80,7 +80,7 @@ pub struct Member {
     snapshots: Snapshots,
     compaction: Compaction,
     versions: Versions,
-    now_ms: Time,
+    now: Time,
     stats: Stats,
 }
 
@@ -117,7 +117,7 @@ impl Member {
             snapshots: Snapshots::default(),
             compaction: Compaction::new(auto_compaction),
             versions: Versions::default(),
-            now_ms: Time::ZERO,
+            now: Time::ZERO,
             stats: Stats::default(),
         };
 
@@ -165,9 +165,9 @@ impl Member {
     }
 
     /// Sets the time for the following calls. [`Member::turn`] takes the time as an argument.
-    pub fn set_time(&mut self, now_ms: Time) {
-        self.advance_clocks(now_ms);
-        self.consensus.set_time(now_ms);
+    pub fn set_time(&mut self, now: Time) {
+        self.advance_clocks(now);
+        self.consensus.set_time(now);
     }
 
     /// One heartbeat interval has passed.
@@ -293,7 +293,7 @@ impl Member {
     pub fn log_done(&mut self, done: LogDone, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
-                self.stats.timeline.durable(number, self.now_ms);
+                self.stats.timeline.durable(number, self.now);
                 self.consensus.persisted(number);
                 self.open_received(number, out);
             }
@@ -328,9 +328,9 @@ impl Member {
         }
     }
 
-    /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_ms`] returns.
-    pub fn turn(&mut self, now_ms: Time, out: &mut Outputs) -> Result<(), state::Error> {
-        self.advance_clocks(now_ms);
+    /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_at`] returns.
+    pub fn turn(&mut self, now: Time, out: &mut Outputs) -> Result<(), state::Error> {
+        self.advance_clocks(now);
         if self.lacks_database() {
             return self.turn_without_database(out);
         }
@@ -342,7 +342,7 @@ impl Member {
         self.advance_returns(out);
 
         self.consensus.hold(self.batches.is_backlogged());
-        let turn = self.consensus.turn(now_ms);
+        let turn = self.consensus.turn(now);
         self.take_turn(turn, out);
 
         self.apply(out)?;
@@ -351,7 +351,7 @@ impl Member {
         if self.queue.campaigns_once_applied && self.queue.applied_index >= self.consensus.status().commit {
             self.queue.campaigns_once_applied = false;
             self.consensus.node_mut().campaign();
-            let turn = self.consensus.turn(now_ms);
+            let turn = self.consensus.turn(now);
             self.take_turn(turn, out);
         }
 
@@ -368,9 +368,9 @@ impl Member {
 
     /// Returns the time at which to call [`Member::turn`] again if no input arrives. `None` means that the next tick is
     /// soon enough.
-    pub fn wake_ms(&self) -> Option<Time> {
+    pub fn wake_at(&self) -> Option<Time> {
         if self.lacks_database() {
-            return (self.consensus.has_queued() || self.may_skip_entry()).then_some(self.now_ms);
+            return (self.consensus.has_queued() || self.may_skip_entry()).then_some(self.now);
         }
 
         let queued = self.consensus.has_queued()
@@ -380,16 +380,16 @@ impl Member {
             || watches::has_work(&self.hub)
             || self.may_apply()
             || self.queue.may_read();
-        let queued_ms = queued.then_some(self.now_ms);
+        let queued_at = queued.then_some(self.now);
 
         // Batches and compaction wait while a snapshot is installed. Their overdue times would make the main loop spin.
         let backend = if self.snapshots.installing() {
             [None, None]
         } else {
-            [self.seal_due_ms(), self.compaction.wake_ms()]
+            [self.seal_due_at(), self.compaction.wake_at()]
         };
 
-        let others = [queued_ms, self.expiry.wake_ms(), self.batches.log_commit_ms];
+        let others = [queued_at, self.expiry.wake_at(), self.batches.log_commit_at];
         backend.into_iter().chain(others).flatten().min()
     }
 
@@ -402,10 +402,10 @@ impl Member {
                 self.begin_install(job.number, snapshot);
             }
             if let Some(last) = job.entries.last() {
-                self.stats.timeline.handed(job.number, last.raft_index(), self.now_ms);
+                self.stats.timeline.handed(job.number, last.raft_index(), self.now);
             }
             // The job carries the commit index.
-            self.batches.log_commit_ms = None;
+            self.batches.log_commit_at = None;
             out.log.push(LogJob::Persist(job));
         }
 
@@ -417,7 +417,7 @@ impl Member {
         append(&mut out.messages, turn.messages);
 
         if let Some(last) = turn.committed.last() {
-            self.stats.timeline.committed(last.raft_index(), self.now_ms);
+            self.stats.timeline.committed(last.raft_index(), self.now);
         }
         self.queue.entries.extend(turn.committed);
 
@@ -516,7 +516,7 @@ impl Member {
     fn applied_to(&mut self, out: &mut Outputs) {
         self.consensus.node_mut().applied(self.queue.applied_index);
         if self.consensus.has_queued() {
-            let turn = self.consensus.turn(self.now_ms);
+            let turn = self.consensus.turn(self.now);
             self.take_turn(turn, out);
         }
     }
@@ -548,7 +548,7 @@ impl Member {
 
         if let Some(event) = &applied.lease {
             self.stats.totals.lease(event);
-            self.expiry.deadlines.observe(event, self.state.leases(), self.expiry.clock.now_ms());
+            self.expiry.deadlines.observe(event, self.state.leases(), self.expiry.clock.now());
         }
 
         let mut waits_for_compaction = false;
@@ -568,7 +568,7 @@ impl Member {
             }
             Some(Effect::Auth(event)) => out.logins.push(event),
             Some(Effect::Compaction { physical }) => {
-                self.compaction.begin(self.now_ms);
+                self.compaction.begin(self.now);
                 waits_for_compaction = physical;
                 out.notices
                     .push(Notice::CompactionScheduled { revision: self.state.mvcc().compact_revision() });
@@ -594,9 +594,9 @@ impl Member {
     #[inline]
     fn respond(&mut self, applied: Applied, waits_for_compaction: bool, out: &mut Outputs) {
         match self.proposer.internal.remove(&applied.request_id) {
-            Some(PendingProposal { kind, proposed_ms }) => {
+            Some(PendingProposal { kind, proposed_at }) => {
                 if let Some(op) = applied.op {
-                    self.stats.times.requested(op, true, self.now_ms.since(proposed_ms));
+                    self.stats.times.requested(op, true, self.now.since(proposed_at));
                 }
                 self.internal_done(kind, Some(&applied.result), out);
             }

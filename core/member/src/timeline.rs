@@ -13,15 +13,15 @@ const RECORDS_MAX: usize = 4096;
 struct Logged {
     job: u64,
     last_index: Index,
-    handed_ms: Time,
-    durable_ms: Option<Time>,
+    handed_at: Time,
+    durable_at: Option<Time>,
 }
 
 /// A commit index, and the time at which this member learned of it.
 #[derive(Clone, Copy, Debug)]
 struct Committed {
     last_index: Index,
-    at_ms: Time,
+    at: Time,
 }
 
 #[derive(Debug, Default)]
@@ -45,41 +45,41 @@ pub struct Steps {
 
 impl Timeline {
     /// Records that `job`, whose entries end at `last_index`, was handed to the log writer.
-    pub fn handed(&mut self, job: u64, last_index: Index, now_ms: Time) {
-        let logged = Logged { job, last_index, handed_ms: now_ms, durable_ms: None };
-        record(&mut self.logged, logged, |last| last.handed_ms == now_ms);
+    pub fn handed(&mut self, job: u64, last_index: Index, now: Time) {
+        let logged = Logged { job, last_index, handed_at: now, durable_at: None };
+        record(&mut self.logged, logged, |last| last.handed_at == now);
     }
 
     /// Marks this job and all earlier ones as durable.
-    pub fn durable(&mut self, job: u64, now_ms: Time) {
+    pub fn durable(&mut self, job: u64, now: Time) {
         for logged in self.logged.iter_mut().rev().skip_while(|logged| logged.job > job) {
-            if logged.durable_ms.is_some() {
+            if logged.durable_at.is_some() {
                 break;
             }
-            logged.durable_ms = Some(now_ms);
+            logged.durable_at = Some(now);
         }
     }
 
-    pub fn committed(&mut self, last_index: Index, now_ms: Time) {
-        record(&mut self.committed, Committed { last_index, at_ms: now_ms }, |last| last.at_ms == now_ms);
+    pub fn committed(&mut self, last_index: Index, now: Time) {
+        record(&mut self.committed, Committed { last_index, at: now }, |last| last.at == now);
     }
 
-    /// Returns the latency breakdown of an applied entry that was requested at `since_ms`.
-    pub fn steps(&self, index: Index, since_ms: Time, now_ms: Time) -> Option<Steps> {
+    /// Returns the latency breakdown of an applied entry that was requested at `since`.
+    pub fn steps(&self, index: Index, since: Time, now: Time) -> Option<Steps> {
         let logged = find(&self.logged, |logged| logged.last_index >= index)?;
-        let committed_ms = find(&self.committed, |committed| committed.last_index >= index)?.at_ms;
+        let committed_at = find(&self.committed, |committed| committed.last_index >= index)?.at;
 
-        let handed = logged.handed_ms.clamp(since_ms, now_ms);
+        let handed = logged.handed_at.clamp(since, now);
         // A quorum of other members may commit the entry before it is durable here. The sync step then ends at the
         // commit.
-        let durable = logged.durable_ms.unwrap_or(now_ms).min(committed_ms).clamp(handed, now_ms);
-        let committed = committed_ms.clamp(durable, now_ms);
+        let durable = logged.durable_at.unwrap_or(now).min(committed_at).clamp(handed, now);
+        let committed = committed_at.clamp(durable, now);
 
         Some(Steps {
-            queue_ms: handed - since_ms,
+            queue_ms: handed - since,
             sync_ms: durable - handed,
             commit_ms: committed - durable,
-            apply_ms: now_ms - committed,
+            apply_ms: now - committed,
         })
     }
 }

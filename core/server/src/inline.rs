@@ -39,8 +39,8 @@ pub fn single_member_log() -> NodeLog {
 
 #[derive(Debug)]
 pub struct InlineDriver {
-    pub now_ms: Time,
-    /// The Unix time at which `now_ms` was 0.
+    pub now: Time,
+    /// The Unix time at which `now` was 0.
     pub unix_origin_ms: u64,
     pub client_events: Vec<Event>,
     pub peer_events: Vec<PeerEvent>,
@@ -52,9 +52,9 @@ pub struct InlineDriver {
 }
 
 impl InlineDriver {
-    pub fn new(committer: Committer, now_ms: Time) -> InlineDriver {
+    pub fn new(committer: Committer, now: Time) -> InlineDriver {
         InlineDriver {
-            now_ms,
+            now,
             unix_origin_ms: 0,
             client_events: Vec::new(),
             peer_events: Vec::new(),
@@ -102,12 +102,12 @@ impl InlineDriver {
 }
 
 impl Driver for InlineDriver {
-    fn now_ms(&self) -> Time {
-        self.now_ms
+    fn now(&self) -> Time {
+        self.now
     }
 
     fn unix_ms(&self) -> u64 {
-        self.unix_origin_ms + self.now_ms.0
+        self.unix_origin_ms + self.now.0
     }
 
     fn peer_events(&mut self) -> Vec<PeerEvent> {

@@ -51,7 +51,7 @@ pub enum LeaderNotice {
 /// The last [`LeaderNotice::Missing`], and its time.
 #[derive(Debug)]
 struct LastReport {
-    at_ms: Time,
+    at: Time,
     report: NoLeader,
 }
 
@@ -63,7 +63,7 @@ pub struct LeaderMonitor {
     /// The last tick at which each peer was connected.
     connected_at_unix_ms: BTreeMap<MemberId, u64>,
     had_leader: bool,
-    leaderless_since_ms: Option<Time>,
+    leaderless_since: Option<Time>,
     last_report: Option<LastReport>,
 }
 
@@ -81,31 +81,31 @@ impl LeaderMonitor {
         has_leader: bool,
         members: &Membership,
         connected: &Connected,
-        now_ms: Time,
+        now: Time,
     ) -> Option<LeaderNotice> {
         self.connected_at_unix_ms.retain(|id, _| !members.is_removed(*id));
         let active = members.iter().filter(|member| connected.is_active(member.id));
-        self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now_ms.0)));
+        self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now.0)));
 
         if has_leader {
             self.had_leader = true;
-            self.leaderless_since_ms = None;
+            self.leaderless_since = None;
             return self.last_report.take().map(|_| LeaderNotice::Found);
         }
 
-        let since_ms = *self.leaderless_since_ms.get_or_insert(now_ms);
+        let since = *self.leaderless_since.get_or_insert(now);
         let report = self.report(members, connected);
-        let due_ms = match &self.last_report {
-            Some(last) if last.report == report => last.at_ms + REPEAT_MS,
-            Some(last) => last.at_ms + self.election_ms,
-            None if self.had_leader && report.answering() < report.needed() => since_ms + self.election_ms,
-            None => since_ms + PATIENT_TIMEOUTS * self.election_ms,
+        let due_at = match &self.last_report {
+            Some(last) if last.report == report => last.at + REPEAT_MS,
+            Some(last) => last.at + self.election_ms,
+            None if self.had_leader && report.answering() < report.needed() => since + self.election_ms,
+            None => since + PATIENT_TIMEOUTS * self.election_ms,
         };
-        if now_ms < due_ms {
+        if now < due_at {
             return None;
         }
 
-        self.last_report = Some(LastReport { at_ms: now_ms, report: report.clone() });
+        self.last_report = Some(LastReport { at: now, report: report.clone() });
         Some(LeaderNotice::Missing(report))
     }
 
@@ -144,7 +144,7 @@ mod tests {
     ) -> Vec<u64> {
         times_ms
             .step_by(100)
-            .filter(|now_ms| monitor.tick(false, &members(), connected, Time(*now_ms)).is_some())
+            .filter(|now| monitor.tick(false, &members(), connected, Time(*now)).is_some())
             .collect()
     }
 

@@ -4,7 +4,7 @@
 //! A [`Driver`] connects a [`Server`] to the outside. `bin/etcd` drives it with threads and sockets, `tests/sim` with
 //! simulated ones, and [`inline`] runs every job on the caller's thread. A driver must:
 //!
-//! 1. Call [`Server::turn`] when an input has arrived, and at the latest at [`Server::wake_ms`].
+//! 1. Call [`Server::turn`] when an input has arrived, and at the latest at [`Server::wake_at`].
 //! 2. Hand over inputs when the turn asks for them, each kind in the order of arrival. The turn decides the order of
 //!    the kinds.
 //! 3. Start each [`Output`] without blocking. Log jobs run in order. Commits, installs and defragmentations share a

@@ -43,7 +43,7 @@ pub(crate) struct RootSetup {
     password: RootPassword,
     phase: Phase,
     last_job: Option<FinishedJob>,
-    reminder_ms: Time,
+    reminder_at: Time,
 }
 
 #[derive(Debug)]
@@ -63,7 +63,7 @@ enum Phase {
     /// Waits until the auth revision changes or the time is up, since a proposal may be lost.
     Resting {
         revision: u64,
-        until_ms: Time,
+        until: Time,
     },
 }
 
@@ -75,7 +75,7 @@ enum Step {
 
 impl RootSetup {
     pub fn new(password: RootPassword) -> RootSetup {
-        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_ms: Time::ZERO }
+        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_at: Time::ZERO }
     }
 
     /// Returns true if clients may be served, and then warns if they need no password. Neither of the two conditions can
@@ -111,14 +111,14 @@ impl RootSetup {
     }
 
     /// Call this after the API's tick, which drops the queued proposals that no call waits for.
-    pub fn tick(&mut self, member: &mut Member, now_ms: Time) -> Option<SecretJob> {
+    pub fn tick(&mut self, member: &mut Member, now: Time) -> Option<SecretJob> {
         match self.phase {
             Phase::Reading | Phase::Computing(_) => {}
-            Phase::Resting { revision, until_ms }
-                if revision == member.state().auth().revision() && now_ms < until_ms => {}
+            Phase::Resting { revision, until }
+                if revision == member.state().auth().revision() && now < until => {}
             // The cluster version decides the form of the first entry.
             Phase::Current if member.state().members().version().is_some() => {
-                return self.act(member, now_ms);
+                return self.act(member, now);
             }
             Phase::Idle | Phase::Resting { .. } | Phase::Current => {
                 member.read(TOKEN);
@@ -128,7 +128,7 @@ impl RootSetup {
         None
     }
 
-    fn act(&mut self, member: &mut Member, now_ms: Time) -> Option<SecretJob> {
+    fn act(&mut self, member: &mut Member, now: Time) -> Option<SecretJob> {
         match self.next_step(member) {
             Step::Compute(secret) => {
                 self.phase = Phase::Computing(secret.clone());
@@ -136,16 +136,16 @@ impl RootSetup {
             }
             // A refused proposal is repeated like a lost one.
             Step::Propose(request) => _ = member.propose(Payload::Auth(&request)),
-            Step::Blocked { reason } if now_ms >= self.reminder_ms => {
-                self.reminder_ms = now_ms + REMINDER_MS;
+            Step::Blocked { reason } if now >= self.reminder_at => {
+                self.reminder_at = now + REMINDER_MS;
                 log::error!(reason, see = SEE; "cannot enable authentication, so no client is served");
             }
             Step::Blocked { .. } => {}
         }
 
         let revision = member.state().auth().revision();
-        let until_ms = now_ms + member.settings().election_ms;
-        self.phase = Phase::Resting { revision, until_ms };
+        let until = now + member.settings().election_ms;
+        self.phase = Phase::Resting { revision, until };
         None
     }
 

@@ -55,7 +55,7 @@ pub struct Server {
     root_setup: Option<Box<RootSetup>>,
     /// True once the driver has been told to accept clients.
     is_serving: bool,
-    now_ms: Time,
+    now: Time,
     /// True if the last turn reached its limit of job results.
     has_more_results: bool,
     /// Set once this member no longer belongs to its cluster. The first reason stays.
@@ -66,33 +66,33 @@ pub struct Server {
 /// The time at which the server will exit, and the reason.
 #[derive(Clone, Copy, Debug)]
 struct Departure {
-    at_ms: Time,
+    at: Time,
     reason: Rejoin,
 }
 
 impl Server {
     /// Builds a server from the log and the state that [`member::restart`] has opened.
-    pub fn new(config: Config, log: NodeLog, state: State, now_ms: Time) -> Result<Server, Fault> {
+    pub fn new(config: Config, log: NodeLog, state: State, now: Time) -> Result<Server, Fault> {
         let id = config.member.member_id;
-        let unix_ms = config.api.unix_origin_ms + now_ms.0;
+        let unix_ms = config.api.unix_origin_ms + now.0;
         let snapshot_index = log.index;
         let is_only_voter = log.conf_state.voter_ids().eq([id]);
-        let timers = Timers::new(&config, now_ms);
+        let timers = Timers::new(&config, now);
         let leader_monitor = LeaderMonitor::new(id, config.member.election_ms, config.api.unix_origin_ms);
 
         let node = Node::new(&config.raft, log).map_err(restart::Error::from)?;
         let consensus = Consensus::new(node, RequestIds::new(id, unix_ms));
-        let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
+        let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
 
-        let upkeep = Upkeep::new(config.upkeep, &mut member, now_ms);
+        let upkeep = Upkeep::new(config.upkeep, &mut member, now);
         if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
         }
         if config.autopilot.auto.is_some() {
             member.publish_as_auto();
         }
-        let autopilot = Autopilot::new(config.autopilot, &mut member, now_ms);
+        let autopilot = Autopilot::new(config.autopilot, &mut member, now);
 
         Ok(Server {
             member,
@@ -102,7 +102,7 @@ impl Server {
             timers,
             leader_monitor,
             requests: PeerRequests::default(),
-            now_ms,
+            now,
             has_more_results: false,
             autopilot,
             upkeep,
@@ -149,7 +149,7 @@ impl Server {
     /// Serves clients from the applied state while raft and the jobs stand still. Failpoints call this from within a
     /// turn.
     pub fn turn_for_clients_only(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
-        self.now_ms = driver.now_ms();
+        self.now = driver.now();
         driver.client_events(self);
         driver.http_requests(self);
 
@@ -160,13 +160,13 @@ impl Server {
     }
 
     /// Returns the time of the next turn if no input arrives. It may lie in the past.
-    pub fn wake_ms(&self) -> Time {
+    pub fn wake_at(&self) -> Time {
         if self.api.has_work() || self.has_more_results {
-            return self.now_ms;
+            return self.now;
         }
 
-        let wake_ms = self.member.wake_ms().unwrap_or(Time::MAX).min(self.timers.next_tick_ms());
-        if self.api.needs_memory(&self.member) { wake_ms.min(self.now_ms + MEMORY_POLL_MS) } else { wake_ms }
+        let wake_at = self.member.wake_at().unwrap_or(Time::MAX).min(self.timers.next_tick_at());
+        if self.api.needs_memory(&self.member) { wake_at.min(self.now + MEMORY_POLL_MS) } else { wake_at }
     }
 
     /// Tells the member that it is to stop. The driver repeats this before each turn, and calls [`Server::shut_down`] once it
@@ -174,12 +174,12 @@ impl Server {
     pub fn request_stop(&mut self) -> bool {
         self.upkeep.is_suspended(&self.member)
             || self.upkeep.repair().is_some()
-            || self.autopilot.request_stop(self.now_ms)
+            || self.autopilot.request_stop(self.now)
     }
 
     /// Starts a graceful shutdown. A later turn returns [`Exit::ShutDown`].
     pub fn shut_down(&mut self) {
-        self.shutdown.get_or_insert(Shutdown::begin(self.now_ms));
+        self.shutdown.get_or_insert(Shutdown::begin(self.now));
     }
 
     pub fn is_shutting_down(&self) -> bool {
@@ -189,12 +189,12 @@ impl Server {
     /// Asks whether a member is safe to stop. `name` is a name or an ID in hex; `None` means this member. Exactly one
     /// [`auto::Event::Verdict`] with this token follows.
     pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, action: StopAction) {
-        self.autopilot.ask_stoppable(token, name, action, &self.member, self.now_ms);
+        self.autopilot.ask_stoppable(token, name, action, &self.member, self.now);
     }
 
     /// Describes the members and newcomers that are being repaired, replaced, admitted or stopped.
     fn member_notes(&self) -> Vec<MemberNote> {
-        let mut notes = self.autopilot.member_notes(&self.member, self.now_ms);
+        let mut notes = self.autopilot.member_notes(&self.member, self.now);
         for (id, step) in self.upkeep.repair_steps(&self.member) {
             // A repair's step replaces the autopilot's note on the same member.
             let Some(member) = self.member.state().members().get(id) else { continue };
@@ -258,18 +258,18 @@ impl Server {
 
     /// Calls into the API, for example to start the read of a health check.
     pub fn with_api<R>(&mut self, act: impl FnOnce(&mut Api, &mut Context<'_>) -> R) -> R {
-        let Server { api, member, out, outbox, now_ms, .. } = self;
-        act(api, &mut Context { member, out, outbox, now_ms: *now_ms })
+        let Server { api, member, out, outbox, now, .. } = self;
+        act(api, &mut Context { member, out, outbox, now: *now })
     }
 
     fn with_upkeep<R>(&mut self, act: impl FnOnce(&mut Upkeep, &mut upkeep::Context<'_>) -> R) -> R {
-        let Server { upkeep, member, out, now_ms, .. } = self;
-        act(upkeep, &mut upkeep::Context { member, jobs: out, now_ms: *now_ms })
+        let Server { upkeep, member, out, now, .. } = self;
+        act(upkeep, &mut upkeep::Context { member, jobs: out, now: *now })
     }
 
     fn read_clock(&mut self, driver: &impl Driver) {
-        self.now_ms = driver.now_ms();
-        self.member.set_time(self.now_ms);
+        self.now = driver.now();
+        self.member.set_time(self.now);
         if self.api.needs_wall_clock() {
             self.read_wall_clock(driver);
         }
@@ -277,14 +277,14 @@ impl Server {
 
     /// Follows the steps of the wall clock since the start.
     fn read_wall_clock(&mut self, driver: &impl Driver) {
-        let unix_origin_ms = driver.unix_ms().saturating_sub(driver.now_ms().0);
+        let unix_origin_ms = driver.unix_ms().saturating_sub(driver.now().0);
         self.api.set_unix_origin(unix_origin_ms);
         self.leader_monitor.set_unix_origin(unix_origin_ms);
     }
 
     fn run_timers(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
-        let now_ms = self.now_ms;
-        let ticks = self.timers.take_ticks(now_ms);
+        let now = self.now;
+        let ticks = self.timers.take_ticks(now);
         if ticks == 0 {
             return Ok(());
         }
@@ -293,7 +293,7 @@ impl Server {
         // Another process may be this member, so raft and the autopilot stand still.
         if self.upkeep.is_suspended(&self.member) {
             if self.upkeep.is_clone() {
-                self.departure.get_or_insert(Departure { at_ms: now_ms, reason: Rejoin::Cloned });
+                self.departure.get_or_insert(Departure { at: now, reason: Rejoin::Cloned });
             }
             return self.with_upkeep(Upkeep::tick);
         }
@@ -306,25 +306,25 @@ impl Server {
         // A member under repair runs on an empty log or database, on which the autopilot must not act.
         if let Some(repair) = self.upkeep.repair() {
             if repair.is_removed() {
-                self.departure.get_or_insert(Departure { at_ms: now_ms, reason: Rejoin::Removed });
+                self.departure.get_or_insert(Departure { at: now, reason: Rejoin::Removed });
             }
             return self.with_upkeep(Upkeep::tick);
         }
 
         let has_leader = self.member.consensus().status().leader != MemberId::NONE;
-        if self.timers.take_leaderless_timeout(has_leader, now_ms) {
+        if self.timers.take_leaderless_timeout(has_leader, now) {
             self.with_api(Api::no_leader);
         }
 
         let connected = self.api.connected_mut();
         if let Some(notice) =
-            self.leader_monitor.tick(has_leader, self.member.state().members(), connected, now_ms)
+            self.leader_monitor.tick(has_leader, self.member.state().members(), connected, now)
         {
             driver.notify_leader(notice);
         }
 
-        if let Some(reason) = self.autopilot.tick(&mut self.member, connected, now_ms) {
-            self.departure.get_or_insert(Departure { at_ms: now_ms, reason });
+        if let Some(reason) = self.autopilot.tick(&mut self.member, connected, now) {
+            self.departure.get_or_insert(Departure { at: now, reason });
         }
         self.with_upkeep(Upkeep::tick)?;
         self.update_refusal();
@@ -332,17 +332,17 @@ impl Server {
         // This follows the API's tick, which would drop the setup's proposal because no call waits for it.
         if self.has_joined()
             && let Some(setup) = &mut self.root_setup
-            && let Some(job) = setup.tick(&mut self.member, now_ms)
+            && let Some(job) = setup.tick(&mut self.member, now)
         {
             driver.execute(Output::Secret(job));
         }
 
         let connected_peers = self.api.connected_mut().active_count();
-        for _ in 0..self.timers.take_advance(connected_peers, has_leader, now_ms) {
+        for _ in 0..self.timers.take_advance(connected_peers, has_leader, now) {
             self.member.tick();
         }
 
-        if self.timers.take_purge(now_ms) {
+        if self.timers.take_purge(now) {
             driver.execute(Output::Purge(self.retention()));
         }
         driver.observe(Phase::Ticked, self);
@@ -362,7 +362,7 @@ impl Server {
 
         // A member whose hash differs from a majority's must not spread its data through snapshots.
         self.member.withhold_database(self.upkeep.is_outvoted(), &mut self.out);
-        self.member.turn(self.now_ms, &mut self.out)?;
+        self.member.turn(self.now, &mut self.out)?;
 
         // Start the jobs so far, so that they do not wait for the long entry.
         if self.member.has_long_entry() {
@@ -407,7 +407,7 @@ impl Server {
     fn exit(&mut self, driver: &mut impl Driver) -> Option<Exit> {
         if let Some(shutdown) = &mut self.shutdown {
             let drained = driver.drain_connections() && self.api.is_idle();
-            let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now_ms);
+            let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now);
             return complete.then_some(Exit::ShutDown);
         }
 
@@ -419,8 +419,8 @@ impl Server {
         }
 
         // A removed member does not wait for its open calls: no cluster will complete them.
-        let Departure { at_ms, reason } = self.departure?;
-        if self.now_ms < at_ms {
+        let Departure { at, reason } = self.departure?;
+        if self.now < at {
             return None;
         }
         Some(match reason {

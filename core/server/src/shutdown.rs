@@ -10,41 +10,41 @@ use units::{MemberId, Time};
 #[derive(Debug)]
 pub struct Shutdown {
     /// When the current step started.
-    since_ms: Time,
+    since: Time,
     /// When the whole shutdown started.
-    began_ms: Time,
+    began_at: Time,
     transferee: Option<MemberId>,
     /// When the wait for the log started.
-    logging_since_ms: Option<Time>,
+    logging_since: Option<Time>,
 }
 
 impl Shutdown {
-    pub fn begin(now_ms: Time) -> Shutdown {
-        Shutdown { since_ms: now_ms, began_ms: now_ms, transferee: None, logging_since_ms: None }
+    pub fn begin(now: Time) -> Shutdown {
+        Shutdown { since: now, began_at: now, transferee: None, logging_since: None }
     }
 
     /// Returns true when the shutdown is complete. `drained` is true if no call is open.
-    pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: Time) -> bool {
-        if self.logging_since_ms.is_none() && !self.hand_over(drained, member, peers, now_ms) {
+    pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now: Time) -> bool {
+        if self.logging_since.is_none() && !self.hand_over(drained, member, peers, now) {
             return false;
         }
 
         // The last batch reaches the database file only if the log has its entries.
         member.node_mut().stop_applying_early();
-        let since_ms = *self.logging_since_ms.get_or_insert(now_ms);
-        member.is_logged() || now_ms - since_ms >= member.settings().request_timeout_ms
+        let since = *self.logging_since.get_or_insert(now);
+        member.is_logged() || now - since >= member.settings().request_timeout_ms
     }
 
     /// Returns true when the first two steps are complete.
-    fn hand_over(&mut self, drained: bool, member: &mut Member, peers: &Connected, now_ms: Time) -> bool {
+    fn hand_over(&mut self, drained: bool, member: &mut Member, peers: &Connected, now: Time) -> bool {
         // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
-        if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
+        if !drained && now - self.began_at < member.settings().request_timeout_ms {
             return false;
         }
 
-        let elapsed_ms = now_ms - self.since_ms;
+        let elapsed_ms = now - self.since;
         let Some(transferee) = self.transferee else {
-            self.since_ms = now_ms;
+            self.since = now;
             self.transferee = start_transfer(member, peers);
             return self.transferee.is_none();
         };

@@ -22,76 +22,76 @@ pub struct Timers {
     heartbeat_ms: u64,
     election_ms: u64,
     election_ticks: usize,
-    next_tick_ms: Time,
-    advance_until_ms: Option<Time>,
-    leaderless_since_ms: Option<Time>,
+    next_tick_at: Time,
+    advance_until: Option<Time>,
+    leaderless_since: Option<Time>,
     purge_interval_ms: u64,
-    next_purge_ms: Time,
+    next_purge_at: Time,
 }
 
 impl Timers {
-    pub fn new(config: &Config, now_ms: Time) -> Timers {
+    pub fn new(config: &Config, now: Time) -> Timers {
         Timers {
             heartbeat_ms: config.api.heartbeat_ms,
             election_ms: config.member.election_ms,
             election_ticks: config.raft.election_ticks,
-            next_tick_ms: now_ms,
-            advance_until_ms: config.advance_first_election.then_some(now_ms + ADVANCE_WINDOW_MS),
-            leaderless_since_ms: None,
+            next_tick_at: now,
+            advance_until: config.advance_first_election.then_some(now + ADVANCE_WINDOW_MS),
+            leaderless_since: None,
             purge_interval_ms: config.purge_interval_ms,
-            next_purge_ms: now_ms,
+            next_purge_at: now,
         }
     }
 
-    pub fn next_tick_ms(&self) -> Time {
-        self.next_tick_ms
+    pub fn next_tick_at(&self) -> Time {
+        self.next_tick_at
     }
 
     /// Returns the number of raft ticks that are due.
-    pub fn take_ticks(&mut self, now_ms: Time) -> u64 {
-        let Some(late_ms) = now_ms.checked_since(self.next_tick_ms) else { return 0 };
+    pub fn take_ticks(&mut self, now: Time) -> u64 {
+        let Some(late_ms) = now.checked_since(self.next_tick_at) else { return 0 };
         let missed = late_ms / self.heartbeat_ms;
         // Advance by whole intervals, so that late turns do not make the ticks drift.
-        self.next_tick_ms += (missed + 1) * self.heartbeat_ms;
+        self.next_tick_at += (missed + 1) * self.heartbeat_ms;
         1 + missed.min(MISSED_TICKS_MAX)
     }
 
     /// Returns the extra ticks that shorten the first election timeout. At most one call returns more than 0.
-    pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now_ms: Time) -> usize {
+    pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now: Time) -> usize {
         if connected_peers < ADVANCE_PEERS_MIN {
             return 0;
         }
 
-        let until_ms = self.advance_until_ms.take();
-        let advances = until_ms.is_some_and(|until_ms| now_ms < until_ms) && !has_leader;
+        let until = self.advance_until.take();
+        let advances = until.is_some_and(|until| now < until) && !has_leader;
         if advances { self.election_ticks.saturating_sub(TICKS_LEFT_AFTER_ADVANCE) } else { 0 }
     }
 
     /// Returns true once every [`LEADERLESS_TIMEOUTS_MAX`] election timeouts while the member has no leader.
-    pub fn take_leaderless_timeout(&mut self, has_leader: bool, now_ms: Time) -> bool {
+    pub fn take_leaderless_timeout(&mut self, has_leader: bool, now: Time) -> bool {
         if has_leader {
-            self.leaderless_since_ms = None;
+            self.leaderless_since = None;
             return false;
         }
 
-        let since_ms = self.leaderless_since_ms.get_or_insert(now_ms);
-        let due = now_ms - *since_ms >= LEADERLESS_TIMEOUTS_MAX * self.election_ms;
+        let since = self.leaderless_since.get_or_insert(now);
+        let due = now - *since >= LEADERLESS_TIMEOUTS_MAX * self.election_ms;
         if due {
-            *since_ms = now_ms;
+            *since = now;
         }
         due
     }
 
     /// Makes the next purge due at once.
     pub fn hasten_purge(&mut self) {
-        self.next_purge_ms = Time::ZERO;
+        self.next_purge_at = Time::ZERO;
     }
 
     /// Returns true at the start, which may be all that a failing member reaches, and then once in each purge interval.
-    pub fn take_purge(&mut self, now_ms: Time) -> bool {
-        let due = now_ms >= self.next_purge_ms;
+    pub fn take_purge(&mut self, now: Time) -> bool {
+        let due = now >= self.next_purge_at;
         if due {
-            self.next_purge_ms = now_ms + self.purge_interval_ms;
+            self.next_purge_at = now + self.purge_interval_ms;
         }
         due
     }

@@ -80,14 +80,14 @@ pub struct Space {
 /// The pause that counts from the start of the last automatic defragmentation.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pause {
-    started_ms: Time,
+    started_at: Time,
     length_ms: u64,
 }
 
 /// The free bytes of the file at one time.
 #[derive(Clone, Copy, Debug)]
 struct FreeSample {
-    at_ms: Time,
+    at: Time,
     free: u64,
 }
 
@@ -138,13 +138,13 @@ impl Space {
     /// True if the caller must defragment now: enough of the file is free and stays so, and enough time has passed since
     /// the last defragmentation. Call this regularly, also if nothing is committed.
     #[inline]
-    pub fn begin_defragmentation(&mut self, file: FileState, now_ms: Time) -> bool {
+    pub fn begin_defragmentation(&mut self, file: FileState, now: Time) -> bool {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
         let worthwhile = is_urgent || self.wants_copy || size - used > self.free_bytes_min.max(size / 3);
-        let Pause { started_ms, length_ms } = self.pause;
-        let due_ms = started_ms + if is_urgent { length_ms / NEARLY_FULL_SPEEDUP } else { length_ms };
-        if !worthwhile || file.is_changing || self.is_defragmenting || now_ms < due_ms {
+        let Pause { started_at, length_ms } = self.pause;
+        let due_at = started_at + if is_urgent { length_ms / NEARLY_FULL_SPEEDUP } else { length_ms };
+        if !worthwhile || file.is_changing || self.is_defragmenting || now < due_at {
             self.refill_from = None;
             return false;
         }
@@ -152,16 +152,14 @@ impl Space {
         // The quota applies to the file's size, so a file near the quota does not wait.
         let may_wait =
             !is_urgent && !self.wants_copy && used > LARGE_BYTES && self.has_room(LARGE_BYTES, size);
-        if may_wait && self.may_refill(size - used, now_ms) {
+        if may_wait && self.may_refill(size - used, now) {
             return false;
         }
 
         self.refill_from = None;
         self.is_defragmenting = true;
-        self.pause = Pause {
-            started_ms: now_ms,
-            length_ms: DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS),
-        };
+        self.pause =
+            Pause { started_at: now, length_ms: DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS) };
         true
     }
 
@@ -187,10 +185,10 @@ impl Space {
     }
 
     /// False once the free space has shrunk too slowly over a whole window.
-    fn may_refill(&mut self, free: u64, now_ms: Time) -> bool {
-        let current = FreeSample { at_ms: now_ms, free };
+    fn may_refill(&mut self, free: u64, now: Time) -> bool {
+        let current = FreeSample { at: now, free };
         let before = *self.refill_from.get_or_insert(current);
-        let elapsed_ms = now_ms.since(before.at_ms);
+        let elapsed_ms = now.since(before.at);
         if elapsed_ms < REFILL_WINDOW_MS {
             return true;
         }
@@ -367,7 +365,7 @@ mod tests {
     #[test]
     fn defragmentation_needs_free_space_and_is_rate_limited() {
         let mut space = Space::new(Some(2 * GB + GB / 4), 100);
-        for (size, used, compacting, now_ms, due) in [
+        for (size, used, compacting, now, due) in [
             (110, 10, false, 0, false),
             (900, 600, false, 0, false),
             (900, 599, true, 0, false),
@@ -378,7 +376,7 @@ mod tests {
             (2 * GB, GB, false, 230_000, true),
         ] {
             let file = FileState { is_changing: compacting, ..file(size, used) };
-            assert_eq!(space.begin_defragmentation(file, Time(now_ms)), due, "{size} {used} {now_ms}");
+            assert_eq!(space.begin_defragmentation(file, Time(now)), due, "{size} {used} {now}");
             space.end_defragmentation(0);
         }
     }

@@ -19,7 +19,7 @@ pub struct Context<'a> {
     pub member: &'a mut Member,
     /// The member's jobs for the driver.
     pub jobs: &'a mut member::Outputs,
-    pub now_ms: Time,
+    pub now: Time,
 }
 
 #[derive(Debug, Default)]

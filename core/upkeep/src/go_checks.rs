@@ -78,8 +78,8 @@ pub struct GoChecks {
     /// The `asked_at` of the last round.
     last_asked_at: Option<u64>,
     /// The time of the next round, unless a member starts earlier.
-    next_round_ms: Time,
-    next_report_ms: Time,
+    next_round_at: Time,
+    next_report_at: Time,
 }
 
 impl GoChecks {
@@ -90,8 +90,8 @@ impl GoChecks {
             is_stored: stored.is_some(),
             round: None,
             last_asked_at: None,
-            next_round_ms: Time::ZERO,
-            next_report_ms: Time::ZERO,
+            next_round_at: Time::ZERO,
+            next_report_at: Time::ZERO,
         }
     }
 
@@ -99,7 +99,7 @@ impl GoChecks {
         let state = cx.member.state();
         let rule = cx.member.apply_rule();
         let is_mixed = state.may_have_older_go() && state.members().version() >= Some(state::version::V3_4);
-        let is_due = self.last_asked_at != Some(rule.changes()) || cx.now_ms >= self.next_round_ms;
+        let is_due = self.last_asked_at != Some(rule.changes()) || cx.now >= self.next_round_at;
 
         if self.round.is_none() && (is_mixed || rule.holds_entry()) && is_due {
             let mut round = Round { asked_at: rule.changes(), ..Round::default() };
@@ -151,18 +151,18 @@ impl GoChecks {
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         let is_alone =
             process.was_forced || cx.member.state().members().voters().all(|voter| voter.id == member_id);
-        let may_report = cx.now_ms >= self.next_report_ms;
+        let may_report = cx.now >= self.next_report_at;
         self.last_asked_at = Some(round.asked_at);
         if is_ignorant && !is_alone {
-            self.next_round_ms = cx.now_ms + election_ms;
+            self.next_round_at = cx.now + election_ms;
             if cx.member.apply_rule().holds_entry() && may_report {
-                self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
+                self.next_report_at = cx.now + REPORT_INTERVAL_MS;
                 log::error!(see = "docs/upgrade.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
             }
             return;
         }
 
-        self.next_round_ms = cx.now_ms + INTERVAL_TIMEOUTS * election_ms;
+        self.next_round_at = cx.now + INTERVAL_TIMEOUTS * election_ms;
         let before = cx.member.apply_rule().choice;
         let choice = round.choose(before, cx.member.consensus().status().commit);
         if !self.is_stored || choice != before {
@@ -179,7 +179,7 @@ impl GoChecks {
             && cx.member.state().auth().is_enabled()
             && may_report
         {
-            self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
+            self.next_report_at = cx.now + REPORT_INTERVAL_MS;
             log::warn!(see = "docs/upgrade.md"; "{advice}");
         }
 

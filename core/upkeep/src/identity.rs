@@ -44,12 +44,12 @@ pub struct Identity {
 }
 
 impl Identity {
-    pub fn new(process: &Process, member: &Member, now_ms: Time) -> Identity {
+    pub fn new(process: &Process, member: &Member, now: Time) -> Identity {
         Identity {
             clones: CloneCheck::new(member),
             copies: CopyCheck::default(),
             relay: Relay::default(),
-            unknown_callers: UnknownCallers::new(process, member, now_ms),
+            unknown_callers: UnknownCallers::new(process, member, now),
         }
     }
 

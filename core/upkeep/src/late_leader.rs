@@ -21,34 +21,34 @@ const PAUSE_TIMEOUTS_MAX: u64 = 256;
 /// follows the leadership.
 #[derive(Debug, Default)]
 struct Backoff {
-    last_attempt_ms: Option<Time>,
+    last_attempt_at: Option<Time>,
     pause_timeouts: u64,
 }
 
 impl Backoff {
-    fn is_over(&self, now_ms: Time, election_ms: u64) -> bool {
-        self.last_attempt_ms.is_none_or(|at_ms| now_ms - at_ms >= self.pause_timeouts * election_ms)
+    fn is_over(&self, now: Time, election_ms: u64) -> bool {
+        self.last_attempt_at.is_none_or(|at| now - at >= self.pause_timeouts * election_ms)
     }
 
-    fn on_attempt(&mut self, now_ms: Time, election_ms: u64) {
+    fn on_attempt(&mut self, now: Time, election_ms: u64) {
         let reset_ms = 2 * PAUSE_TIMEOUTS_MAX * election_ms;
-        self.pause_timeouts = match self.last_attempt_ms {
-            Some(at_ms) if now_ms - at_ms < reset_ms => PAUSE_TIMEOUTS_MAX.min(2 * self.pause_timeouts),
+        self.pause_timeouts = match self.last_attempt_at {
+            Some(at) if now - at < reset_ms => PAUSE_TIMEOUTS_MAX.min(2 * self.pause_timeouts),
             _ => PAUSE_TIMEOUTS_MIN,
         };
-        self.last_attempt_ms = Some(now_ms);
+        self.last_attempt_at = Some(now);
     }
 }
 
 #[derive(Debug, Default)]
 pub struct LateLeader {
-    late_since_ms: Option<Time>,
+    late_since: Option<Time>,
     attempts: u64,
     backoff: Backoff,
     /// A follower's test: its requests in flight, and the number that was answered in time.
     in_flight: BTreeSet<u64>,
     answered: usize,
-    next_test_ms: Time,
+    next_test_at: Time,
 }
 
 impl LateLeader {
@@ -62,7 +62,7 @@ impl LateLeader {
         let node = cx.member.consensus().node();
         if !node.is_leader_late() {
             cx.member.node_mut().set_well_connected(false);
-        } else if self.in_flight.is_empty() && cx.now_ms >= self.next_test_ms {
+        } else if self.in_flight.is_empty() && cx.now >= self.next_test_at {
             let leader = node.status().leader;
             let member::Settings { member_id, election_ms, .. } = cx.member.settings();
             let voters = cx.member.state().members().voters();
@@ -73,7 +73,7 @@ impl LateLeader {
                 .map(|voter| status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out))
                 .collect();
             self.answered = 0;
-            self.next_test_ms = cx.now_ms + *election_ms;
+            self.next_test_at = cx.now + *election_ms;
         }
     }
 
@@ -95,11 +95,10 @@ impl LateLeader {
         // A response can cross one tick however quick it is.
         let is_late = delay > 1 && 2 * delay >= ticks;
         node.set_late(is_late);
-        self.late_since_ms = is_late.then(|| self.late_since_ms.unwrap_or(cx.now_ms));
+        self.late_since = is_late.then(|| self.late_since.unwrap_or(cx.now));
 
-        let has_lasted =
-            self.late_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= LATE_TIMEOUTS * election_ms);
-        if !has_lasted || !self.backoff.is_over(cx.now_ms, election_ms) {
+        let has_lasted = self.late_since.is_some_and(|since| cx.now - since >= LATE_TIMEOUTS * election_ms);
+        if !has_lasted || !self.backoff.is_over(cx.now, election_ms) {
             return;
         }
         let Some(successor) =
@@ -114,7 +113,7 @@ impl LateLeader {
         );
         node.transfer_leader_at_once(successor);
 
-        self.backoff.on_attempt(cx.now_ms, election_ms);
+        self.backoff.on_attempt(cx.now, election_ms);
         self.attempts += 1;
     }
 }

@@ -109,20 +109,20 @@ pub struct Upkeep {
 
 impl Upkeep {
     /// Call this before the member's first turn.
-    pub fn new(config: Config, member: &mut Member, now_ms: Time) -> Upkeep {
+    pub fn new(config: Config, member: &mut Member, now: Time) -> Upkeep {
         let mut out = Outputs::default();
         let repair::Findings { repair, is_outvoted, read_again_unix_ms, apply_checks, seeds } =
             config.findings;
-        let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
+        let repair = repair.map(|plan| Repair::begin(plan, member, now, &mut out));
 
         Upkeep {
-            identity: Identity::new(&config.process, member, now_ms),
+            identity: Identity::new(&config.process, member, now),
             process: config.process,
             go_checks: GoChecks::new(apply_checks, seeds, member),
-            corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
+            corruption: CorruptionCheck::new(config.corruption_checks, member, now),
             hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, is_outvoted)),
             refused_snapshot: Index::ZERO,
-            restored: if repair.is_none() { RestoreCheck::start(member, now_ms) } else { None },
+            restored: if repair.is_none() { RestoreCheck::start(member, now) } else { None },
             repair,
             support: Support::default(),
             needs_restart: false,
@@ -173,7 +173,7 @@ impl Upkeep {
             if matches!(progress, Some(Progress::Repaired(_))) {
                 self.repair = None;
                 if let Some(hashes) = &mut self.hashes {
-                    hashes.compare_by(cx.now_ms + cx.member.settings().election_ms);
+                    hashes.compare_by(cx.now + cx.member.settings().election_ms);
                 }
             }
             self.out.events.extend(progress.map(Event::Repair));
@@ -217,8 +217,8 @@ impl Upkeep {
 
     /// Returns false if raft must not get this message.
     #[inline]
-    pub fn passes(&mut self, message: &Message, member: &Member, now_ms: Time) -> bool {
-        self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now_ms))
+    pub fn passes(&mut self, message: &Message, member: &Member, now: Time) -> bool {
+        self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now))
             && self.restored.as_ref().is_none_or(|restored| restored.accepts_from(message.sender(), member))
     }
 
@@ -265,8 +265,8 @@ impl Upkeep {
     }
 
     /// Takes note of a caller that has this cluster's ID, and is no member.
-    pub fn on_unknown_caller(&mut self, id: MemberId, urls: Vec<String>, now_ms: Time) {
-        self.identity.unknown_callers.on_call(id, urls, now_ms);
+    pub fn on_unknown_caller(&mut self, id: MemberId, urls: Vec<String>, now: Time) {
+        self.identity.unknown_callers.on_call(id, urls, now);
     }
 
     /// The number of such callers that keep calling.
@@ -354,8 +354,8 @@ impl Upkeep {
     }
 
     /// Takes a slice that a reader has verified for the background pass.
-    pub fn on_slice(&mut self, slice: backend::Slice, now_ms: Time) {
-        self.scrub.on_slice(slice, now_ms);
+    pub fn on_slice(&mut self, slice: backend::Slice, now: Time) {
+        self.scrub.on_slice(slice, now);
     }
 
     pub fn handover(&self) -> &Handover {

@@ -85,11 +85,11 @@ pub struct Repair {
     task: Task,
     contacts: Contacts,
     sources: Sources,
-    started_ms: Time,
+    started_at: Time,
     /// See [`Plan::waits`].
     waits: bool,
     /// The last tick at which nothing held the task up.
-    unhindered_ms: Time,
+    unhindered_at: Time,
     last_step: Option<Step>,
     reported: Option<LoggedReason>,
 }
@@ -98,7 +98,7 @@ pub struct Repair {
 #[derive(Debug)]
 struct LoggedReason {
     text: String,
-    at_ms: Time,
+    at: Time,
 }
 
 /// Converts raft's proof of lost entries.
@@ -112,7 +112,7 @@ pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostE
 
 impl Repair {
     /// Prepares the member for its task. Call this before the member's first turn.
-    pub(crate) fn begin(plan: Plan, member: &mut Member, now_ms: Time, out: &mut Outputs) -> Repair {
+    pub(crate) fn begin(plan: Plan, member: &mut Member, now: Time, out: &mut Outputs) -> Repair {
         let Plan { damage, task, contacts: known, waits } = plan;
         match &task {
             Task::Database(_) => member.begin_without_database(),
@@ -128,9 +128,9 @@ impl Repair {
             task,
             contacts,
             sources: Sources::default(),
-            started_ms: now_ms,
+            started_at: now,
             waits,
-            unhindered_ms: now_ms,
+            unhindered_at: now,
             last_step: None,
             reported: None,
         }
@@ -150,13 +150,13 @@ impl Repair {
     }
 
     /// Returns false if raft must not get this message.
-    pub(crate) fn passes(&mut self, message: &Message, member: &Member, now_ms: Time) -> bool {
+    pub(crate) fn passes(&mut self, message: &Message, member: &Member, now: Time) -> bool {
         match &mut self.task {
             Task::Database(_) => {
                 message.r#type() != MessageType::MsgSnap || self.sources.allows(message.sender())
             }
             Task::Admission(wait) => {
-                wait.observe(message, now_ms);
+                wait.observe(message, now);
                 false
             }
             Task::Refill(refill) => refill.passes(message, member),
@@ -198,7 +198,7 @@ impl Repair {
     ) -> Result<Option<Progress>, Fault> {
         let step = self.step();
         let election_ms = cx.member.settings().election_ms;
-        let took_ms = cx.now_ms - self.started_ms;
+        let took_ms = cx.now - self.started_at;
         if self.waits {
             let is_due = took_ms >= FIRST_READ_TIMEOUTS * election_ms;
             return Ok(is_due.then_some(Progress::ReadAgain { needs_refill: false }));
@@ -224,7 +224,7 @@ impl Repair {
             Outcome::Pending(reason) => {
                 self.contacts.poll(step, cx, out);
                 if reason.is_none() {
-                    self.unhindered_ms = cx.now_ms;
+                    self.unhindered_at = cx.now;
                 }
 
                 // The wait for a new term needs an operator, so it is logged at once.
@@ -233,7 +233,7 @@ impl Repair {
                     self.report(reason, cx);
                 }
 
-                let is_held_up = cx.now_ms - self.unhindered_ms >= NEXT_READ_TIMEOUTS * election_ms;
+                let is_held_up = cx.now - self.unhindered_at >= NEXT_READ_TIMEOUTS * election_ms;
                 let reads_again = self.damage.is_failed_read && is_held_up;
                 Ok(reads_again.then_some(Progress::ReadAgain { needs_refill: false }))
             }
@@ -267,13 +267,13 @@ impl Repair {
     }
 
     fn report(&mut self, reason: String, cx: &Context<'_>) {
-        let due_ms = match &self.reported {
+        let due_at = match &self.reported {
             None => Time::ZERO,
-            Some(last) if last.text == reason => last.at_ms + REMINDER_MS,
-            Some(last) => last.at_ms + REPORT_DELAY_TIMEOUTS * cx.member.settings().election_ms,
+            Some(last) if last.text == reason => last.at + REMINDER_MS,
+            Some(last) => last.at + REPORT_DELAY_TIMEOUTS * cx.member.settings().election_ms,
         };
 
-        if cx.now_ms >= due_ms {
+        if cx.now >= due_at {
             let hint = match self.damage.is_failed_read {
                 true => {
                     "its files may be intact, and it reads them again by itself, so mend its storage first. Otherwise: "
@@ -281,7 +281,7 @@ impl Repair {
                 false => "",
             };
             log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {hint}{reason}");
-            self.reported = Some(LoggedReason { text: reason, at_ms: cx.now_ms });
+            self.reported = Some(LoggedReason { text: reason, at: cx.now });
         }
     }
 }

@@ -54,8 +54,8 @@ struct Answer {
 #[derive(Debug, Default)]
 struct Peer {
     token: Option<u64>,
-    asked_ms: Time,
-    next_ask_ms: Time,
+    asked_at: Time,
+    next_ask_at: Time,
     /// Requests that have timed out. Each adds to the time for the next, because the peer may have far more data.
     timeouts: u64,
     unjudged: Option<Answer>,
@@ -93,7 +93,7 @@ enum Verdict {
 /// This member's position when it had caught up with the log.
 #[derive(Clone, Copy, Debug)]
 struct CaughtUp {
-    at_ms: Time,
+    at: Time,
     revision: i64,
     compact_revision: i64,
 }
@@ -149,7 +149,7 @@ impl Local {
     fn judge(
         &mut self,
         answer: Answer,
-        asked_ms: Time,
+        asked_at: Time,
         caught_up: CaughtUp,
         cx: &mut Context<'_>,
     ) -> Option<Verdict> {
@@ -160,7 +160,7 @@ impl Local {
         if revision < caught_up.revision.min(mvcc.revision())
             || compact_revision < caught_up.compact_revision.min(mvcc.compact_revision())
         {
-            let may_lag = asked_ms < caught_up.at_ms + LAG_TIMEOUTS * cx.member.settings().election_ms;
+            let may_lag = asked_at < caught_up.at + LAG_TIMEOUTS * cx.member.settings().election_ms;
             return Some(if may_lag { Verdict::Incomparable } else { Verdict::Differs });
         }
 
@@ -196,12 +196,12 @@ pub struct RestoreCheck {
     local: Local,
     caught_up: Option<CaughtUp>,
     prior_run: PriorRunCheck,
-    next_report_ms: Time,
+    next_report_at: Time,
 }
 
 impl RestoreCheck {
     /// Returns a check if the member is freshly restored. Call this before the member's first turn.
-    pub fn start(member: &mut Member, now_ms: Time) -> Option<RestoreCheck> {
+    pub fn start(member: &mut Member, now: Time) -> Option<RestoreCheck> {
         let index = member.applied_index();
         let is_restored = index > Index::ZERO && member.consensus().node().term_of(index) == Some(Term(1));
         if !is_restored {
@@ -209,8 +209,8 @@ impl RestoreCheck {
         }
 
         member.hold_disk_snapshots();
-        let next_report_ms = now_ms + FIRST_REPORT_TIMEOUTS * member.settings().election_ms;
-        Some(RestoreCheck { next_report_ms, ..RestoreCheck::default() })
+        let next_report_at = now + FIRST_REPORT_TIMEOUTS * member.settings().election_ms;
+        Some(RestoreCheck { next_report_at, ..RestoreCheck::default() })
     }
 
     /// Returns false if raft must get no message from this peer.
@@ -223,8 +223,8 @@ impl RestoreCheck {
         if cx.member.is_as_restored() {
             self.prior_run.advance(cx, out)?;
         }
-        if cx.now_ms >= self.next_report_ms {
-            self.next_report_ms = cx.now_ms + REPORT_TIMEOUTS * cx.member.settings().election_ms;
+        if cx.now >= self.next_report_at {
+            self.next_report_at = cx.now + REPORT_TIMEOUTS * cx.member.settings().election_ms;
             self.report(cx.member);
         }
 
@@ -238,12 +238,12 @@ impl RestoreCheck {
         if self.caught_up.is_none() && cx.member.is_published() {
             let mvcc = cx.member.state().mvcc();
             self.caught_up = Some(CaughtUp {
-                at_ms: cx.now_ms,
+                at: cx.now,
                 revision: mvcc.revision(),
                 compact_revision: mvcc.compact_revision(),
             });
             for peer in self.peers.values_mut() {
-                peer.next_ask_ms = Time::ZERO;
+                peer.next_ask_at = Time::ZERO;
             }
         }
 
@@ -278,11 +278,11 @@ impl RestoreCheck {
             peer.status = status::parse(response);
         }
 
-        let next_ask_ms = self.next_attempt_ms(cx);
+        let next_ask_at = self.next_attempt_at(cx);
         let reads_before = self.local.reads_begun;
         let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
         peer.token = None;
-        peer.next_ask_ms = next_ask_ms;
+        peer.next_ask_at = next_ask_at;
         peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
         peer.unjudged = peer_hashes::parse(response, 0).map(|hash| Answer { hash, reads_before });
     }
@@ -293,10 +293,10 @@ impl RestoreCheck {
     }
 
     /// The pauses between attempts grow with the time since the member has caught up.
-    fn next_attempt_ms(&self, cx: &Context<'_>) -> Time {
-        let waited_ms = self.caught_up.map_or(0, |caught_up| cx.now_ms - caught_up.at_ms);
+    fn next_attempt_at(&self, cx: &Context<'_>) -> Time {
+        let waited_ms = self.caught_up.map_or(0, |caught_up| cx.now - caught_up.at);
         let election_ms = cx.member.settings().election_ms;
-        cx.now_ms + (waited_ms / 4).clamp(election_ms / 10, PAUSE_TIMEOUTS_MAX * election_ms)
+        cx.now + (waited_ms / 4).clamp(election_ms / 10, PAUSE_TIMEOUTS_MAX * election_ms)
     }
 
     fn ask_peers(&mut self, cx: &Context<'_>, out: &mut Outputs) {
@@ -307,11 +307,11 @@ impl RestoreCheck {
         for voter in members.voters().filter(|voter| voter.id != own) {
             let peer = self.peers.entry(voter.id).or_default();
             let is_idle = peer.token.is_none() && peer.unjudged.is_none();
-            if !peer.agrees && is_idle && cx.now_ms >= peer.next_ask_ms {
+            if !peer.agrees && is_idle && cx.now >= peer.next_ask_at {
                 let timeout_ms = peer_hashes::timeout_ms(cx.member) * (1 + peer.timeouts);
                 peer.token =
                     Some(peer_hashes::ask(&voter.peer_urls, 0, RequestOptions::prompt(timeout_ms), cx, out));
-                peer.asked_ms = cx.now_ms;
+                peer.asked_at = cx.now;
                 peer.status_token =
                     Some(status::get(&voter.peer_urls, messages::process::PATH, timeout_ms, cx, out));
             }
@@ -325,7 +325,7 @@ impl RestoreCheck {
                 continue;
             }
             let Some(answer) = peer.unjudged else { continue };
-            let Some(verdict) = self.local.judge(answer, peer.asked_ms, caught_up, cx) else { continue };
+            let Some(verdict) = self.local.judge(answer, peer.asked_at, caught_up, cx) else { continue };
 
             // The counts are comparable only once this member has applied as much as the peer had.
             let is_behind = |status: &Status| cx.member.state().consistent_index() < status.index;

@@ -47,13 +47,13 @@ pub struct Scrub {
     config: Option<ScrubConfig>,
     step: Step,
     /// When the next pass, or the next slice of a paused pass, is due.
-    due_ms: Time,
-    started_ms: Time,
+    due_at: Time,
+    started_at: Time,
     /// The duration of the last slice.
     took_ms: u64,
     /// When the last pass that read the device ended, or else the time of the first tick.
-    completed_ms: Option<Time>,
-    now_ms: Time,
+    completed_at: Option<Time>,
+    now: Time,
     /// True if a slice of this pass could not bypass the kernel's cache.
     has_read_cache: bool,
     /// The number of pages without a checksum, if a defragmentation was asked for since this pass began.
@@ -67,20 +67,20 @@ impl Scrub {
 
     /// The time since a pass last verified all pages on the device, or else since the start.
     pub fn age_ms(&self) -> u64 {
-        self.completed_ms.map_or(0, |completed_ms| self.now_ms - completed_ms)
+        self.completed_at.map_or(0, |completed_at| self.now - completed_at)
     }
 
     /// Takes the result of a [`ReadJob::Scrub`].
-    pub fn on_slice(&mut self, slice: Slice, now_ms: Time) {
-        self.took_ms = now_ms.since(self.due_ms).min(slice.bytes / BYTES_PER_MS_MIN);
+    pub fn on_slice(&mut self, slice: Slice, now: Time) {
+        self.took_ms = now.since(self.due_at).min(slice.bytes / BYTES_PER_MS_MIN);
         self.step = Step::Read(slice);
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
-        self.now_ms = cx.now_ms;
-        if self.completed_ms.is_none() {
-            self.completed_ms = Some(cx.now_ms);
-            self.due_ms = cx.now_ms + self.config.map_or(0, |config| config.interval_ms / 2);
+        self.now = cx.now;
+        if self.completed_at.is_none() {
+            self.completed_at = Some(cx.now);
+            self.due_at = cx.now + self.config.map_or(0, |config| config.interval_ms / 2);
         }
 
         let Some(config) = self.config else { return };
@@ -90,38 +90,38 @@ impl Scrub {
         self.add_checksums(cx.member);
 
         let from = match self.step {
-            Step::Idle if cx.now_ms >= self.due_ms => {
-                self.started_ms = cx.now_ms;
+            Step::Idle if cx.now >= self.due_at => {
+                self.started_at = cx.now;
                 self.has_read_cache = false;
                 self.unchecked_pages = 0;
                 0
             }
-            Step::Paused(page) if cx.now_ms >= self.due_ms => page,
+            Step::Paused(page) if cx.now >= self.due_at => page,
             _ => return,
         };
 
         let read_tx = cx.member.state().read_tx().clone();
         cx.jobs.reads.push(ReadJob::Scrub { read_tx, from, bytes: config.slice_bytes });
         self.step = Step::Reading;
-        self.due_ms = cx.now_ms;
+        self.due_at = cx.now;
     }
 
     fn finish_slice(&mut self, slice: Slice, config: ScrubConfig, cx: &Context<'_>) {
         self.has_read_cache |= slice.is_from_cache;
         if let Some(page) = slice.next {
             let share = slice.bytes as f64 / cx.member.state().read_tx().size() as f64;
-            let planned_ms = (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
-            self.due_ms += planned_ms.max(self.took_ms * 100 / BUSY_PERCENT_MAX);
+            let planned_at = (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
+            self.due_at += planned_at.max(self.took_ms * 100 / BUSY_PERCENT_MAX);
             self.step = Step::Paused(page);
             return;
         }
 
         self.step = Step::Idle;
-        self.due_ms = self.started_ms + config.interval_ms;
+        self.due_at = self.started_at + config.interval_ms;
         if self.has_read_cache {
             log::warn!(see = "docs/errors.md"; "could not read the database from the device; verified only the kernel's cache");
         } else {
-            self.completed_ms = Some(cx.now_ms);
+            self.completed_at = Some(cx.now);
         }
     }
 

@@ -111,7 +111,7 @@ impl Space {
     }
 
     pub(crate) fn tick(&mut self, has_sound_data: bool, cx: &mut Context<'_>, out: &mut Outputs) {
-        self.disks.tick(cx.now_ms, out);
+        self.disks.tick(cx.now, out);
 
         // Until the member has published its attributes, its state may be that of an old part of the log.
         if !has_sound_data || !cx.member.is_published() {
@@ -141,8 +141,8 @@ impl Space {
         self.config.disarm_after_ms.is_some()
     }
 
-    pub fn usage(&self, member: &Member, now_ms: Time) -> Usage {
-        self.usage.usage(member, now_ms)
+    pub fn usage(&self, member: &Member, now: Time) -> Usage {
+        self.usage.usage(member, now)
     }
 
     pub fn disks(&self) -> &Disks {

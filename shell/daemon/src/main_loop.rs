@@ -35,7 +35,7 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartEr
 
     loop {
         let waited =
-            shell.wait_until(server.wake_ms()).map_err(notation::os_context("wait for network events"));
+            shell.wait_until(server.wake_at()).map_err(notation::os_context("wait for network events"));
         waited.unwrap_or_else(|error| fault::die(&error));
         if !server.is_shutting_down() && shell.announce_stop_signal(&mut server) {
             server.shut_down();

@@ -119,7 +119,7 @@ impl Harness {
 
     fn turn(&mut self) -> Result<(), Fault> {
         self.server.turn(&mut self.driver)?;
-        self.driver.now_ms += TURN_MS;
+        self.driver.now += TURN_MS;
         self.driver.run_jobs().map(drop)
     }
 }

@@ -205,15 +205,15 @@ impl Plant {
             && !self.hands_over
     }
 
-    fn hand_over_by_log_alone(&mut self, member: &mut Member, now_ms: Time) {
+    fn hand_over_by_log_alone(&mut self, member: &mut Member, now: Time) {
         member.node_mut().set_reluctance(member::raft::Reluctance::None);
         let node = member.consensus().node();
         let settings = member.settings();
         if node.log_wait_ticks() == 0 || node.persisted_index() != self.log_wait.0 {
-            self.log_wait = (node.persisted_index(), now_ms);
+            self.log_wait = (node.persisted_index(), now);
         }
         self.hands_over &= node.transferee().is_some();
-        if node.transferee().is_some() || now_ms < self.log_wait.1 + settings.election_ms {
+        if node.transferee().is_some() || now < self.log_wait.1 + settings.election_ms {
             return;
         }
         let peers = node.progress().into_iter();
@@ -262,24 +262,24 @@ impl Plant {
         self.bug == Some(Bug::HastyProgress) && WatchResponse::decode(&message[..]).is_ok_and(is_progress)
     }
 
-    pub fn before_turn(&mut self, member: &mut Member, now_ms: Time) {
+    pub fn before_turn(&mut self, member: &mut Member, now: Time) {
         if self.bug == Some(Bug::DamagedMemberVotes) && member.consensus().status().term > Term::ZERO {
             member.node_mut().set_vote_floor(Default::default());
         }
         self.lacks_database = member.lacks_database();
         if self.bug == Some(Bug::HandoverByLogAlone) {
-            self.hand_over_by_log_alone(member, now_ms);
+            self.hand_over_by_log_alone(member, now);
         }
         if self.bug != Some(Bug::StaleLeaseExpiry) {
             return;
         }
         if member.deadlines().is_primary() {
             let ids: Vec<i64> = member.state().leases().iter().map(|lease| lease.id).collect();
-            let left = |id| member.remaining(id).map(|left_s| (id, now_ms + 1000 * left_s.max(0) as u64));
+            let left = |id| member.remaining(id).map(|left_s| (id, now + 1000 * left_s.max(0) as u64));
             self.deadlines = ids.into_iter().filter_map(left).collect();
             return;
         }
-        for (id, _) in self.deadlines.extract_if(.., |(_, ends_ms)| *ends_ms <= now_ms) {
+        for (id, _) in self.deadlines.extract_if(.., |(_, ends_ms)| *ends_ms <= now) {
             let request = proto::etcdserverpb::LeaseRevokeRequest { id };
             let _ = member.propose(member::proposal::Payload::LeaseRevoke(&request));
         }

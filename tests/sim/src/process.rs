@@ -105,14 +105,14 @@ struct Clock {
     /// How much faster than simulated time the clock runs, in parts per million.
     fast_ppm: i64,
     /// The clock's reading at the simulated time `started`.
-    origin_ms: Time,
+    origin: Time,
     /// How far the wall clock is ahead. A step of the wall clock changes this, and not the monotonic reading.
     wall_error_ms: i64,
 }
 
 impl Clock {
     fn ms(&self, now: Micros) -> Time {
-        self.origin_ms + (now - self.started) * self.rate_ppm() / 1_000_000_000
+        self.origin + (now - self.started) * self.rate_ppm() / 1_000_000_000
     }
 
     fn unix_ms(&self, now: Micros) -> u64 {
@@ -121,7 +121,7 @@ impl Clock {
 
     /// Returns the first simulated time at which the clock reads `ms`.
     fn when(&self, ms: Time) -> Micros {
-        self.started + (ms.since(self.origin_ms) * 1_000_000_000).div_ceil(self.rate_ppm())
+        self.started + (ms.since(self.origin) * 1_000_000_000).div_ceil(self.rate_ppm())
     }
 
     fn rate_ppm(&self) -> u64 {
@@ -174,7 +174,7 @@ impl Process {
         let clock = Clock {
             started: cx.now,
             fast_ppm: cx.draw.between(0, 2 * drift) as i64 - drift as i64,
-            origin_ms: Time(cx.now / MS + 1),
+            origin: Time(cx.now / MS + 1),
             wall_error_ms,
         };
         let options = StartOptions {
@@ -308,7 +308,7 @@ impl Process {
             return Ok(());
         }
         let has_input = !self.host.peer_events.is_empty() || !self.host.results.is_empty();
-        self.plan_turn(if has_input { cx.now } else { self.host.clock.when(self.server.wake_ms()) }, cx);
+        self.plan_turn(if has_input { cx.now } else { self.host.clock.when(self.server.wake_at()) }, cx);
         self.start_jobs(cx)
     }
 

@@ -45,7 +45,7 @@ impl Credentials {
     }
 
     /// Returns the anonymous caller if there is no proof or authentication is off. Only an invalid token is an error.
-    pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now_ms: Time) -> Result<Caller, Refusal> {
+    pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now: Time) -> Result<Caller, Refusal> {
         if !auth.is_enabled() {
             return Ok(Caller::default());
         }
@@ -54,8 +54,8 @@ impl Credentials {
         let caller = match self.0.as_deref() {
             None => Some(Caller::default()),
             Some(Proof::Certificate(name)) => Some(Caller { name: name.to_string(), revision }),
-            Some(Proof::Session(session)) => tokens.holder(session, revision, now_ms),
-            Some(Proof::UnknownToken(token)) => tokens.owner(token_text(token), revision, now_ms),
+            Some(Proof::Session(session)) => tokens.holder(session, revision, now),
+            Some(Proof::UnknownToken(token)) => tokens.owner(token_text(token), revision, now),
         };
 
         caller.ok_or_else(|| {

@@ -28,7 +28,7 @@ pub enum Awaited {
 #[derive(Debug)]
 struct DeferredCall {
     awaited: Awaited,
-    until_ms: Time,
+    until: Time,
     events: Vec<Event>,
 }
 
@@ -64,13 +64,13 @@ impl DeferredCalls {
         &mut self,
         id: CallId,
         awaited: Awaited,
-        until_ms: Time,
+        until: Time,
         event: Event,
         budget: &Budget,
     ) -> Intercepted {
-        self.calls.insert(id, DeferredCall { awaited, until_ms, events: Vec::with_capacity(1) });
+        self.calls.insert(id, DeferredCall { awaited, until, events: Vec::with_capacity(1) });
         self.by_awaited.insert((awaited, id));
-        self.by_time.insert((until_ms, id));
+        self.by_time.insert((until, id));
         self.queue(id, event, budget)
     }
 
@@ -117,13 +117,13 @@ impl DeferredCalls {
     }
 
     /// Removes a slice of the calls whose wait has ended, and returns their queued events.
-    pub fn release(&mut self, applied: Index, now_ms: Time) -> Vec<Event> {
+    pub fn release(&mut self, applied: Index, now: Time) -> Vec<Event> {
         let mut events = Vec::new();
         while !self.is_empty() && events.len() < EVENTS_PER_SLICE {
             // Every `Login` sorts before every `Verification`, so this selects only applied logins.
             let logged_in =
                 self.by_awaited.first().filter(|(awaited, _)| *awaited <= Awaited::Login(applied));
-            let expired = self.by_time.first().filter(|(until_ms, _)| *until_ms <= now_ms);
+            let expired = self.by_time.first().filter(|(until, _)| *until <= now);
             let Some(id) = logged_in.map(|(_, id)| *id).or(expired.map(|(_, id)| *id)) else { break };
             events.extend(self.remove(id));
         }
@@ -133,12 +133,12 @@ impl DeferredCalls {
     }
 
     fn remove(&mut self, id: CallId) -> Vec<Event> {
-        let Some(DeferredCall { awaited, until_ms, events }) = self.calls.remove(&id) else {
+        let Some(DeferredCall { awaited, until, events }) = self.calls.remove(&id) else {
             return Vec::new();
         };
 
         self.by_awaited.remove(&(awaited, id));
-        self.by_time.remove(&(until_ms, id));
+        self.by_time.remove(&(until, id));
         if let Some(charge) = &mut self.charge {
             charge.set(charge.bytes() - events.iter().map(bytes).sum::<usize>());
         }
@@ -159,8 +159,8 @@ impl DeferredCall {
         }
 
         // The time 0 has always passed, so `DeferredCalls::release` takes the call.
-        by_time.remove(&(self.until_ms, id));
-        self.until_ms = Time::ZERO;
+        by_time.remove(&(self.until, id));
+        self.until = Time::ZERO;
         by_time.insert((Time::ZERO, id));
     }
 }

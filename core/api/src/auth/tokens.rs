@@ -44,7 +44,7 @@ pub struct Login {
     /// Points into [`Tokens::users`], so a logout invalidates all tokens of a user without visiting them.
     user: Weak<LoggedIn>,
     /// When the token expires. Each use of the token postpones this.
-    until_ms: AtomicU64,
+    until: AtomicU64,
 }
 
 /// A user that has logged in. Only [`Tokens::users`] may keep one, since its tokens are valid for as long as it exists.
@@ -54,8 +54,8 @@ struct LoggedIn {
 }
 
 impl Login {
-    fn until_ms(&self) -> Time {
-        Time(self.until_ms.load(Relaxed))
+    fn until(&self) -> Time {
+        Time(self.until.load(Relaxed))
     }
 }
 
@@ -107,20 +107,20 @@ impl Tokens {
     }
 
     /// Updates the simple tokens after an applied entry.
-    pub fn observe(&mut self, event: Event, now_ms: Time) {
+    pub fn observe(&mut self, event: Event, now: Time) {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
                 let token = Arc::<str>::from(token);
-                let until_ms = now_ms + *ttl_ms;
+                let until = now + *ttl_ms;
                 let user = self
                     .users
                     .entry(user.into())
                     .or_insert_with_key(|name| Arc::new(LoggedIn { name: name.clone() }));
-                let login = Login { user: Arc::downgrade(user), until_ms: until_ms.0.into() };
+                let login = Login { user: Arc::downgrade(user), until: until.0.into() };
 
                 self.logins.insert(token.clone(), Arc::new(login));
-                self.expiries.push(Reverse((until_ms, token)));
-                self.remove_expired(EXAMINED_PER_LOGIN, now_ms);
+                self.expiries.push(Reverse((until, token)));
+                self.remove_expired(EXAMINED_PER_LOGIN, now);
             }
             (Event::LoggedIn { .. }, _) => {}
             (Event::LoggedOut { user }, _) => drop(self.users.remove(user.as_str())),
@@ -166,50 +166,50 @@ impl Tokens {
     }
 
     /// Returns the user of a valid token. `revision` is the current auth revision.
-    pub fn owner(&mut self, token: &str, revision: u64, now_ms: Time) -> Option<Caller> {
+    pub fn owner(&mut self, token: &str, revision: u64, now: Time) -> Option<Caller> {
         let session = match &mut self.signed {
             Some(signed) => Session::Signed(signed.verify_now(token)?),
             None => self.session(token)?,
         };
-        self.holder(&session, revision, now_ms)
+        self.holder(&session, revision, now)
     }
 
     /// Returns the user of a session that is valid at this time. `revision` is the current auth revision.
-    pub fn holder(&self, session: &Session, revision: u64, now_ms: Time) -> Option<Caller> {
+    pub fn holder(&self, session: &Session, revision: u64, now: Time) -> Option<Caller> {
         match (session, &self.kind) {
-            (Session::Simple(login), Kind::Simple { ttl_ms }) if now_ms <= login.until_ms() => {
+            (Session::Simple(login), Kind::Simple { ttl_ms }) if now <= login.until() => {
                 let name = String::from(&*login.user.upgrade()?.name);
-                login.until_ms.store(now_ms.0 + ttl_ms, Relaxed);
+                login.until.store(now.0 + ttl_ms, Relaxed);
                 Some(Caller { name, revision })
             }
             (Session::Simple(_), _) => None,
             (Session::Signed(claims), _) => {
-                let unix_s = (self.unix_origin_ms + now_ms.0) / 1000;
+                let unix_s = (self.unix_origin_ms + now.0) / 1000;
                 claims.valid_s.contains(&unix_s).then(|| claims.caller.clone())
             }
         }
     }
 
-    pub fn tick(&mut self, now_ms: Time) {
-        self.remove_expired(EXAMINED_PER_TICK, now_ms);
+    pub fn tick(&mut self, now: Time) {
+        self.remove_expired(EXAMINED_PER_TICK, now);
         if let Some(signed) = &mut self.signed {
             signed.tick();
         }
     }
 
-    fn remove_expired(&mut self, examined_max: usize, now_ms: Time) {
+    fn remove_expired(&mut self, examined_max: usize, now: Time) {
         for _ in 0..examined_max {
             let Some(mut first) = self.expiries.peek_mut() else { return };
-            let Reverse((at_ms, token)) = &*first;
-            if *at_ms >= now_ms {
+            let Reverse((at, token)) = &*first;
+            if *at >= now {
                 return;
             }
 
-            match self.logins.get(token).filter(|login| now_ms <= login.until_ms()) {
+            match self.logins.get(token).filter(|login| now <= login.until()) {
                 // A use of the token has postponed its expiry, without updating the heap.
                 Some(login) => {
-                    let Reverse((at_ms, _)) = &mut *first;
-                    *at_ms = login.until_ms();
+                    let Reverse((at, _)) = &mut *first;
+                    *at = login.until();
                 }
                 None => {
                     self.logins.remove(token);
@@ -235,12 +235,12 @@ mod tests {
         Tokens::new(kind, 0, &Budget::new(1 << 20))
     }
 
-    fn log_in(tokens: &mut Tokens, user: &str, token: &str, now_ms: Time) {
-        tokens.observe(Event::LoggedIn { user: user.into(), token: token.into() }, now_ms);
+    fn log_in(tokens: &mut Tokens, user: &str, token: &str, now: Time) {
+        tokens.observe(Event::LoggedIn { user: user.into(), token: token.into() }, now);
     }
 
-    fn name(tokens: &mut Tokens, token: &str, now_ms: Time) -> Option<String> {
-        tokens.owner(token, 5, now_ms).map(|caller| caller.name)
+    fn name(tokens: &mut Tokens, token: &str, now: Time) -> Option<String> {
+        tokens.owner(token, 5, now).map(|caller| caller.name)
     }
 
     #[test]
@@ -285,10 +285,9 @@ mod tests {
         let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
         (0..2 * EXAMINED_PER_TICK).for_each(|n| log_in(&mut tokens, "alice", &format!("a.{n}"), Time::ZERO));
         assert!(name(&mut tokens, "a.0", Time(50)).is_some());
-        for (now_ms, left) in [(100, 2 * EXAMINED_PER_TICK), (101, EXAMINED_PER_TICK + 1), (150, 1), (151, 0)]
-        {
-            tokens.tick(Time(now_ms));
-            assert_eq!((tokens.logins.len(), tokens.expiries.len()), (left, left), "{now_ms}");
+        for (now, left) in [(100, 2 * EXAMINED_PER_TICK), (101, EXAMINED_PER_TICK + 1), (150, 1), (151, 0)] {
+            tokens.tick(Time(now));
+            assert_eq!((tokens.logins.len(), tokens.expiries.len()), (left, left), "{now}");
         }
     }
 

@@ -105,8 +105,8 @@ pub fn promote(id: MemberId, env: &Env<'_>) -> Result<(), Status> {
 
 /// Counts the members that have been connected for `healthy_after_ms`, including the local one.
 fn count_healthy(ids: &[MemberId], env: &Env<'_>) -> usize {
-    let since_ms = env.now_ms.saturating_sub(env.config.healthy_after_ms);
-    env.connected.connected_since(env.member.settings().member_id, ids, since_ms)
+    let since = env.now.saturating_sub(env.config.healthy_after_ms);
+    env.connected.connected_since(env.member.settings().member_id, ids, since)
 }
 
 fn voters(member: &Member) -> Vec<MemberId> {

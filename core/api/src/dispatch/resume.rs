@@ -103,8 +103,8 @@ impl Services {
     /// Resumes a call whose wait delivers no value, such as a wait for a read index, an applied index or a backend
     /// commit.
     fn resume(&mut self, wait: Wait, env: &mut Env<'_>) {
-        let Wait { requester, reason, next, since_ms, timing } = wait;
-        env.timer.current = CallTiming { read_index_ms: env.now_ms - since_ms, ..timing };
+        let Wait { requester, reason, next, since, timing } = wait;
+        env.timer.current = CallTiming { read_index_ms: env.now - since, ..timing };
 
         match next {
             Continuation::Propose(postponed) => env.propose_postponed(requester.client(), &postponed),
@@ -125,7 +125,7 @@ impl Services {
     }
 
     fn on_proposal_result(&mut self, request_id: u64, result: Result<Reply, Reject>, env: &mut Env<'_>) {
-        let Some(Wait { requester, reason, next, since_ms, timing }) = env.waits.take(request_id) else {
+        let Some(Wait { requester, reason, next, since, timing }) = env.waits.take(request_id) else {
             // The call has ended, so nobody will read the ranges of its write.
             if let Ok(Reply::Deferred(unread)) = result {
                 env.member.state_mut().discard_deferred(&unread);
@@ -134,7 +134,7 @@ impl Services {
         };
 
         env.timer.current = timing;
-        env.timer.record_write(request_id, since_ms, &result, env.member, env.now_ms);
+        env.timer.record_write(request_id, since, &result, env.member, env.now);
 
         match (next, result) {
             (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
@@ -262,7 +262,7 @@ impl Services {
             _ => None,
         };
         if let Some(op) = op {
-            env.member.times_mut().requested(op, false, env.now_ms - wait.since_ms);
+            env.member.times_mut().requested(op, false, env.now - wait.since);
         }
 
         self.fail(wait.requester, wait.reason, &wait.next, status, env);

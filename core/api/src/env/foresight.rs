@@ -51,8 +51,8 @@ impl Env<'_> {
             field,
             body: body.into_owned(),
             credentials,
-            client_ms: call.deadline.client_ms,
-            is_limited: call.deadline.server_ms != Deadline::NONE.server_ms,
+            client_at: call.deadline.client_at,
+            is_limited: call.deadline.server_time != Deadline::NONE.server_time,
             _charge,
         };
 
@@ -75,7 +75,7 @@ impl Env<'_> {
                     request_id,
                     id,
                     Continuation::Respond,
-                    Deadline { client_ms: postponed.client_ms, ..limit },
+                    Deadline { client_at: postponed.client_at, ..limit },
                 )
             }
             Err(status) => self.fail(id, &status),

@@ -26,12 +26,12 @@ pub struct Backups {
     waiting: StreamQueue<Backup>,
     jobs: Vec<Ticket>,
     /// The start of each backup, also while a reader job has its image.
-    started_ms: BTreeMap<CallId, Time>,
+    started_at: BTreeMap<CallId, Time>,
 }
 
 impl Backups {
     pub fn start(&mut self, id: CallId, env: &Env<'_>) {
-        self.started_ms.insert(id, env.now_ms);
+        self.started_at.insert(id, env.now);
 
         let state = env.member.state();
         let version = state.storage_version().map(|v| v.to_string()).unwrap_or_default();
@@ -99,8 +99,8 @@ impl Backups {
 
     pub fn close(&mut self, id: CallId, env: &mut Env<'_>) {
         self.waiting.remove(id);
-        if let Some(started_ms) = self.started_ms.remove(&id) {
-            env.out.notices.push(Notice::BackupEnded { took_ms: env.now_ms - started_ms });
+        if let Some(started_at) = self.started_at.remove(&id) {
+            env.out.notices.push(Notice::BackupEnded { took_ms: env.now - started_at });
         }
     }
 

@@ -64,7 +64,7 @@ impl Transfers {
                 log::info!(
                     "local-member-id":% = hex(local_id), "old-leader-member-id":% = hex(local_id),
                     "new-leader-member-id":% = hex(target_id),
-                    took:% = GoDuration::from(Duration::from_millis(env.now_ms - wait.since_ms));
+                    took:% = GoDuration::from(Duration::from_millis(env.now - wait.since));
                     "leadership transfer finished"
                 );
                 env.reply(wait.requester.client(), &pb::MoveLeaderResponse { header: None });

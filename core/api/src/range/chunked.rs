@@ -35,8 +35,8 @@ pub struct ChunkedResponses {
 struct Response {
     /// `None` while a reader thread encodes the next chunk.
     rest: Option<Box<ChunkedResponse>>,
-    started_ms: Time,
-    last_chunk_ms: Time,
+    started_at: Time,
+    last_chunk_at: Time,
     /// The share of the memory budget that covers the list of rows still to send.
     charge: Charge,
 }
@@ -47,10 +47,8 @@ impl ChunkedResponses {
         let sent = env.outbox.chunk(id, rest.remaining(), |out| first.encode(header, out));
 
         let charge = env.budget.charge_for(Purpose::Lists, rest.bytes());
-        self.responses.insert(
-            id,
-            Response { rest: Some(rest), started_ms: env.now_ms, last_chunk_ms: env.now_ms, charge },
-        );
+        self.responses
+            .insert(id, Response { rest: Some(rest), started_at: env.now, last_chunk_at: env.now, charge });
 
         env.backlogs.open(id);
         self.count_sent(id, sent, env);
@@ -66,7 +64,7 @@ impl ChunkedResponses {
         }
 
         response.charge.set(rest.bytes());
-        response.last_chunk_ms = env.now_ms;
+        response.last_chunk_at = env.now;
         response.rest = Some(rest);
         self.count_sent(id, sent, env);
     }
@@ -104,7 +102,7 @@ impl ChunkedResponses {
         let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
         self.responses.retain(|id, response| {
             let Some(bytes) = response.rest.as_ref().map(|rest| rest.remaining()) else { return true };
-            let is_due = env.now_ms >= response.started_ms + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
+            let is_due = env.now >= response.started_at + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
             if is_due
                 && bytes <= bytes_max
                 && let Some(mut rest) = response.rest.take()
@@ -112,7 +110,7 @@ impl ChunkedResponses {
                 rest.disable_chunking();
                 self.ready.remove(*id);
                 self.jobs.push(request_chunk(*id, rest, env));
-            } else if env.now_ms >= response.last_chunk_ms + CHUNK_MS_MAX && !self.ready.contains(*id) {
+            } else if env.now >= response.last_chunk_at + CHUNK_MS_MAX && !self.ready.contains(*id) {
                 env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
                 return false;
             }
@@ -127,7 +125,7 @@ impl ChunkedResponses {
             let waits_for_client = response.rest.is_some() && !self.ready.contains(*id);
             if waits_for_client && response.charge.bytes() > super::FEW_KEYS_BYTES {
                 // Before its last chunk, the list may have waited for the server.
-                paused.push((env.backlogs.silent_ms(*id).min(env.now_ms - response.last_chunk_ms), *id));
+                paused.push((env.backlogs.silent_ms(*id).min(env.now - response.last_chunk_at), *id));
             }
         }
         paused.sort_unstable();

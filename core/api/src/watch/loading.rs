@@ -48,7 +48,7 @@ pub struct Loading {
 impl Loading {
     /// Notes a stream that holds responses, and queues it for a job if its client has room.
     pub fn request(&mut self, stream: StreamId, sender: &Sender, env: &Env<'_>) {
-        self.holding.entry(stream).or_insert(env.now_ms);
+        self.holding.entry(stream).or_insert(env.now);
 
         // Only the result of its job changes a stream's lane.
         let call = sender.call;
@@ -134,9 +134,9 @@ impl Watches {
                 is_current &= events.renew_view(&view, mvcc);
             }
             if is_current {
-                *current_ms = env.now_ms;
+                *current_ms = env.now;
             }
-            if env.now_ms >= *current_ms + VIEW_MS_MAX || sender.held_count() > HELD_MAX {
+            if env.now >= *current_ms + VIEW_MS_MAX || sender.held_count() > HELD_MAX {
                 overdue.push(sender.call);
             }
         }

@@ -28,35 +28,35 @@ pub(super) fn disk_wait_ms(member: &Member) -> u64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Losses {
     count: u32,
-    first_ms: Time,
-    pub last_ms: Time,
-    connected_ms: Option<Time>,
+    first_at: Time,
+    pub last_at: Time,
+    connected_at: Option<Time>,
 }
 
 impl Losses {
-    pub fn on_connected(&mut self, now_ms: Time) {
-        self.connected_ms.get_or_insert(now_ms);
+    pub fn on_connected(&mut self, now: Time) {
+        self.connected_at.get_or_insert(now);
     }
 
-    pub fn on_disconnected(&mut self, now_ms: Time) {
-        if self.connected_ms.take().is_some() {
+    pub fn on_disconnected(&mut self, now: Time) {
+        if self.connected_at.take().is_some() {
             if self.count == 0 {
-                self.first_ms = now_ms;
+                self.first_at = now;
             }
             self.count = self.count.saturating_add(1);
-            self.last_ms = now_ms;
+            self.last_at = now;
         }
     }
 
-    pub fn tick(&mut self, now_ms: Time, election_ms: u64) {
-        if self.connected_ms.is_some_and(|since_ms| now_ms >= since_ms + STEADY_TIMEOUTS * election_ms) {
+    pub fn tick(&mut self, now: Time, election_ms: u64) {
+        if self.connected_at.is_some_and(|since| now >= since + STEADY_TIMEOUTS * election_ms) {
             self.count = 0;
         }
     }
 
     /// The time from the first loss to the last; 0 if there are too few for a crash loop.
     pub fn span_ms(&self) -> u64 {
-        if self.count >= LOSSES_MIN { self.last_ms - self.first_ms } else { 0 }
+        if self.count >= LOSSES_MIN { self.last_at - self.first_at } else { 0 }
     }
 }
 
@@ -64,28 +64,28 @@ impl Losses {
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     /// When each member last reported a slow disk, or else when it first reported.
-    fast_since_ms: BTreeMap<MemberId, Time>,
+    fast_since: BTreeMap<MemberId, Time>,
     /// True if a disk was slow in the last inspection.
     pub has_slow: bool,
 }
 
 impl Disks {
     /// Takes the waits that members have reported in one inspection, and forgets the other members.
-    pub fn record(&mut self, waits_ms: &BTreeMap<MemberId, u64>, now_ms: Time, election_ms: u64) {
-        self.fast_since_ms.retain(|id, _| waits_ms.contains_key(id));
+    pub fn record(&mut self, waits_ms: &BTreeMap<MemberId, u64>, now: Time, election_ms: u64) {
+        self.fast_since.retain(|id, _| waits_ms.contains_key(id));
 
         self.has_slow = false;
         for (id, wait_ms) in waits_ms {
-            let since_ms = self.fast_since_ms.entry(*id).or_insert(now_ms);
+            let since = self.fast_since.entry(*id).or_insert(now);
             if *wait_ms >= SLOW_TIMEOUTS * election_ms {
-                *since_ms = now_ms;
+                *since = now;
                 self.has_slow = true;
             }
         }
     }
 
-    pub fn fast_ms(&self, id: MemberId, now_ms: Time) -> u64 {
-        self.fast_since_ms.get(&id).map_or(0, |since_ms| now_ms - *since_ms)
+    pub fn fast_ms(&self, id: MemberId, now: Time) -> u64 {
+        self.fast_since.get(&id).map_or(0, |since| now - *since)
     }
 }
 
@@ -96,15 +96,15 @@ mod tests {
     #[test]
     fn a_crash_loop_takes_three_losses_and_ends_with_a_steady_connection() {
         let mut losses = Losses::default();
-        let mut now_ms = 0;
+        let mut now = 0;
         // Seconds for which the peer is up, and then down.
         let spans = [(900, 1), (5, 1), (5, 300), (59, 1), (60, 1)].map(|(up, down)| {
-            losses.on_connected(Time(now_ms));
-            now_ms += up * 1000;
-            losses.tick(Time(now_ms), 1000);
-            losses.on_disconnected(Time(now_ms));
-            now_ms += down * 1000;
-            losses.on_disconnected(Time(now_ms));
+            losses.on_connected(Time(now));
+            now += up * 1000;
+            losses.tick(Time(now), 1000);
+            losses.on_disconnected(Time(now));
+            now += down * 1000;
+            losses.on_disconnected(Time(now));
             losses.span_ms() / 1000
         });
         assert_eq!(spans, [0, 0, 12, 371, 0]);

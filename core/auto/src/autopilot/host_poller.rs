@@ -46,7 +46,7 @@ enum Search {
     /// The round in flight includes the listed hosts.
     Asking,
     Done {
-        at_ms: Time,
+        at: Time,
     },
 }
 
@@ -56,11 +56,11 @@ pub(super) struct HostPoller {
     search: Search,
     addresses: Vec<Urls>,
     is_looking_up: bool,
-    next_lookup_ms: Time,
+    next_lookup_at: Time,
     round: Option<Round>,
-    next_round_ms: Time,
+    next_round_at: Time,
     failed_founding_rounds: u32,
-    next_split_error_ms: Time,
+    next_split_error_at: Time,
     /// The peers that the transport dials at other URLs than their registered ones.
     redirected: BTreeSet<MemberId>,
 }
@@ -98,7 +98,7 @@ impl HostPoller {
         if self.search == Search::Wanted {
             // A member that starts is waiting for this round.
             self.search = Search::Listed;
-            self.next_round_ms = Time::ZERO;
+            self.next_round_at = Time::ZERO;
         }
         match addresses {
             Ok(addresses) => self.addresses = addresses,
@@ -108,7 +108,7 @@ impl HostPoller {
 
     /// Returns a reason if the member must give up its data.
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
-        let now_ms = cx.now_ms;
+        let now = cx.now;
         let election_ms = cx.election_ms();
 
         // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
@@ -121,24 +121,24 @@ impl HostPoller {
         };
         let has_leader = is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id));
 
-        self.rivalry.log(cx.member.settings().cluster_id, now_ms);
+        self.rivalry.log(cx.member.settings().cluster_id, now);
         self.plan_search(auto, cx);
         let is_searching = !matches!(self.search, Search::Done { .. });
         if has_leader && !is_searching {
             // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
             self.addresses = Vec::new();
-            self.next_lookup_ms = now_ms + election_ms;
+            self.next_lookup_at = now + election_ms;
         }
 
         let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
         let is_healthy = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
-        if self.round.is_none() && (now_ms < self.next_round_ms || is_healthy) {
+        if self.round.is_none() && (now < self.next_round_at || is_healthy) {
             return None;
         }
 
-        if !self.is_looking_up && now_ms >= self.next_lookup_ms {
+        if !self.is_looking_up && now >= self.next_lookup_at {
             self.is_looking_up = true;
-            self.next_lookup_ms = now_ms + LOOKUP_TIMEOUTS * election_ms;
+            self.next_lookup_at = now + LOOKUP_TIMEOUTS * election_ms;
             cx.out.events.push(Event::LookUp);
         }
         if self.round.is_none() {
@@ -169,7 +169,7 @@ impl HostPoller {
     fn plan_search(&mut self, auto: &Auto, cx: &Context<'_>) {
         let is_whole = cx.member.state().members().voters().count() >= auto.size;
         let pause_ms = cx.election_ms() * if is_whole { SEARCH_TIMEOUTS } else { EAGER_SEARCH_TIMEOUTS };
-        let is_due = matches!(self.search, Search::Done { at_ms } if cx.now_ms >= at_ms + pause_ms);
+        let is_due = matches!(self.search, Search::Done { at } if cx.now >= at + pause_ms);
         if is_due && (!is_whole || !self.rivalry.lineage().is_empty()) {
             self.search();
         }
@@ -183,7 +183,7 @@ impl HostPoller {
 
         let hosts = known.chain(&self.addresses).chain(self.rivalry.urls()).collect();
         self.round = Some(cx.out.requests.start_round(hosts, &query, cx.election_ms()));
-        self.next_round_ms = cx.now_ms + cx.election_ms();
+        self.next_round_at = cx.now + cx.election_ms();
         if self.search == Search::Listed {
             self.search = Search::Asking;
         }
@@ -201,7 +201,7 @@ impl HostPoller {
             cx.member.node_mut().postpone_elections(0);
         }
         if self.search == Search::Asking {
-            self.search = Search::Done { at_ms: cx.now_ms };
+            self.search = Search::Done { at: cx.now };
         }
     }
 
@@ -209,7 +209,7 @@ impl HostPoller {
     fn check_rivals(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
         let before = self.rivalry.lineage().clone();
         let own = rivalry::report(&self.rivalry, cx.member, cx.seen);
-        let reason = self.rivalry.evaluate(&own, round, cx.now_ms, cx.election_ms());
+        let reason = self.rivalry.evaluate(&own, round, cx.now, cx.election_ms());
 
         if *self.rivalry.lineage() != before {
             cx.out
@@ -248,8 +248,8 @@ impl HostPoller {
         let hosts: Vec<&String> = self.addresses.iter().filter(runs_another).flatten().collect();
 
         let is_short = cx.member.consensus().is_leader() && members.voters().count() < auto.size;
-        if is_short && !hosts.is_empty() && cx.now_ms >= self.next_split_error_ms {
-            self.next_split_error_ms = cx.now_ms + SPLIT_REMINDER_MS;
+        if is_short && !hosts.is_empty() && cx.now >= self.next_split_error_at {
+            self.next_split_error_at = cx.now + SPLIT_REMINDER_MS;
             log::error!(
                 "peer-urls":serde = hosts, see = "docs/restore.md",
                 action = "restore a backup on one host only; keep one cluster, stop the hosts of the others, and move their data away";

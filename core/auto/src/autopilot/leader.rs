@@ -50,7 +50,7 @@ const ROUTINE_TIMEOUTS: u64 = 5;
 #[derive(Debug)]
 struct Inspection {
     round: Round,
-    started_ms: Time,
+    started_at: Time,
     /// The commit index and the members at the start.
     commit: Index,
     members: Vec<peer::Member>,
@@ -70,13 +70,13 @@ struct LaggingLearner {
     /// The last index that it has stored.
     matched: Index,
     /// The time since which `matched` is unchanged.
-    since_ms: Time,
+    since: Time,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Leader {
     term: Term,
-    elected_ms: Time,
+    elected_at: Time,
     inspection: Option<Inspection>,
     pending: Option<PendingStep>,
     pub stop_requests: StopRequests,
@@ -88,12 +88,12 @@ pub(super) struct Leader {
     disks: Disks,
     attribute_sync: AttributeSync,
     surplus: Surplus,
-    next_routine_ms: Time,
+    next_routine_at: Time,
 }
 
 impl Leader {
-    pub fn new(term: Term, now_ms: Time) -> Leader {
-        Leader { term, elected_ms: now_ms, ..Leader::default() }
+    pub fn new(term: Term, now: Time) -> Leader {
+        Leader { term, elected_at: now, ..Leader::default() }
     }
 
     pub fn term(&self) -> Term {
@@ -112,7 +112,7 @@ impl Leader {
         assert!(cx.member.consensus().is_leader(), "only a leader changes the membership");
         assert_eq!(cx.member.consensus().status().term, self.term, "an inspection ends with its term");
 
-        let now_ms = cx.now_ms;
+        let now = cx.now;
         self.stop_requests.refuse_late(cx);
         self.attribute_sync.watch(cx.member.state().members());
 
@@ -128,10 +128,10 @@ impl Leader {
 
         // Half an election timeout gives every live member the time to answer a heartbeat.
         let is_over = |inspection: &mut Inspection| {
-            inspection.round.is_complete() && now_ms >= inspection.started_ms + cx.election_ms() / 2
+            inspection.round.is_complete() && now >= inspection.started_at + cx.election_ms() / 2
         };
         let inspection = self.inspection.take_if(is_over).filter(|done| {
-            now_ms <= done.started_ms + INSPECTION_TIMEOUTS_MAX * cx.election_ms()
+            now <= done.started_at + INSPECTION_TIMEOUTS_MAX * cx.election_ms()
                 && done.members == list_members(cx.member)
         });
 
@@ -147,7 +147,7 @@ impl Leader {
 
     fn finish(&mut self, step: Step, cx: &mut Context<'_>) {
         self.stop_requests.on_applied(&step, cx);
-        self.next_routine_ms = Time::ZERO;
+        self.next_routine_at = Time::ZERO;
 
         if step.has_taken_effect(cx.member.state().members()) {
             match step.kind {
@@ -179,7 +179,7 @@ impl Leader {
         let needs_routine =
             has_candidate || members.voters().count() > auto.size || self.attribute_sync.is_due();
         let may_replace = has_candidate && !is_whole;
-        let is_routine_due = needs_routine && cx.now_ms >= self.next_routine_ms;
+        let is_routine_due = needs_routine && cx.now >= self.next_routine_at;
         may_replace || is_routine_due || self.overdue_learner(auto, cx).is_some()
     }
 
@@ -197,7 +197,7 @@ impl Leader {
         let is_unchanged =
             self.lagging.is_some_and(|known| known.id == peer.id && known.matched == peer.matched);
         if !is_unchanged {
-            self.lagging = Some(LaggingLearner { id: peer.id, matched: peer.matched, since_ms: cx.now_ms });
+            self.lagging = Some(LaggingLearner { id: peer.id, matched: peer.matched, since: cx.now });
         }
     }
 
@@ -210,15 +210,15 @@ impl Leader {
         };
 
         let stuck_ms = (STUCK_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
-        if let Some(LaggingLearner { id, since_ms, .. }) = self.lagging
-            && cx.now_ms >= since_ms + stuck_ms
+        if let Some(LaggingLearner { id, since, .. }) = self.lagging
+            && cx.now >= since + stuck_ms
             && cx.seen.applicants().next().is_some()
         {
             return cx.member.state().members().get(id);
         }
 
         cx.member.state().members().iter().find(|member| {
-            let unheard_ms = cx.now_ms - cx.seen.heard_ms(member.id).max(self.elected_ms);
+            let unheard_ms = cx.now - cx.seen.heard_at(member.id).max(self.elected_at);
             member.is_learner && member.attributes.is_auto && unheard_ms >= silence_ms_max
         })
     }
@@ -228,9 +228,9 @@ impl Leader {
         assert!(self.pending.is_none(), "the leader takes one step at a time");
 
         // After an outage of the whole network, the members that reconnect last must not count as dead.
-        let is_settled = cx.now_ms >= self.elected_ms + UNREACHABLE_TIMEOUTS * cx.election_ms();
-        self.next_routine_ms = cx.now_ms + ROUTINE_TIMEOUTS * cx.election_ms();
-        self.disks.record(&inspection.disk_waits_ms(cx), cx.now_ms, cx.election_ms());
+        let is_settled = cx.now >= self.elected_at + UNREACHABLE_TIMEOUTS * cx.election_ms();
+        self.next_routine_at = cx.now + ROUTINE_TIMEOUTS * cx.election_ms();
+        self.disks.record(&inspection.disk_waits_ms(cx), cx.now, cx.election_ms());
         let findings = inspection.findings(is_settled, &self.disks, cx);
 
         if let Some(auto) = &cx.config.auto {
@@ -241,7 +241,7 @@ impl Leader {
 
             let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
             // This runs even if a repair goes first, because it measures how long a surplus has lasted.
-            let reduction = self.surplus.next_step(&findings, auto, cx.now_ms);
+            let reduction = self.surplus.next_step(&findings, auto, cx.now);
             if repair.is_ok() || reduction.is_some() {
                 assert!(findings.has_quorum(), "a change of membership needs a quorum that is up to date");
             }
@@ -261,7 +261,7 @@ impl Leader {
             }
         }
 
-        let (step, answers) = self.stop_requests.decide(&findings, inspection.started_ms);
+        let (step, answers) = self.stop_requests.decide(&findings, inspection.started_at);
         for (requester, verdict) in answers {
             cx.out.answer(requester, verdict);
         }
@@ -287,7 +287,7 @@ impl Inspection {
         let hosts = peers.map(|peer| &peer.peer_urls).chain(cx.seen.applicants().map(|host| &host.peer_urls));
         let round = cx.out.requests.start_round(hosts.collect(), &query, timeout_ms);
 
-        Inspection { round, started_ms: cx.now_ms, commit: cx.member.consensus().status().commit, members }
+        Inspection { round, started_at: cx.now, commit: cx.member.consensus().status().commit, members }
     }
 
     fn findings<'a>(&self, is_settled: bool, disks: &Disks, cx: &'a Context<'_>) -> Findings<'a> {
@@ -356,7 +356,7 @@ impl Inspection {
             _ => false,
         };
 
-        has_stored && has_applied && cx.seen.heard_ms(member.id) > self.started_ms
+        has_stored && has_applied && cx.seen.heard_at(member.id) > self.started_at
     }
 
     fn report(&self, id: MemberId, cx: &Context<'_>) -> Option<&MemberReport> {
@@ -375,7 +375,7 @@ impl Inspection {
 
     /// How long the member's disk has hung while those of the leader and a majority were fast.
     fn hung_ms(&self, id: MemberId, disks: &Disks, cx: &Context<'_>) -> u64 {
-        let fast_ms = |voter| disks.fast_ms(voter, cx.now_ms);
+        let fast_ms = |voter| disks.fast_ms(voter, cx.now);
         let others_ms = agreed_ms(fast_ms(cx.member.settings().member_id), |voter| Some(fast_ms(voter)), cx);
         let hung_ms = self.report(id, cx).map_or(0, |report| report.disk_wait_ms.min(others_ms));
         if hung_ms >= HUNG_TIMEOUTS * cx.election_ms() { hung_ms } else { 0 }
@@ -386,7 +386,7 @@ impl Inspection {
     fn looping_ms(&self, id: MemberId, cx: &Context<'_>) -> u64 {
         let losses = cx.seen.losses(id);
         let has_crashed = match self.report(id, cx) {
-            Some(report) => report.uptime_ms.is_some_and(|ms| ms <= cx.now_ms - losses.last_ms),
+            Some(report) => report.uptime_ms.is_some_and(|ms| ms <= cx.now - losses.last_at),
             None => self.unreachable_ms(id, cx) > 0,
         };
 

@@ -8,7 +8,7 @@ use notation::GoDuration;
 use std::time::Duration;
 use units::{MemberId, Time};
 
-pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms: Time) -> Vec<MemberNote> {
+pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now: Time) -> Vec<MemberNote> {
     let members = local.state().members();
     let is_unreachable =
         |id: MemberId| seen.silent_ms(id) >= UNREACHABLE_TIMEOUTS * local.settings().election_ms;
@@ -19,8 +19,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
         if member.is_leaving() {
             parts.push("leaving, reserved until it is removed".into());
         } else if member.is_reserved() {
-            let left_ms =
-                config.stop_reservation_ms.saturating_sub(seen.reservation_age_ms(member.id, now_ms));
+            let left_ms = config.stop_reservation_ms.saturating_sub(seen.reservation_age_ms(member.id, now));
             parts.push(format!("may stop, reserved for another {}", seconds(left_ms)));
         }
 

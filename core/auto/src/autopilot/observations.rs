@@ -17,13 +17,13 @@ const APPLICATION_TIMEOUTS: u64 = 4;
 #[derive(Debug)]
 struct Peer {
     /// When the peer was last connected or heard, or else when it first appeared in the membership.
-    contact_ms: Time,
+    contact_at: Time,
     /// When its last raft message arrived, or else when it first appeared in the membership.
-    heard_ms: Time,
+    heard_at: Time,
     /// The number of its reservation to stop.
     reservation: u64,
     /// When that number was first seen.
-    reserved_ms: Time,
+    reserved_at: Time,
     losses: Losses,
 }
 
@@ -32,7 +32,7 @@ struct Peer {
 struct Applicant {
     host: Host,
     /// The time of its last request.
-    asked_ms: Time,
+    asked_at: Time,
 }
 
 #[derive(Debug, Default)]
@@ -42,56 +42,56 @@ pub(super) struct Observations {
     /// The applicants in the order of their arrival.
     applicants: Vec<Applicant>,
     /// The time of the last tick. Silence is measured up to here, so that a stall of this process does not count as one.
-    ticked_ms: Time,
+    ticked_at: Time,
 }
 
 impl Observations {
-    pub fn tick(&mut self, member: &Member, connected: &Connected, now_ms: Time) {
+    pub fn tick(&mut self, member: &Member, connected: &Connected, now: Time) {
         let settings = member.settings();
         let members = member.state().members();
-        self.ticked_ms = now_ms;
+        self.ticked_at = now;
 
         self.peers.retain(|id, _| members.get(*id).is_some());
         for listed in members.iter() {
             let fresh = Peer {
-                contact_ms: now_ms,
-                heard_ms: now_ms,
+                contact_at: now,
+                heard_at: now,
                 reservation: 0,
-                reserved_ms: now_ms,
+                reserved_at: now,
                 losses: Losses::default(),
             };
             let peer = self.peers.entry(listed.id).or_insert(fresh);
 
             if listed.id == settings.member_id || connected.is_active(listed.id) {
-                peer.contact_ms = now_ms;
-                peer.losses.on_connected(now_ms);
+                peer.contact_at = now;
+                peer.losses.on_connected(now);
             }
-            peer.losses.tick(now_ms, settings.election_ms);
+            peer.losses.tick(now, settings.election_ms);
 
             if peer.reservation != listed.attributes.stop_reservation {
                 peer.reservation = listed.attributes.stop_reservation;
-                peer.reserved_ms = now_ms;
+                peer.reserved_at = now;
             }
         }
 
-        self.applicants.retain(|Applicant { host, asked_ms }| {
+        self.applicants.retain(|Applicant { host, asked_at }| {
             let id = host.learner_id();
-            let is_fresh = now_ms < *asked_ms + APPLICATION_TIMEOUTS * settings.election_ms;
+            let is_fresh = now < *asked_at + APPLICATION_TIMEOUTS * settings.election_ms;
             is_fresh && members.get(id).is_none() && !members.is_removed(id)
         });
     }
 
-    pub fn on_heard(&mut self, id: MemberId, now_ms: Time) {
+    pub fn on_heard(&mut self, id: MemberId, now: Time) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.contact_ms = now_ms;
-            peer.heard_ms = now_ms;
+            peer.contact_at = now;
+            peer.heard_at = now;
         }
     }
 
-    pub fn on_connection(&mut self, id: MemberId, is_connected: bool, now_ms: Time) {
+    pub fn on_connection(&mut self, id: MemberId, is_connected: bool, now: Time) {
         match self.peers.get_mut(&id) {
-            Some(peer) if is_connected => peer.losses.on_connected(now_ms),
-            Some(peer) => peer.losses.on_disconnected(now_ms),
+            Some(peer) if is_connected => peer.losses.on_connected(now),
+            Some(peer) => peer.losses.on_disconnected(now),
             None => {}
         }
     }
@@ -101,13 +101,13 @@ impl Observations {
     }
 
     /// Records an application, or returns the reason for refusing it.
-    pub fn on_application(&mut self, host: Host, now_ms: Time) -> Result<(), Obstacle> {
+    pub fn on_application(&mut self, host: Host, now: Time) -> Result<(), Obstacle> {
         if state::member::peer_urls(&host.peer_urls).as_ref() != Ok(&host.peer_urls) {
             return Err(Obstacle::InvalidUrls);
         }
 
         let known = self.applicants().position(|other| other.peer_urls == host.peer_urls);
-        let applicant = Applicant { host, asked_ms: now_ms };
+        let applicant = Applicant { host, asked_at: now };
         match known {
             Some(at) => self.applicants[at] = applicant,
             None if self.applicants.len() < APPLICANTS_MAX => self.applicants.push(applicant),
@@ -122,7 +122,7 @@ impl Observations {
 
     /// How long there has been neither a connection to the member nor a message from it.
     pub fn silent_ms(&self, id: MemberId) -> u64 {
-        self.peers.get(&id).map_or(0, |peer| self.ticked_ms.since(peer.contact_ms))
+        self.peers.get(&id).map_or(0, |peer| self.ticked_at.since(peer.contact_at))
     }
 
     /// Returns the leader, if it has been heard within an election timeout. Raft's own status is not enough: a learner
@@ -131,15 +131,15 @@ impl Observations {
         let leader = member.consensus().status().leader;
         let election_ms = member.settings().election_ms;
         let is_heard =
-            self.peers.get(&leader).is_some_and(|peer| self.ticked_ms < peer.heard_ms + election_ms);
+            self.peers.get(&leader).is_some_and(|peer| self.ticked_at < peer.heard_at + election_ms);
         (is_heard || member.consensus().is_leader()).then_some(leader)
     }
 
-    pub fn heard_ms(&self, id: MemberId) -> Time {
-        self.peers.get(&id).map_or(self.ticked_ms, |peer| peer.heard_ms)
+    pub fn heard_at(&self, id: MemberId) -> Time {
+        self.peers.get(&id).map_or(self.ticked_at, |peer| peer.heard_at)
     }
 
-    pub fn reservation_age_ms(&self, id: MemberId, now_ms: Time) -> u64 {
-        self.peers.get(&id).map_or(0, |peer| now_ms.since(peer.reserved_ms))
+    pub fn reservation_age_ms(&self, id: MemberId, now: Time) -> u64 {
+        self.peers.get(&id).map_or(0, |peer| now.since(peer.reserved_at))
     }
 }

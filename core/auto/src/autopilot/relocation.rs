@@ -50,7 +50,7 @@ pub(super) struct Relocation {
     /// The URLs that members advertise in place of their registered ones, by member ID.
     advertised: BTreeMap<MemberId, Urls>,
     round: Option<Round>,
-    next_round_ms: Time,
+    next_round_at: Time,
     proposed: Option<Step>,
 }
 
@@ -87,8 +87,8 @@ impl Relocation {
             self.on_advertised_urls(own.id, auto.peer_urls.clone(), members);
         }
 
-        if self.round.is_none() && !self.advertised.is_empty() && cx.now_ms >= self.next_round_ms {
-            self.next_round_ms = cx.now_ms + LOOKUP_TIMEOUTS * auto.election_ms;
+        if self.round.is_none() && !self.advertised.is_empty() && cx.now >= self.next_round_at {
+            self.next_round_at = cx.now + LOOKUP_TIMEOUTS * auto.election_ms;
             let registered = self.advertised.keys().filter_map(|id| Some(&members.get(*id)?.peer_urls));
             let hosts = registered.chain(self.advertised.values()).collect();
             self.round = Some(cx.out.requests.start_round(hosts, &query, auto.election_ms));

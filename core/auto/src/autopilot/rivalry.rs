@@ -89,10 +89,10 @@ enum Relation {
 /// A rival that has answered lately.
 #[derive(Debug, Default)]
 struct Rival {
-    first_ms: Time,
-    last_ms: Time,
+    first_at: Time,
+    last_at: Time,
     /// Since when this cluster has had a leader in every round that saw the rival.
-    led_since_ms: Option<Time>,
+    led_since: Option<Time>,
     is_dispute: bool,
     /// True if no lineage links the two clusters.
     is_unrelated: bool,
@@ -106,7 +106,7 @@ pub(super) struct Rivalry {
     reachable: BTreeMap<u64, Rival>,
     /// The disputes that were last logged.
     logged_disputes: Vec<u64>,
-    logged_ms: Time,
+    logged_at: Time,
 }
 
 /// The part of the local member's report that concerns rivals.
@@ -195,12 +195,12 @@ impl Rivalry {
         &mut self,
         own: &MemberReport,
         round: &Round,
-        now_ms: Time,
+        now: Time,
         election_ms: u64,
     ) -> Option<Rejoin> {
         assert!(round.is_complete(), "an answer that is still to come may forbid giving up the data");
         let others = self.sort_reports(own, round);
-        self.reachable.retain(|_, rival| now_ms < rival.last_ms + FORGET_TIMEOUTS * election_ms);
+        self.reachable.retain(|_, rival| now < rival.last_at + FORGET_TIMEOUTS * election_ms);
 
         let mut may_yield = false;
         for (id, reports) in others {
@@ -210,7 +210,7 @@ impl Rivalry {
                 Judgement::Rival(finding) => finding,
             };
             may_yield |= finding.relation == Relation::Successor && finding.risk == LossRisk::None;
-            self.record(id, reports, finding, now_ms, election_ms);
+            self.record(id, reports, finding, now, election_ms);
         }
 
         assert!(!may_yield || own.leader == MemberId::NONE, "a member with a leader never yields by itself");
@@ -224,31 +224,30 @@ impl Rivalry {
         id: u64,
         reports: BTreeMap<Urls, MemberReport>,
         finding: RivalFinding,
-        now_ms: Time,
+        now: Time,
         election_ms: u64,
     ) {
         let RivalFinding { relation, risk, reports_dispute } = finding;
-        let rival =
-            self.reachable.entry(id).or_insert_with(|| Rival { first_ms: now_ms, ..Rival::default() });
-        rival.last_ms = now_ms;
+        let rival = self.reachable.entry(id).or_insert_with(|| Rival { first_at: now, ..Rival::default() });
+        rival.last_at = now;
         rival.reports = reports;
         rival.is_unrelated = relation == Relation::Unrelated;
-        rival.led_since_ms = (risk == LossRisk::HasLeader).then(|| rival.led_since_ms.unwrap_or(now_ms));
+        rival.led_since = (risk == LossRisk::HasLeader).then(|| rival.led_since.unwrap_or(now));
 
-        let has_lasted = |since_ms: Time| now_ms >= since_ms + DISPUTE_TIMEOUTS * election_ms;
-        if risk == LossRisk::Certain || rival.led_since_ms.is_some_and(has_lasted) {
+        let has_lasted = |since: Time| now >= since + DISPUTE_TIMEOUTS * election_ms;
+        if risk == LossRisk::Certain || rival.led_since.is_some_and(has_lasted) {
             self.lineage.rivals.insert(id);
         }
 
         // Only the recovered side repeats the other's report. Otherwise a dispute could never end.
         let is_reported = reports_dispute && relation != Relation::Successor;
-        rival.is_dispute = has_lasted(rival.first_ms) && (risk > LossRisk::None || is_reported);
+        rival.is_dispute = has_lasted(rival.first_at) && (risk > LossRisk::None || is_reported);
     }
 
     /// Logs the disputes when they change, and once a minute.
-    pub fn log(&mut self, cluster_id: u64, now_ms: Time) {
+    pub fn log(&mut self, cluster_id: u64, now: Time) {
         let disputes = self.disputes();
-        let needs_reminder = !disputes.is_empty() && now_ms >= self.logged_ms + REMINDER_MS;
+        let needs_reminder = !disputes.is_empty() && now >= self.logged_at + REMINDER_MS;
         if disputes == self.logged_disputes && !needs_reminder {
             return;
         }
@@ -271,7 +270,7 @@ impl Rivalry {
         }
 
         self.logged_disputes = disputes;
-        self.logged_ms = now_ms;
+        self.logged_at = now;
     }
 
     /// The number of the rival's decision against the local cluster; 0 if none is known.
@@ -318,7 +317,7 @@ impl Rivalry {
 
         // The losers get the time to give up before they count as a dispute again.
         for rival in self.reachable.values_mut() {
-            rival.first_ms = rival.last_ms;
+            rival.first_at = rival.last_at;
             rival.is_dispute = false;
         }
         Ok(losers.into_iter().collect())

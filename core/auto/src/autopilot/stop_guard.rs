@@ -21,12 +21,12 @@ const LEADERLESS_TIMEOUTS: u64 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct StopGuard {
-    deadline_ms: Time,
+    deadline: Time,
     /// When the member last had a leader, or else when it began to wait.
-    led_ms: Time,
+    led_at: Time,
     /// The round that asks the other voters whether they stop too.
     round: Option<Round>,
-    next_round_ms: Time,
+    next_round_at: Time,
     /// The local applied index at the start of the last round.
     applied_at_last_round: Option<Index>,
     /// The local applied index at the start of the round before it. A voter that has applied this has caught up.
@@ -39,11 +39,11 @@ pub(super) struct StopGuard {
 }
 
 impl StopGuard {
-    pub fn new(wait_ms: u64, now_ms: Time) -> StopGuard {
+    pub fn new(wait_ms: u64, now: Time) -> StopGuard {
         log::info!(
             "received a stop signal; serving until this member is safe to stop, or until a second signal"
         );
-        StopGuard { deadline_ms: now_ms.saturating_add(wait_ms), led_ms: now_ms, ..StopGuard::default() }
+        StopGuard { deadline: now.saturating_add(wait_ms), led_at: now, ..StopGuard::default() }
     }
 
     pub fn is_released(&self) -> bool {
@@ -60,7 +60,7 @@ impl StopGuard {
             return false;
         }
         if cx.seen.live_leader(cx.member).is_some() {
-            self.led_ms = cx.now_ms;
+            self.led_at = cx.now;
         }
 
         let local = cx.member.state().members().get(cx.member.settings().member_id);
@@ -74,17 +74,17 @@ impl StopGuard {
             && all_stay_under_go(round, index, cx)
         {
             self.release("the leader is Go etcd, and all other voters run");
-        } else if cx.now_ms >= self.led_ms + LEADERLESS_TIMEOUTS * cx.election_ms() {
+        } else if cx.now >= self.led_at + LEADERLESS_TIMEOUTS * cx.election_ms() {
             self.release("the cluster has no leader");
-        } else if cx.now_ms >= self.deadline_ms {
+        } else if cx.now >= self.deadline {
             log::warn!(reason = self.refusal, see = "docs/errors.md"; "stopping although that is not safe, because --quorate-stop-wait has passed");
             self.is_released = true;
-        } else if self.round.is_none() && cx.now_ms >= self.next_round_ms {
+        } else if self.round.is_none() && cx.now >= self.next_round_at {
             let query = cx.query();
             let timeout_ms = cx.election_ms();
             let hosts: Vec<_> = running_peers(cx).map(|voter| voter.peer_urls.clone()).collect();
             self.round = Some(cx.out.requests.start_round(hosts.iter().collect(), &query, timeout_ms));
-            self.next_round_ms = cx.now_ms + timeout_ms;
+            self.next_round_at = cx.now + timeout_ms;
             self.caught_up_index = self.applied_at_last_round;
             self.applied_at_last_round = Some(cx.member.applied_index());
 

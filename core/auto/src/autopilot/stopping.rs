@@ -20,7 +20,7 @@ struct StopRequest {
     requester: Requester,
     name: String,
     action: StopAction,
-    arrived_ms: Time,
+    arrived_at: Time,
     /// Set once its step is in the log.
     is_pending: bool,
 }
@@ -39,14 +39,14 @@ impl StopRequests {
         requester: Requester,
         name: String,
         action: StopAction,
-        now_ms: Time,
+        now: Time,
         out: &mut Outputs,
     ) {
         if self.0.len() >= STOP_REQUESTS_MAX {
             out.answer(requester, Verdict::No("too many requests".into()));
             return;
         }
-        self.0.push(StopRequest { requester, name, action, arrived_ms: now_ms, is_pending: false });
+        self.0.push(StopRequest { requester, name, action, arrived_at: now, is_pending: false });
     }
 
     pub fn on_deposed(&mut self, out: &mut Outputs) {
@@ -54,9 +54,9 @@ impl StopRequests {
     }
 
     pub fn refuse_late(&mut self, cx: &mut Context<'_>) {
-        let now_ms = cx.now_ms;
+        let now = cx.now;
         let timeout_ms = cx.member.settings().request_timeout_ms;
-        let is_late = |request: &mut StopRequest| now_ms >= request.arrived_ms + timeout_ms;
+        let is_late = |request: &mut StopRequest| now >= request.arrived_at + timeout_ms;
         self.answer(is_late, &Verdict::No("the leader could not decide in time".into()), cx.out);
     }
 
@@ -65,14 +65,14 @@ impl StopRequests {
     pub fn decide(
         &mut self,
         findings: &Findings<'_>,
-        inspected_ms: Time,
+        inspected_at: Time,
     ) -> (Option<Step>, Vec<(Requester, Verdict)>) {
         assert!(!self.0.iter().any(|request| request.is_pending), "a step answers only its own request");
 
         let mut step = None;
         let mut answers = Vec::new();
         self.0.retain_mut(|request| {
-            if request.arrived_ms > inspected_ms || step.is_some() {
+            if request.arrived_at > inspected_at || step.is_some() {
                 return true;
             }
 
@@ -124,7 +124,7 @@ pub(super) fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
     let has_expired = |member: &&Member| {
         member.is_reserved()
             && !member.is_leaving()
-            && cx.seen.reservation_age_ms(member.id, cx.now_ms) >= cx.config.stop_reservation_ms
+            && cx.seen.reservation_age_ms(member.id, cx.now) >= cx.config.stop_reservation_ms
     };
     cx.member.state().members().iter().find(has_expired).map(|member| Step::new(StepKind::Expire, member))
 }

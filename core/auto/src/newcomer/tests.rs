@@ -12,7 +12,7 @@ const OTHER: &str = "http://other:1";
 
 struct Trial {
     newcomer: Newcomer,
-    now_ms: Time,
+    now: Time,
 }
 
 impl Trial {
@@ -29,15 +29,15 @@ impl Trial {
             release: state::Options::default().release,
             quota_bytes: None,
         };
-        Trial { newcomer: Newcomer::open(dir, auto, 1).unwrap(), now_ms: Time::ZERO }
+        Trial { newcomer: Newcomer::open(dir, auto, 1).unwrap(), now: Time::ZERO }
     }
 
     /// Runs for some rounds. [`OTHER`] answers `GET /version` with `version`, and everything else with 404. Returns the
     /// reason for waiting, or `None` if the newcomer has founded a cluster.
     fn run(&mut self, list: &[&str], version: (u16, &'static str)) -> Option<&str> {
         for _ in 0..100 {
-            self.now_ms += 100;
-            for action in self.newcomer.turn(self.now_ms).unwrap() {
+            self.now += 100;
+            for action in self.newcomer.turn(self.now).unwrap() {
                 match action {
                     Action::LookUp => {
                         self.newcomer.on_addresses(Ok(list.iter().map(|url| vec![url.to_string()]).collect()))

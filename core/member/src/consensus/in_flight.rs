@@ -96,9 +96,9 @@ impl InFlight {
         self.bytes = self.copies.iter().map(|copy| copy.data.len() as u64).sum();
     }
 
-    /// Discards the copies of proposals that were first queued before `cutoff_ms`.
-    pub fn expire(&mut self, cutoff_ms: Time) {
-        while self.copies.front().is_some_and(|oldest| oldest.since_ms < cutoff_ms) {
+    /// Discards the copies of proposals that were first queued before `cutoff`.
+    pub fn expire(&mut self, cutoff: Time) {
+        while self.copies.front().is_some_and(|oldest| oldest.since < cutoff) {
             self.discard_oldest();
         }
     }

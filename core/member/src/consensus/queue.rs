@@ -14,7 +14,7 @@ pub(super) struct Proposal {
     /// If set, the proposal is dropped unless this member appends it as the leader of this term.
     pub term: Option<Term>,
     /// The time at which the proposal was first queued.
-    pub since_ms: Time,
+    pub since: Time,
     /// True if the proposal was lost in an earlier term.
     pub is_repeat: bool,
 }
@@ -22,7 +22,7 @@ pub(super) struct Proposal {
 /// A proposal that another member has forwarded to this one.
 #[derive(Debug)]
 struct Forwarded {
-    arrived_ms: Time,
+    arrived_at: Time,
     message: raftpb::Message,
 }
 
@@ -58,9 +58,9 @@ impl Queue {
     }
 
     /// Drops the message if the queue is full.
-    pub fn push_forwarded(&mut self, message: &raftpb::Message, now_ms: Time, bytes_max: u64) {
+    pub fn push_forwarded(&mut self, message: &raftpb::Message, now: Time, bytes_max: u64) {
         if self.reserve(message.entry_bytes() as u64, bytes_max) {
-            self.forwarded.push(Forwarded { arrived_ms: now_ms, message: message.clone() });
+            self.forwarded.push(Forwarded { arrived_at: now, message: message.clone() });
         }
     }
 
@@ -90,9 +90,9 @@ impl Queue {
         self.bytes -= gone.map(|proposal| proposal.data.len() as u64).sum::<u64>();
     }
 
-    /// Drops the forwarded proposals that arrived before `cutoff_ms`.
-    pub fn expire_forwarded(&mut self, cutoff_ms: Time) {
-        let count = self.forwarded.partition_point(|forwarded| forwarded.arrived_ms < cutoff_ms);
+    /// Drops the forwarded proposals that arrived before `cutoff`.
+    pub fn expire_forwarded(&mut self, cutoff: Time) {
+        let count = self.forwarded.partition_point(|forwarded| forwarded.arrived_at < cutoff);
         for expired in self.forwarded.drain(..count) {
             self.bytes -= expired.message.entry_bytes() as u64;
         }

@@ -52,9 +52,9 @@ const SYNCS_PER_SLOW_BATCH: u64 = 4;
 pub(super) struct Batches {
     sealed: u64,
     committed: u64,
-    last_seal_ms: Time,
+    last_seal_at: Time,
     /// The time at which to log the commit index of the open batch, unless entries carry it first.
-    pub log_commit_ms: Option<Time>,
+    pub log_commit_at: Option<Time>,
     /// Total size of the entries in the open batch.
     open_bytes: usize,
     /// Sealed batches that wait for the log, each with the index of its last entry.
@@ -128,7 +128,7 @@ impl Member {
     }
 
     pub(super) fn seal(&mut self, out: &mut Outputs) {
-        self.batches.last_seal_ms = self.now_ms;
+        self.batches.last_seal_at = self.now;
         self.batches.open_bytes = 0;
         if self.snapshots.installing() {
             return;
@@ -173,9 +173,9 @@ impl Member {
     }
 
     /// The time at which to seal a partly filled batch.
-    pub(super) fn seal_due_ms(&self) -> Option<Time> {
+    pub(super) fn seal_due_at(&self) -> Option<Time> {
         let may_seal = self.state.buffer_pending() > 0 && self.batches.in_flight() < IN_FLIGHT_PARTIAL;
-        may_seal.then(|| self.batches.last_seal_ms + self.batch_interval_ms())
+        may_seal.then(|| self.batches.last_seal_at + self.batch_interval_ms())
     }
 
     fn batch_interval_ms(&self) -> u64 {
@@ -192,13 +192,13 @@ impl Member {
     pub(super) fn log_commit_index(&mut self, out: &mut Outputs) {
         let node = self.consensus.node_mut();
         if !node.has_unlogged_commit() || self.state.buffer_pending() == 0 {
-            self.batches.log_commit_ms = None;
+            self.batches.log_commit_at = None;
             return;
         }
 
-        let due_ms = *self.batches.log_commit_ms.get_or_insert(self.now_ms + INTERVAL_MS);
-        if self.now_ms >= due_ms {
-            self.batches.log_commit_ms = None;
+        let due_at = *self.batches.log_commit_at.get_or_insert(self.now + INTERVAL_MS);
+        if self.now >= due_at {
+            self.batches.log_commit_at = None;
             out.log.extend(node.take_unlogged_commit().map(LogJob::Commit));
         }
     }
@@ -209,9 +209,9 @@ impl Member {
             return;
         }
 
-        let Some(due_ms) = self.seal_due_ms() else { return };
+        let Some(due_at) = self.seal_due_at() else { return };
         let idle = self.batches.in_flight() == 0;
-        if self.now_ms >= due_ms || (idle && self.state.buffer().urgency() == Urgency::Immediate) {
+        if self.now >= due_at || (idle && self.state.buffer().urgency() == Urgency::Immediate) {
             self.seal(out);
         }
     }

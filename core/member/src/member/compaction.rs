@@ -49,7 +49,7 @@ impl Waiter {
 /// The moment at which a scan of rows was handed to a reader thread.
 #[derive(Debug)]
 struct ReadStart {
-    at_ms: Time,
+    at: Time,
     applied_index: Index,
 }
 
@@ -60,11 +60,11 @@ pub(super) struct Compaction {
     active: bool,
     /// The revision of the last compaction that is known to have finished.
     finished: i64,
-    begun_ms: Time,
+    begun_at: Time,
     /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
     written_rows: u64,
     removed_rows: u64,
-    wake_ms: Time,
+    wake_at: Time,
     /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
     /// For each of the latest reads, the number of committed batches that includes its deletes.
@@ -82,10 +82,10 @@ impl Compaction {
             auto,
             active: true,
             finished: 0,
-            begun_ms: Time::ZERO,
+            begun_at: Time::ZERO,
             written_rows: 0,
             removed_rows: 0,
-            wake_ms: Time::ZERO,
+            wake_at: Time::ZERO,
             needs_batch: None,
             deleting: VecDeque::new(),
             reading: None,
@@ -93,15 +93,15 @@ impl Compaction {
         }
     }
 
-    pub fn begin(&mut self, now_ms: Time) {
+    pub fn begin(&mut self, now: Time) {
         if !self.active {
-            self.begun_ms = now_ms;
+            self.begun_at = now;
             self.written_rows = 0;
             self.removed_rows = 0;
         }
 
         self.active = true;
-        self.wake_ms = now_ms;
+        self.wake_at = now;
     }
 
     pub fn count_written(&mut self, rows: usize) {
@@ -121,8 +121,8 @@ impl Compaction {
     }
 
     /// The time of the next step, unless it waits for a read or a commit.
-    pub fn wake_ms(&self) -> Option<Time> {
-        (self.active && self.reading.is_none() && self.needs_batch.is_none()).then_some(self.wake_ms)
+    pub fn wake_at(&self) -> Option<Time> {
+        (self.active && self.reading.is_none() && self.needs_batch.is_none()).then_some(self.wake_at)
     }
 }
 
@@ -130,7 +130,7 @@ impl Member {
     /// Runs one step if it is due.
     pub(super) fn compact(&mut self, out: &mut Outputs) {
         self.compaction.needs_batch.take_if(|batch| *batch <= self.batches.committed());
-        let is_due = self.compaction.wake_ms().is_some_and(|wake_ms| self.now_ms >= wake_ms);
+        let is_due = self.compaction.wake_at().is_some_and(|wake_at| self.now >= wake_at);
         if !is_due || self.snapshots.installing() {
             return;
         }
@@ -157,7 +157,7 @@ impl Member {
 
         if self.compaction.is_behind() {
             if !self.settings.is_compaction_pause_given {
-                self.compaction.wake_ms = self.now_ms;
+                self.compaction.wake_at = self.now;
             }
             return;
         }
@@ -169,8 +169,8 @@ impl Member {
             && start.applied_index < self.queue.applied_index
             && !is_awaited
         {
-            let rest_ms = (self.now_ms.since(start.at_ms) * REST_FACTOR).min(REST_MS_MAX);
-            self.compaction.wake_ms = self.compaction.wake_ms.max(self.now_ms + rest_ms);
+            let rest_ms = (self.now.since(start.at) * REST_FACTOR).min(REST_MS_MAX);
+            self.compaction.wake_at = self.compaction.wake_at.max(self.now + rest_ms);
         }
     }
 
@@ -196,19 +196,19 @@ impl Member {
 
     fn compaction_stepped(&mut self, step: &CompactionStep, out: &mut Outputs) {
         match *step {
-            CompactionStep::Again => self.compaction.wake_ms = self.now_ms,
+            CompactionStep::Again => self.compaction.wake_at = self.now,
             CompactionStep::Pause => {
-                self.compaction.wake_ms = self.now_ms + self.settings.compaction_pause_ms;
+                self.compaction.wake_at = self.now + self.settings.compaction_pause_ms;
             }
             CompactionStep::NeedsCommit => self.compaction.needs_batch = Some(self.force_commit(out)),
             CompactionStep::Read => {
                 self.compaction.reading =
-                    Some(ReadStart { at_ms: self.now_ms, applied_index: self.queue.applied_index });
+                    Some(ReadStart { at: self.now, applied_index: self.queue.applied_index });
                 out.reads.extend(self.state.compaction_read().map(ReadJob::Compaction));
             }
             CompactionStep::Finished { revision, removed, hash } => {
-                let took_ms = self.now_ms.since(self.compaction.begun_ms);
-                self.compaction.begun_ms = self.now_ms;
+                let took_ms = self.now.since(self.compaction.begun_at);
+                self.compaction.begun_at = self.now;
                 self.compaction.finished = revision;
 
                 out.notices.push(Notice::CompactionFinished { revision, removed, hash, took_ms });

@@ -45,7 +45,7 @@ pub(super) struct Confirmations {
     /// The read token of round `begun`, while that round is in flight.
     token: Option<u64>,
     /// The time at which round `begun` began.
-    begun_ms: Time,
+    begun_at: Time,
     /// True if a request waits for a round that has not begun.
     is_wanted: bool,
 }
@@ -60,8 +60,8 @@ impl Confirmations {
     }
 
     /// The age of the round in flight, or 0 without one.
-    pub fn waited_ms(&self, now_ms: Time) -> u64 {
-        if self.token.is_some() { now_ms.since(self.begun_ms) } else { 0 }
+    pub fn waited_ms(&self, now: Time) -> u64 {
+        if self.token.is_some() { now.since(self.begun_at) } else { 0 }
     }
 
     /// Asks for a further round, unless `round` or a later one has succeeded or is in flight.
@@ -147,7 +147,7 @@ impl Member {
 
     pub(super) fn begin_confirmation(&mut self) {
         // A follower without a leader would otherwise repeat the round long after its requests have timed out.
-        if self.expiry.confirmations.waited_ms(self.now_ms) > self.settings.request_timeout_ms {
+        if self.expiry.confirmations.waited_ms(self.now) > self.settings.request_timeout_ms {
             self.cancel_confirmation();
         }
 
@@ -157,7 +157,7 @@ impl Member {
             rounds.begun += 1;
             rounds.token = Some(token);
             rounds.is_wanted = false;
-            rounds.begun_ms = self.now_ms;
+            rounds.begun_at = self.now;
             self.consensus.read(token);
         }
     }

@@ -28,7 +28,7 @@ pub(super) struct Expiry {
     pub deadlines: Deadlines,
     pub clock: LeaseClock,
     pub confirmations: Confirmations,
-    next_ms: Time,
+    next_at: Time,
     /// Expired leases whose revocation is not proposed yet. It is refilled only when it is empty.
     to_revoke: VecDeque<i64>,
     in_flight: usize,
@@ -40,7 +40,7 @@ impl Expiry {
             deadlines: Deadlines::new(timing),
             clock: LeaseClock::new(election_ms),
             confirmations: Confirmations::default(),
-            next_ms: Time::ZERO,
+            next_at: Time::ZERO,
             to_revoke: VecDeque::new(),
             in_flight: 0,
         }
@@ -64,17 +64,17 @@ impl Expiry {
     }
 
     /// Returns when the next expiry or checkpoint is due, but no earlier than the next periodic check.
-    pub fn wake_ms(&self) -> Option<Time> {
-        self.deadlines.next_ms().map(|at| self.clock.member_ms(at).max(self.next_ms))
+    pub fn wake_at(&self) -> Option<Time> {
+        self.deadlines.next_at().map(|at| self.clock.member_time(at).max(self.next_at))
     }
 }
 
 impl Member {
-    pub(super) fn advance_clocks(&mut self, now_ms: Time) {
-        self.now_ms = now_ms;
-        let unconfirmed_ms = self.expiry.confirmations.waited_ms(now_ms);
+    pub(super) fn advance_clocks(&mut self, now: Time) {
+        self.now = now;
+        let unconfirmed_ms = self.expiry.confirmations.waited_ms(now);
         self.expiry.clock.update(
-            now_ms,
+            now,
             self.queue.applied_index,
             self.consensus.status().commit,
             unconfirmed_ms,
@@ -88,7 +88,7 @@ impl Member {
     pub(super) fn take_over_leases(&mut self) {
         let timeouts = if self.may_have_go_voter() { 2 } else { 1 };
         let Expiry { deadlines, clock, .. } = &mut self.expiry;
-        deadlines.promote(self.state.leases(), clock.now_ms(), timeouts * self.settings.election_ms);
+        deadlines.promote(self.state.leases(), clock.now(), timeouts * self.settings.election_ms);
     }
 
     pub fn may_have_go_voter(&self) -> bool {
@@ -99,7 +99,7 @@ impl Member {
     /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.
     /// It holds against other leaders only once [`Member::awaits_confirmation`] is false.
     pub fn renew(&mut self, lease: i64) -> Renewal {
-        let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now_ms());
+        let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now());
         if matches!(renewal, Renewal::Renewed { .. }) {
             self.stats.totals.leases_renewed += 1;
         }
@@ -109,12 +109,12 @@ impl Member {
     /// Keeps `lease` from expiring while its renewal waits. That promises nothing to a client, so it needs neither a
     /// confirmation nor a cleared checkpoint.
     pub fn extend_lease(&mut self, lease: i64) {
-        self.expiry.deadlines.extend(lease, self.expiry.clock.now_ms());
+        self.expiry.deadlines.extend(lease, self.expiry.clock.now());
     }
 
     /// The remaining TTL in seconds. `None` if this member is not the leader or the lease is unknown.
     pub fn remaining(&self, lease: i64) -> Option<i64> {
-        self.expiry.deadlines.remaining(lease, self.expiry.clock.now_ms())
+        self.expiry.deadlines.remaining(lease, self.expiry.clock.now())
     }
 
     /// Proposes to clear a lease's stored remaining TTL. Returns the request ID that the renewal must wait for.
@@ -131,8 +131,8 @@ impl Member {
     /// Proposes revocations of expired leases. If a proposal is refused, the lease is reported as expired again after
     /// the retry period.
     pub(super) fn expire_leases(&mut self, out: &mut Outputs) {
-        if self.now_ms >= self.expiry.next_ms {
-            self.expiry.next_ms = self.now_ms + INTERVAL_MS;
+        if self.now >= self.expiry.next_at {
+            self.expiry.next_at = self.now + INTERVAL_MS;
             self.check_deadlines(out);
         }
 
@@ -149,13 +149,13 @@ impl Member {
     fn check_deadlines(&mut self, out: &mut Outputs) {
         let Expiry { deadlines, clock, to_revoke, .. } = &mut self.expiry;
         if to_revoke.is_empty() {
-            to_revoke.extend(deadlines.expired(clock.now_ms()));
+            to_revoke.extend(deadlines.expired(clock.now()));
             if !to_revoke.is_empty() {
                 out.notices.push(Notice::LeasesExpired { count: to_revoke.len() });
             }
         }
 
-        let due = deadlines.checkpoints_due(self.state.leases(), clock.now_ms());
+        let due = deadlines.checkpoints_due(self.state.leases(), clock.now());
         if !due.is_empty() {
             let checkpoints = due
                 .into_iter()

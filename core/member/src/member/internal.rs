@@ -57,7 +57,7 @@ impl InternalProposal {
 #[derive(Debug)]
 pub(super) struct PendingProposal {
     pub kind: InternalProposal,
-    pub proposed_ms: Time,
+    pub proposed_at: Time,
 }
 
 /// Assigns request IDs, encodes proposals, and tracks the internal ones.
@@ -99,7 +99,7 @@ impl Member {
 
         // Followers sample revisions too: a new leader must know which revision is one retention period old.
         if let Some(auto) = &mut self.compaction.auto
-            && let Some(revision) = auto.poll(self.now_ms, self.state.revision(), leads)
+            && let Some(revision) = auto.poll(self.now, self.state.revision(), leads)
         {
             out.notices.push(Notice::AutoCompaction { revision });
             let request = pb::CompactionRequest { revision, physical: false };
@@ -118,7 +118,7 @@ impl Member {
         if let Payload::LeaseRevoke(request) = payload {
             self.proposer.journal.add(|| Record::Expiring { request_id, lease: request.id });
         }
-        let pending = PendingProposal { kind, proposed_ms: self.now_ms };
+        let pending = PendingProposal { kind, proposed_at: self.now };
         self.proposer.internal.insert(request_id, pending).is_none()
     }
 
@@ -146,7 +146,7 @@ impl Member {
             InternalProposal::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
                 if compacted && let Some(auto) = &mut self.compaction.auto {
-                    auto.done(revision, self.now_ms);
+                    auto.done(revision, self.now);
                 }
             }
         }

@@ -18,14 +18,14 @@ const STEPS_PER_ELECTION: u64 = 5;
 pub(super) struct LeaseClock {
     step_ms: u64,
     /// The member's time at the last update, and how much of it has not counted.
-    updated_ms: Time,
+    updated_at: Time,
     skipped_ms: u64,
     /// The time that may still count in the current step.
     left_ms: u64,
     /// The next step begins when this index is applied.
     awaited_index: Index,
     /// Until this time, renewals may still wait at a follower that applies a long entry.
-    followers_busy_until_ms: Time,
+    followers_busy_until: Time,
     has_applied_long_entry: bool,
 }
 
@@ -34,20 +34,20 @@ impl LeaseClock {
         LeaseClock { step_ms: election_ms.div_ceil(STEPS_PER_ELECTION), ..LeaseClock::default() }
     }
 
-    pub fn now_ms(&self) -> Time {
-        self.updated_ms - self.skipped_ms
+    pub fn now(&self) -> Time {
+        self.updated_at - self.skipped_ms
     }
 
     /// The member's time at which this clock reads `ms`, unless it stops before.
-    pub fn member_ms(&self, ms: Time) -> Time {
+    pub fn member_time(&self, ms: Time) -> Time {
         ms.saturating_add(self.skipped_ms)
     }
 
     /// `unconfirmed_ms` is the age of the confirmation in flight.
-    pub fn update(&mut self, member_ms: Time, applied_index: Index, commit: Index, unconfirmed_ms: u64) {
-        let elapsed_ms = member_ms.since(self.updated_ms);
+    pub fn update(&mut self, member_time: Time, applied_index: Index, commit: Index, unconfirmed_ms: u64) {
+        let elapsed_ms = member_time.since(self.updated_at);
         let counted_ms = elapsed_ms.min(self.left_ms);
-        self.updated_ms += elapsed_ms;
+        self.updated_at += elapsed_ms;
         self.skipped_ms += elapsed_ms - counted_ms;
         self.left_ms -= counted_ms;
 
@@ -57,7 +57,7 @@ impl LeaseClock {
         }
 
         // Each long entry begins a step even while followers are busy, or a series of them would stop the clock.
-        if take(&mut self.has_applied_long_entry) || member_ms >= self.followers_busy_until_ms {
+        if take(&mut self.has_applied_long_entry) || member_time >= self.followers_busy_until {
             self.awaited_index = commit;
             self.left_ms = self.step_ms;
         }
@@ -66,7 +66,7 @@ impl LeaseClock {
     /// Records a long entry that has just ended. Followers do not say when they have applied it, so they get twice the
     /// time that it took here.
     pub fn wait_for_followers(&mut self, took_ms: u64) {
-        self.followers_busy_until_ms = self.followers_busy_until_ms.max(self.updated_ms + took_ms);
+        self.followers_busy_until = self.followers_busy_until.max(self.updated_at + took_ms);
         self.has_applied_long_entry = true;
     }
 }
@@ -77,10 +77,10 @@ mod tests {
 
     /// Updates the clock every 100 ms for `ms`, and returns how much has counted.
     fn run(clock: &mut LeaseClock, ms: u64, applied_index: u64, commit: u64) -> u64 {
-        let before_ms = clock.now_ms();
+        let before = clock.now();
         (0..ms / 100)
-            .for_each(|_| clock.update(clock.updated_ms + 100, Index(applied_index), Index(commit), 0));
-        clock.now_ms() - before_ms
+            .for_each(|_| clock.update(clock.updated_at + 100, Index(applied_index), Index(commit), 0));
+        clock.now() - before
     }
 
     #[test]
@@ -91,6 +91,6 @@ mod tests {
         assert_eq!((0..50).map(|index| run(&mut clock, 100, index, index + 1)).sum::<u64>(), 5000);
         assert_eq!(run(&mut clock, 60_000, 49, 50), 200);
         assert_eq!(run(&mut clock, 5000, 50, 50), 4900);
-        assert_eq!(clock.member_ms(clock.now_ms() + 1), clock.updated_ms + 1);
+        assert_eq!(clock.member_time(clock.now() + 1), clock.updated_at + 1);
     }
 }

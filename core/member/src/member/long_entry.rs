@@ -21,7 +21,7 @@ pub struct LongEntry<'a> {
     hub: &'a mut Hub,
     entry: raftpb::Entry,
     context: Context,
-    started_ms: Time,
+    started_at: Time,
 }
 
 /// The result to pass to [`Member::long_entry_applied`].
@@ -30,20 +30,20 @@ pub struct LongEntryApplied {
     entry: raftpb::Entry,
     applied: Applied,
     changes: usize,
-    started_ms: Time,
+    started_at: Time,
 }
 
 impl LongEntry<'_> {
     /// Applies the entry. An error is fatal.
     pub fn apply(self) -> Result<LongEntryApplied, state::Error> {
-        let LongEntry { state, hub, entry, context, started_ms } = self;
+        let LongEntry { state, hub, entry, context, started_at } = self;
         let applied = state.apply(&entry, &context)?;
         super::watches::notify(hub, state);
 
         let changes = state.changes().len();
         // Freeing the changes is also slow, so do it on this thread.
         state.clear_changes();
-        Ok(LongEntryApplied { entry, applied, changes, started_ms })
+        Ok(LongEntryApplied { entry, applied, changes, started_at })
     }
 }
 
@@ -56,8 +56,8 @@ pub struct RaftHalf<'a> {
 }
 
 impl RaftHalf<'_> {
-    pub fn set_time(&mut self, now_ms: Time) {
-        self.consensus.set_time(now_ms);
+    pub fn set_time(&mut self, now: Time) {
+        self.consensus.set_time(now);
     }
 
     /// One heartbeat interval has passed.
@@ -77,10 +77,10 @@ impl RaftHalf<'_> {
 
     /// Handles a result of the log writer. Unlike [`Member::log_done`], this need not handle a received snapshot,
     /// because no entry is applied while a snapshot is being installed.
-    pub fn log_done(&mut self, done: LogDone, now_ms: Time, out: &mut Outputs) {
+    pub fn log_done(&mut self, done: LogDone, now: Time, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
-                self.timeline.durable(number, now_ms);
+                self.timeline.durable(number, now);
                 self.consensus.persisted(number);
             }
             LogDone::SnapshotSaved { index } => out.notices.push(Notice::SnapshotSaved { index }),
@@ -88,13 +88,13 @@ impl RaftHalf<'_> {
     }
 
     /// Runs raft and outputs log jobs and messages. Other output is deferred until the entry is applied.
-    pub fn turn(&mut self, now_ms: Time, out: &mut Outputs) {
-        let mut turn = self.consensus.turn(now_ms);
+    pub fn turn(&mut self, now: Time, out: &mut Outputs) {
+        let mut turn = self.consensus.turn(now);
 
         // Installing or sending a snapshot needs the state, so those jobs and messages stay in `turn`.
         for job in turn.persist.extract_if(.., |job| job.snapshot.is_none()) {
             if let Some(last) = job.entries.last() {
-                self.timeline.handed(job.number, last.raft_index(), now_ms);
+                self.timeline.handed(job.number, last.raft_index(), now);
             }
             out.log.push(LogJob::Persist(job));
         }
@@ -117,20 +117,20 @@ impl Member {
 
         let entry = self.queue.entries.pop_front()?;
         let context = self.context();
-        let started_ms = self.now_ms;
+        let started_at = self.now;
 
         let Member { state, hub, consensus, stats, queue, .. } = self;
         Some((
-            LongEntry { state, hub, entry, context, started_ms },
+            LongEntry { state, hub, entry, context, started_at },
             RaftHalf { consensus, timeline: &mut stats.timeline, deferred: &mut queue.deferred },
         ))
     }
 
     /// Completes a long entry and handles the deferred raft output.
     pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
-        let LongEntryApplied { entry, applied, changes, started_ms } = done;
+        let LongEntryApplied { entry, applied, changes, started_at } = done;
         if self.state.members().len() > 1 {
-            self.expiry.clock.wait_for_followers(self.now_ms.since(started_ms));
+            self.expiry.clock.wait_for_followers(self.now.since(started_at));
         }
 
         self.queue.long_entry_next = false;

@@ -25,7 +25,7 @@ impl Member {
             has_alarm: self.state.alarms().any(AlarmType::Nospace),
         };
 
-        out.return_space |= self.space.begin_defragmentation(file, self.now_ms);
+        out.return_space |= self.space.begin_defragmentation(file, self.now);
         if let Some(deferral) = self.space.deferral {
             self.space.deferral = self.next_deferral(deferral, file);
         }

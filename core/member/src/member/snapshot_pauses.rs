@@ -13,8 +13,8 @@ const MEMORY_TIMEOUTS: u64 = 600;
 #[derive(Clone, Copy, Debug, Default)]
 struct Transfers {
     count: u32,
-    last_end_ms: Time,
-    paused_until_ms: Time,
+    last_end_at: Time,
+    paused_until: Time,
     /// True if the last one was an offer. Raft cannot tell whether such a peer still needs a database.
     is_offer: bool,
 }
@@ -25,8 +25,8 @@ pub(super) struct SnapshotPauses {
 }
 
 impl SnapshotPauses {
-    pub fn is_paused(&self, peer: MemberId, now_ms: Time) -> bool {
-        self.by_peer.get(&peer).is_some_and(|transfers| now_ms < transfers.paused_until_ms)
+    pub fn is_paused(&self, peer: MemberId, now: Time) -> bool {
+        self.by_peer.get(&peer).is_some_and(|transfers| now < transfers.paused_until)
     }
 
     pub fn count(&self, peer: MemberId) -> u32 {
@@ -34,25 +34,23 @@ impl SnapshotPauses {
     }
 
     /// Counts a transfer that has ended, and returns the pause after it.
-    pub fn add(&mut self, peer: MemberId, is_offer: bool, now_ms: Time, election_ms: u64) -> u64 {
+    pub fn add(&mut self, peer: MemberId, is_offer: bool, now: Time, election_ms: u64) -> u64 {
         let before = self.count(peer);
         let pause_ms = 2u64.saturating_pow(before).min(PAUSE_TIMEOUTS_MAX) * election_ms;
 
         let count = before.saturating_add(1);
-        self.by_peer.insert(
-            peer,
-            Transfers { count, last_end_ms: now_ms, paused_until_ms: now_ms + pause_ms, is_offer },
-        );
+        self.by_peer
+            .insert(peer, Transfers { count, last_end_at: now, paused_until: now + pause_ms, is_offer });
         pause_ms
     }
 
     /// Ends the pause of a peer that has gone away, since an operator may be mending it. Right after a transfer, it is
     /// rather the transfer that has broken the connection or the peer.
-    pub fn on_disconnected(&mut self, peer: MemberId, now_ms: Time, election_ms: u64) {
+    pub fn on_disconnected(&mut self, peer: MemberId, now: Time, election_ms: u64) {
         if let Some(transfers) = self.by_peer.get_mut(&peer)
-            && now_ms >= transfers.last_end_ms + election_ms
+            && now >= transfers.last_end_at + election_ms
         {
-            transfers.paused_until_ms = now_ms;
+            transfers.paused_until = now;
         }
     }
 
@@ -65,11 +63,11 @@ impl SnapshotPauses {
         &mut self,
         is_behind: impl Fn(MemberId) -> bool,
         is_served: impl Fn(MemberId) -> bool,
-        now_ms: Time,
+        now: Time,
         election_ms: u64,
     ) {
         self.by_peer.retain(|peer, transfers| {
-            let is_recent = now_ms < transfers.last_end_ms + MEMORY_TIMEOUTS * election_ms;
+            let is_recent = now < transfers.last_end_at + MEMORY_TIMEOUTS * election_ms;
             is_served(*peer) || (is_recent && (transfers.is_offer || is_behind(*peer)))
         });
     }

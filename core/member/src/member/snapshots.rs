@@ -96,7 +96,7 @@ impl Member {
         !self.lacks_database()
             && !self.snapshots.is_withheld
             && !self.is_sending_snapshot(peer)
-            && !self.snapshots.pauses.is_paused(peer, self.now_ms)
+            && !self.snapshots.pauses.is_paused(peer, self.now)
             && self.snapshots.sending.len() < SENDS_MAX
     }
 
@@ -176,7 +176,7 @@ impl Member {
     pub fn snapshot_sent(&mut self, peer: MemberId, delivered: bool) {
         let was_offer = self.snapshots.sending.remove(&peer).unwrap_or(false);
         let pauses = &mut self.snapshots.pauses;
-        let pause_ms = pauses.add(peer, was_offer, self.now_ms, self.settings.election_ms);
+        let pause_ms = pauses.add(peer, was_offer, self.now, self.settings.election_ms);
 
         if !delivered {
             log::warn!(
@@ -197,14 +197,14 @@ impl Member {
 
     /// Ends a long pause between snapshots, because the connections to `peer` have closed.
     pub fn resume_snapshots(&mut self, peer: MemberId) {
-        self.snapshots.pauses.on_disconnected(peer, self.now_ms, self.settings.election_ms);
+        self.snapshots.pauses.on_disconnected(peer, self.now, self.settings.election_ms);
     }
 
     pub(super) fn forget_transfers(&mut self) {
         let node = self.consensus.node();
         let Snapshots { pauses, sending, .. } = &mut self.snapshots;
         let is_served = |peer| sending.contains_key(&peer) || node.returns().any(|it| it.peer == peer);
-        pauses.expire(|peer| node.is_behind_memory(peer), is_served, self.now_ms, self.settings.election_ms);
+        pauses.expire(|peer| node.is_behind_memory(peer), is_served, self.now, self.settings.election_ms);
     }
 
     /// Handles a snapshot message whose database is durable. `checked` is the result of [`restart::check_received`].

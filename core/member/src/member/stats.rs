@@ -48,13 +48,13 @@ impl Member {
         self.consensus.node().entry(self.stats.heaviest.index)
     }
 
-    /// Returns the entry of a recently applied request, and a breakdown of its latency since `since_ms`.
-    pub fn trace_request(&self, request_id: u64, since_ms: Time) -> Option<(raftpb::Entry, Option<Steps>)> {
+    /// Returns the entry of a recently applied request, and a breakdown of its latency since `since`.
+    pub fn trace_request(&self, request_id: u64, since: Time) -> Option<(raftpb::Entry, Option<Steps>)> {
         let newest = Index::ZERO.through(self.queue.applied_index).rev().take(ENTRIES_SEARCHED_MAX);
         let mut entries = newest.map_while(|index| self.consensus.node().entry(index));
         let entry = entries.find(|entry| state::command::request_id(entry.data()) == Some(request_id))?;
 
-        let steps = self.stats.timeline.steps(entry.raft_index(), since_ms, self.now_ms);
+        let steps = self.stats.timeline.steps(entry.raft_index(), since, self.now);
         Some((entry, steps))
     }
 }

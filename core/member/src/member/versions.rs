@@ -28,8 +28,8 @@ const INTERVAL_MS: u64 = 4000;
 
 #[derive(Debug, Default)]
 pub(super) struct Versions {
-    next_ms: Time,
-    next_downgrade_ms: Time,
+    next_at: Time,
+    next_downgrade_at: Time,
     /// True if the next call of `decide_version` also checks whether a downgrade has finished.
     may_end_downgrade: bool,
     /// Peer versions from the last poll. A peer that did not respond has `None`.
@@ -38,13 +38,13 @@ pub(super) struct Versions {
     asking: bool,
     published: bool,
     publishes_auto: bool,
-    publish_again_ms: Time,
+    publish_again_at: Time,
 }
 
 impl Versions {
     /// Makes the next version check due immediately.
     pub(super) fn check_now(&mut self) {
-        self.next_ms = Time::ZERO;
+        self.next_at = Time::ZERO;
     }
 
     /// Records that the member's attributes were applied, which may happen more than once.
@@ -57,7 +57,7 @@ impl Versions {
 
     /// Retries a failed publication immediately.
     pub(super) fn publish_again(&mut self) {
-        self.publish_again_ms = Time::ZERO;
+        self.publish_again_at = Time::ZERO;
     }
 }
 
@@ -73,9 +73,9 @@ impl Member {
     }
 
     pub(super) fn version_duties(&mut self, out: &mut Outputs) {
-        let due = self.now_ms >= self.versions.next_ms;
+        let due = self.now >= self.versions.next_at;
         if due {
-            self.versions.next_ms = self.now_ms + INTERVAL_MS;
+            self.versions.next_at = self.now + INTERVAL_MS;
             self.follow_cluster_version(out);
         }
 
@@ -99,7 +99,7 @@ impl Member {
 
         // A restored member publishes only after it has logged a leader's entry. Until then, it takes its client URLs in a
         // peer's member list as a sign that the peer has another history.
-        let is_publish_due = !self.versions.published && self.now_ms >= self.versions.publish_again_ms;
+        let is_publish_due = !self.versions.published && self.now >= self.versions.publish_again_at;
         if is_publish_due && !self.is_as_restored() {
             match self.speaks_v2() {
                 Some(v2) => self.publish(v2),
@@ -112,11 +112,11 @@ impl Member {
     /// even if there is no downgrade.
     fn downgrade_due(&mut self) -> bool {
         let Some(interval_ms) = self.settings.downgrade_check_ms else { return false };
-        if self.now_ms < self.versions.next_downgrade_ms {
+        if self.now < self.versions.next_downgrade_at {
             return false;
         }
 
-        self.versions.next_downgrade_ms = self.now_ms + interval_ms;
+        self.versions.next_downgrade_at = self.now + interval_ms;
         self.versions.may_end_downgrade = self.state.members().downgrade().enabled;
         self.versions.may_end_downgrade
     }
@@ -159,7 +159,7 @@ impl Member {
     }
 
     fn publish(&mut self, v2: bool) {
-        self.versions.publish_again_ms = self.now_ms + self.settings.request_timeout_ms;
+        self.versions.publish_again_at = self.now + self.settings.request_timeout_ms;
 
         let member_id = self.settings.member_id;
         let name = self.settings.name.clone();
@@ -228,7 +228,7 @@ impl Member {
         let id = self.proposer.ids.draw();
         let enqueue = kind.enqueue();
         if enqueue(&mut self.consensus, id, request(id).encode_to_vec().into()) {
-            self.proposer.internal.insert(id, PendingProposal { kind, proposed_ms: self.now_ms });
+            self.proposer.internal.insert(id, PendingProposal { kind, proposed_at: self.now });
         }
     }
 }

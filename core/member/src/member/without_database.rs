@@ -87,7 +87,7 @@ impl Member {
     pub(super) fn turn_without_database(&mut self, out: &mut Outputs) -> Result<(), state::Error> {
         // Proposals wait for a leader that can check them against its state.
         self.consensus.hold(true);
-        let turn = self.consensus.turn(self.now_ms);
+        let turn = self.consensus.turn(self.now);
         self.take_turn(turn, out);
 
         let before = self.queue.applied_index;

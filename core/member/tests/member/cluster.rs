@@ -212,8 +212,8 @@ fn a_lagging_follower_catches_up_from_a_snapshot() {
     cluster.until(|c| events(&c.worlds[behind]) == PUTS + 1);
 
     // The installed snapshot survives a restart.
-    let World { disk, now_ms, .. } = cluster.worlds.swap_remove(behind);
-    let again = World::open_among(&NAMES, behind, disk, now_ms, bolt::Options::default(), |_| {}).unwrap();
+    let World { disk, now, .. } = cluster.worlds.swap_remove(behind);
+    let again = World::open_among(&NAMES, behind, disk, now, bolt::Options::default(), |_| {}).unwrap();
     assert!(again.member.state().revision() > PUTS as i64);
 }
 
@@ -225,8 +225,8 @@ fn a_member_publishes_again_at_once_after_a_snapshot() {
     let behind = (leader + 1) % NAMES.len();
     cluster.isolated = Some(behind);
     (0..100).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    let World { disk, now_ms, .. } = cluster.worlds.remove(behind);
-    let again = World::open_among(&NAMES, behind, disk, now_ms, bolt::Options::default(), |_| {}).unwrap();
+    let World { disk, now, .. } = cluster.worlds.remove(behind);
+    let again = World::open_among(&NAMES, behind, disk, now, bolt::Options::default(), |_| {}).unwrap();
     let Settings { member_id, request_timeout_ms, .. } = *again.member.settings();
     cluster.worlds.insert(behind, again);
 
@@ -237,9 +237,9 @@ fn a_member_publishes_again_at_once_after_a_snapshot() {
     cluster.snapshots_hang = false;
     cluster.worlds[leader].member.snapshot_sent(member_id, false);
     cluster.until(|c| c.worlds[behind].member.is_published());
-    let World { notices, now_ms: published_ms, .. } = &cluster.worlds[behind];
+    let World { notices, now: published_ms, .. } = &cluster.worlds[behind];
     assert!(notices.iter().any(|notice| matches!(notice, Notice::SnapshotInstalled { .. })));
-    assert!(*published_ms - now_ms < request_timeout_ms, "it has waited for the first proposal to time out");
+    assert!(*published_ms - now < request_timeout_ms, "it has waited for the first proposal to time out");
 }
 
 /// Raft and the log keep running while a long entry is applied.
@@ -262,9 +262,9 @@ fn leadership_survives_a_long_entry() {
     let mut heard = 0;
     for _ in 0..50 {
         meanwhile.tick();
-        meanwhile.turn(world.now_ms, &mut out);
+        meanwhile.turn(world.now, &mut out);
         for done in world.writer.handle(mem::take(&mut out.log)).unwrap() {
-            meanwhile.log_done(done, world.now_ms, &mut out);
+            meanwhile.log_done(done, world.now, &mut out);
         }
         for message in mem::take(&mut out.messages) {
             let to = others.iter_mut().find(|other| other.member.settings().member_id == message.receiver());
@@ -438,8 +438,8 @@ fn put_during_stall(heartbeats: u64) -> bool {
             }
         }
     }
-    stalled.now_ms = cluster.worlds[0].now_ms;
-    stalled.member.set_time(stalled.now_ms);
+    stalled.now = cluster.worlds[0].now;
+    stalled.member.set_time(stalled.now);
     for message in socket {
         stalled.member.step(&message).unwrap();
         stalled.quiet_turn().unwrap();
@@ -497,7 +497,7 @@ fn a_leader_that_is_replaced_during_a_long_entry_forwards_no_decision() {
     // After a stall, a revocation and an automatic compaction wait in the queue.
     let successor = cluster.worlds[(old + 1) % NAMES.len()].member.settings().member_id;
     let world = &mut cluster.worlds[old];
-    world.now_ms += super::RETENTION_MS;
+    world.now += super::RETENTION_MS;
     world.turn();
     assert!(world.notices.contains(&Notice::LeasesExpired { count: 1 }));
     assert!(world.notices.iter().any(|notice| matches!(notice, Notice::AutoCompaction { .. })));
@@ -511,7 +511,7 @@ fn a_leader_that_is_replaced_during_a_long_entry_forwards_no_decision() {
     let (entry, mut meanwhile) = world.member.take_long_entry().unwrap();
     let mut out = Outputs::default();
     meanwhile.step(&heartbeat).unwrap();
-    (0..3).for_each(|_| meanwhile.turn(world.now_ms, &mut out));
+    (0..3).for_each(|_| meanwhile.turn(world.now, &mut out));
     let applied = entry.apply().unwrap();
     world.member.long_entry_applied(applied, &mut out);
     assert_eq!(world.member.consensus().status().leader, successor);
@@ -564,7 +564,7 @@ fn a_new_leader_compacts_by_the_samples_that_it_took_as_a_follower() {
     let id = cluster.worlds[new].member.settings().member_id;
     cluster.worlds[old].member.transfer_leader(id);
     cluster.until(|c| c.worlds[new].member.consensus().is_leader());
-    cluster.worlds.iter_mut().for_each(|world| world.now_ms += super::RETENTION_MS);
+    cluster.worlds.iter_mut().for_each(|world| world.now += super::RETENTION_MS);
     let compacted = |c: &Cluster| c.worlds[new].member.state().mvcc().compact_revision();
     cluster.until(|c| compacted(c) > 0);
     assert_eq!(compacted(&cluster), 1);

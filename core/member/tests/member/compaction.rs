@@ -26,21 +26,21 @@ fn finished(world: &World) -> Option<u64> {
     })
 }
 
-/// Compaction finishes even if turns run only at `wake_ms`.
+/// Compaction finishes even if turns run only at `wake_at`.
 #[test]
 fn it_says_when_the_next_slice_is_due() -> Result<(), Fault> {
     let mut world = written();
     let request = pb::CompactionRequest { revision: world.member.state().revision(), physical: false };
     world.member.propose(Payload::Compaction(&request))?;
     world.quiet_turn()?;
-    let begun_ms = world.now_ms;
+    let begun_at = world.now;
     while finished(&world).is_none() {
-        let wake_ms = world.member.wake_ms().expect("there is more to do");
-        world.now_ms = world.now_ms.max(wake_ms);
-        assert!(world.now_ms < begun_ms + 1000, "it sleeps for long");
+        let wake_at = world.member.wake_at().expect("there is more to do");
+        world.now = world.now.max(wake_at);
+        assert!(world.now < begun_at + 1000, "it sleeps for long");
         world.quiet_turn()?;
     }
-    assert!(world.now_ms > begun_ms, "others had their turn in between");
+    assert!(world.now > begun_at, "others had their turn in between");
     Ok(())
 }
 
@@ -52,7 +52,7 @@ fn pause_after_read(physical: bool, meanwhile: Option<Payload<'_>>) -> Result<u6
     world.held_reads = Some(Vec::new());
     world.until(|w| w.held_reads.as_ref().is_some_and(|reads| !reads.is_empty()));
     meanwhile.map(|payload| world.member.propose(payload)).transpose()?;
-    world.now_ms += 20;
+    world.now += 20;
     world.quiet_turn()?;
     let read = world.held_reads.replace(Vec::new()).unwrap().remove(0);
     world.member.read_done(reader::run(read)?, &mut Outputs::default())?;
@@ -61,7 +61,7 @@ fn pause_after_read(physical: bool, meanwhile: Option<Payload<'_>>) -> Result<u6
         if world.held_reads.as_ref().is_some_and(|reads| !reads.is_empty()) {
             return Ok(pause_ms);
         }
-        world.now_ms += 1;
+        world.now += 1;
     }
     panic!("the compaction does not go on");
 }
@@ -130,7 +130,7 @@ fn leftover_work_wakes_the_member_at_once() -> Result<(), Fault> {
         world.member.read(token);
     }
     let mut turns = 0;
-    while turns == 0 || world.member.wake_ms().is_some_and(|at| at <= world.now_ms) {
+    while turns == 0 || world.member.wake_at().is_some_and(|at| at <= world.now) {
         world.quiet_turn()?;
         turns += 1;
         assert!(turns < PUTS, "it finds no rest");
@@ -155,7 +155,7 @@ fn a_physical_compaction_is_answered_when_its_rows_are_gone() -> Result<(), Faul
         assert!(world.member.times_mut().take_compacted());
         assert!(!world.member.times_mut().take_compacted());
         // With no work left, the member stops requesting immediate turns.
-        world.until(|w| w.member.wake_ms().is_none_or(|at| at > w.now_ms));
+        world.until(|w| w.member.wake_at().is_none_or(|at| at > w.now));
     }
     Ok(())
 }

@@ -56,7 +56,7 @@ fn harm(disk: &SimDisk, path: &Path, at: Index, damage: Damage) {
 fn keys_served(disk: &SimDisk) -> Option<usize> {
     let mut world = World::open(Arc::new(disk.clone()), Time(1_000_000)).ok()?;
     for _ in 0..TURNS {
-        world.now_ms += 100;
+        world.now += 100;
         world.member.tick();
         world.quiet_turn().ok()?;
     }

@@ -103,15 +103,15 @@ fn a_request_is_known_by_its_entry_for_a_while() {
     let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let put = pb::PutRequest { key: "known".into(), ..Default::default() }.encode_to_vec();
     let id = world.member.propose(Payload::Put(&put)).unwrap();
-    let since_ms = world.now_ms;
+    let since = world.now;
     world.until(|w| w.replies.iter().any(|(done, _)| *done == id));
-    let (entry, steps) = world.member.trace_request(id, since_ms).unwrap();
+    let (entry, steps) = world.member.trace_request(id, since).unwrap();
     assert!(entry.data().windows(5).any(|part| part == b"known"));
     assert_eq!(world.member.heaviest_entry(), Some(entry));
     let steps = steps.unwrap();
     let together = steps.queue_ms + steps.sync_ms + steps.commit_ms + steps.apply_ms;
-    assert_eq!(together, world.now_ms - since_ms);
-    assert!(world.member.trace_request(id + 1, since_ms).is_none());
+    assert_eq!(together, world.now - since);
+    assert!(world.member.trace_request(id + 1, since).is_none());
     assert_eq!(world.member.operations().puts, 1);
 }
 

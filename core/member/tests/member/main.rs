@@ -57,7 +57,7 @@ struct World {
     member: Member,
     writer: LogWriter,
     committer: Committer,
-    now_ms: Time,
+    now: Time,
     replies: Vec<(u64, Result<Reply, Reject>)>,
     deliveries: Vec<Delivery>,
     notices: Vec<Notice>,
@@ -120,28 +120,28 @@ fn default_settings(member_id: MemberId, cluster_id: u64, name: &str) -> Setting
 }
 
 impl World {
-    fn start(disk: Arc<dyn Disk>, now_ms: Time) -> World {
-        let mut world = World::new(disk, now_ms);
+    fn start(disk: Arc<dyn Disk>, now: Time) -> World {
+        let mut world = World::new(disk, now);
         world.until(|w| w.notices.contains(&Notice::Published));
         world
     }
 
     /// Opens a member without running a turn.
-    fn new(disk: Arc<dyn Disk>, now_ms: Time) -> World {
-        World::open(disk, now_ms).unwrap()
+    fn new(disk: Arc<dyn Disk>, now: Time) -> World {
+        World::open(disk, now).unwrap()
     }
 
-    fn open(disk: Arc<dyn Disk>, now_ms: Time) -> Result<World, Fault> {
-        World::open_with(disk, now_ms, bolt::Options::default(), |_| {})
+    fn open(disk: Arc<dyn Disk>, now: Time) -> Result<World, Fault> {
+        World::open_with(disk, now, bolt::Options::default(), |_| {})
     }
 
     fn open_with(
         disk: Arc<dyn Disk>,
-        now_ms: Time,
+        now: Time,
         options: bolt::Options,
         change: impl FnOnce(&mut Settings),
     ) -> Result<World, Fault> {
-        World::open_among(&["a"], 0, disk, now_ms, options, change)
+        World::open_among(&["a"], 0, disk, now, options, change)
     }
 
     /// Opens the member `names[place]` of a cluster.
@@ -149,7 +149,7 @@ impl World {
         names: &[&str],
         place: usize,
         disk: Arc<dyn Disk>,
-        now_ms: Time,
+        now: Time,
         options: bolt::Options,
         change: impl FnOnce(&mut Settings),
     ) -> Result<World, Fault> {
@@ -169,7 +169,7 @@ impl World {
         let config = NodeConfig { id: opened.member_id, election_ticks: 10, pre_vote: true, seed };
         let index = opened.log.index;
         let consensus =
-            Consensus::new(Node::new(&config, opened.log)?, RequestIds::new(opened.member_id, now_ms.0));
+            Consensus::new(Node::new(&config, opened.log)?, RequestIds::new(opened.member_id, now.0));
         let mut settings = default_settings(opened.member_id, opened.cluster_id, names[place]);
         change(&mut settings);
         Ok(World {
@@ -177,14 +177,14 @@ impl World {
                 settings,
                 consensus,
                 opened.state,
-                Some(AutoCompaction::new(Policy::Periodic { retention_ms: RETENTION_MS }, now_ms)),
+                Some(AutoCompaction::new(Policy::Periodic { retention_ms: RETENTION_MS }, now)),
                 index,
-                now_ms.0,
+                now.0,
             ),
             writer: LogWriter::new(disk.clone(), opened.wal, layout.snap_dir),
             committer: opened.committer,
             disk,
-            now_ms,
+            now,
             replies: Vec::new(),
             deliveries: Vec::new(),
             notices: Vec::new(),
@@ -203,7 +203,7 @@ impl World {
 
     /// Advances by one heartbeat and runs a turn. Disk jobs complete immediately.
     fn turn(&mut self) {
-        self.now_ms += 100;
+        self.now += 100;
         self.member.tick();
         self.quiet_turn().unwrap();
     }
@@ -211,14 +211,14 @@ impl World {
     /// Lets time pass without a stall, and without a turn.
     fn idle(&mut self, ms: u64) {
         for _ in 0..ms / 100 {
-            self.now_ms += 100;
-            self.member.set_time(self.now_ms);
+            self.now += 100;
+            self.member.set_time(self.now);
         }
     }
 
     /// A turn in which no time has passed.
     fn quiet_turn(&mut self) -> Result<(), Fault> {
-        self.member.set_time(self.now_ms);
+        self.member.set_time(self.now);
         let mut out = Outputs::default();
         self.member_turn(&mut out)?;
         for round in 0.. {
@@ -264,7 +264,7 @@ impl World {
     }
 
     fn member_turn(&mut self, out: &mut Outputs) -> Result<(), Fault> {
-        self.member.turn(self.now_ms, out)?;
+        self.member.turn(self.now, out)?;
         if !self.defers_long_entries
             && let Some((entry, _)) = self.member.take_long_entry()
         {
@@ -376,7 +376,7 @@ fn an_entry_waits_for_the_rows_that_decide_it() {
     let before = world.member.applied_index();
     let turns = |world: &mut World, out: &mut Outputs| {
         for _ in 0..QUIET_TURNS {
-            world.member.turn(world.now_ms, out).unwrap();
+            world.member.turn(world.now, out).unwrap();
             for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
                 world.member.log_done(done, out);
             }
@@ -401,11 +401,11 @@ fn answered_writes_survive_lost_power() {
             world.put(&format!("k{n}"), 0);
         }
         let revision = world.member.state().revision();
-        let now_ms = world.now_ms;
+        let now = world.now;
         assert_eq!(world.notices.iter().any(|n| matches!(n, Notice::SnapshotSaved { .. })), snapshot);
         drop(world);
         disk.crash(Crash::DropUnsynced);
-        let world = World::start(Arc::new(disk), now_ms);
+        let world = World::start(Arc::new(disk), now);
         assert_eq!(world.member.state().revision(), revision, "after {puts} puts");
         assert!(world.member.state().read_tx().check().unwrap().is_empty());
         assert!(world.disk.exists(&PathBuf::from("d/member/snap/db")).unwrap());
@@ -547,7 +547,7 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
         let put = pb::PutRequest { key: format!("k{n}").into(), ..Default::default() };
         world.member.propose(Payload::Put(&put.encode_to_vec())).unwrap();
         for _ in 0..3 {
-            world.member.turn(world.now_ms, &mut out).unwrap();
+            world.member.turn(world.now, &mut out).unwrap();
             for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
                 world.member.log_done(done, &mut out);
             }
@@ -571,7 +571,7 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
         ..Default::default()
     };
     world.member.step(&received).unwrap();
-    world.member.turn(world.now_ms, &mut out).unwrap();
+    world.member.turn(world.now, &mut out).unwrap();
     let is_received = |job: &LogJob| matches!(job, LogJob::Persist(job) if job.snapshot.is_some());
     assert!(out.log.iter().any(is_received));
     for batch in &batches {
@@ -589,11 +589,11 @@ fn a_member_alone_need_not_wait_for_an_election() {
     for n in 0..20 {
         world.put(&format!("k{n}"), 0);
     }
-    let now_ms = world.now_ms;
+    let now = world.now;
     drop(world);
     for fresh in [true, false] {
         let disk = if fresh { SimDisk::new() } else { disk.clone() };
-        let mut world = World::new(Arc::new(disk), now_ms);
+        let mut world = World::new(Arc::new(disk), now);
         world.member.campaign_once_applied();
         for _ in 0..QUIET_TURNS {
             world.quiet_turn().unwrap();

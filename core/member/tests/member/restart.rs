@@ -57,9 +57,9 @@ fn a_lower_cluster_version_forces_a_snapshot() {
     assert!(!names_the_newer());
 
     // A restart forces a snapshot too, because the member may have been killed before it wrote one.
-    let now_ms = world.now_ms;
+    let now = world.now;
     drop(world);
-    let mut world = World::new(Arc::new(disk.clone()), now_ms);
+    let mut world = World::new(Arc::new(disk.clone()), now);
     world.until(|w| w.member.state().consistent_index() > w.snapshot_index);
     assert!(forced(&world));
 }

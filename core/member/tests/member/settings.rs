@@ -35,7 +35,7 @@ fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
     let before = committed(&long);
     (0..20).for_each(|n| long.put(&format!("k{n}"), 0));
     assert_eq!(committed(&long), before);
-    long.now_ms += HOUR_MS;
+    long.now += HOUR_MS;
     long.turn();
     assert_eq!(committed(&long), long.member.applied_index());
 }
@@ -79,12 +79,12 @@ fn by_default_only_a_light_batch_waits_for_a_second() {
         world.idle(3000);
         world.put("first", 0);
         let before = committed(&world);
-        let since_ms = world.now_ms;
+        let since = world.now;
         assert_eq!(before, world.member.applied_index(), "a change after a pause does not wait");
         load(&mut world);
         world.until(|world| committed(world) > before);
-        assert_eq!(world.now_ms - since_ms > 800, waits);
-        assert!(world.now_ms - since_ms < 1200);
+        assert_eq!(world.now - since > 800, waits);
+        assert!(world.now - since < 1200);
     }
 }
 
@@ -97,7 +97,7 @@ fn the_backlog_may_be_as_large_as_what_was_applied_lately() {
 
     (0..6000).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
     let mut out = Outputs::default();
-    world.member.turn(world.now_ms, &mut out).unwrap();
+    world.member.turn(world.now, &mut out).unwrap();
     for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
         world.member.log_done(done, &mut out);
     }
@@ -123,7 +123,7 @@ fn revokes_are_taken_longer_than_other_requests_if_they_go_first() {
         let refused = (0..TURNS_MAX).any(|n| {
             let refused = world.member.propose(Payload::Put(&put)).is_err();
             if refused || n % 100 == 0 {
-                world.member.turn(world.now_ms, &mut out).unwrap();
+                world.member.turn(world.now, &mut out).unwrap();
                 for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
                     world.member.log_done(done, &mut out);
                 }
@@ -143,8 +143,8 @@ fn batches_of_a_slow_disk(world: &mut World, bytes: usize) -> Vec<Batch> {
     let put = put.encode_to_vec();
     let mut out = Outputs::default();
     for _ in 0..50 {
-        world.now_ms += 100;
-        world.member.set_time(world.now_ms);
+        world.now += 100;
+        world.member.set_time(world.now);
         world.member.propose(Payload::Put(&put)).unwrap();
         logged_turns(world, &mut out);
     }
@@ -154,7 +154,7 @@ fn batches_of_a_slow_disk(world: &mut World, bytes: usize) -> Vec<Batch> {
 /// Runs enough turns to log, raft-commit and apply a proposal. Backend batches stay uncommitted in `out`.
 fn logged_turns(world: &mut World, out: &mut Outputs) {
     for _ in 0..4 {
-        world.member.turn(world.now_ms, out).unwrap();
+        world.member.turn(world.now, out).unwrap();
         for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
             world.member.log_done(done, out);
         }

@@ -13,12 +13,12 @@ use units::Time;
 
 pub trait Driver {
     /// Reads a monotonic clock.
-    fn now_ms(&self) -> Time;
+    fn now(&self) -> Time;
 
     /// Reads the wall clock, which may step in either direction. It decides when signed tokens expire, and no timer
     /// depends on it.
     fn unix_ms(&self) -> u64 {
-        self.now_ms().0
+        self.now().0
     }
 
     /// Returns the events that have arrived from other members.
@@ -94,10 +94,10 @@ impl<'a> RaftOnly<'a> {
     }
 
     pub fn turn(&mut self, logged: Vec<LogDone>, messages: Vec<Message>, driver: &mut impl Driver) {
-        let now_ms = driver.now_ms();
-        self.raft.set_time(now_ms);
+        let now = driver.now();
+        self.raft.set_time(now);
         for done in logged {
-            self.raft.log_done(done, now_ms, self.out);
+            self.raft.log_done(done, now, self.out);
         }
         if self.is_suspended {
             return;
@@ -107,10 +107,10 @@ impl<'a> RaftOnly<'a> {
             driver.execute(Output::MessageRefused(refused));
         }
 
-        for _ in 0..self.timers.take_ticks(now_ms) {
+        for _ in 0..self.timers.take_ticks(now) {
             self.raft.tick();
         }
-        self.raft.turn(now_ms, self.out);
+        self.raft.turn(now, self.out);
         dispatch_raft(self.out, driver);
     }
 }

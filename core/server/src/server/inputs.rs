@@ -39,8 +39,8 @@ impl Server {
     #[inline]
     pub fn on_client_event(&mut self, event: Event) -> Option<(CallId, Origin, HttpRequest)> {
         // Not `with_api`: its closure would copy the event, which is large.
-        let Server { api, member, out, outbox, now_ms, .. } = self;
-        api.event(event, &mut api::Context { member, out, outbox, now_ms: *now_ms })
+        let Server { api, member, out, outbox, now, .. } = self;
+        api.event(event, &mut api::Context { member, out, outbox, now: *now })
     }
 
     pub(super) fn take_job_results(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
@@ -87,10 +87,10 @@ impl Server {
             JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
                 self.with_upkeep(|upkeep, cx| upkeep.on_own_hash(tag, hash, cx))
             }
-            JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice, self.now_ms),
+            JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice, self.now),
             JobResult::Read(ReadDone::Census(census)) => self.upkeep.on_census(census),
             JobResult::Read(ReadDone::Usage { tag, walk }) => {
-                self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now_ms))
+                self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now))
             }
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
 
@@ -122,11 +122,11 @@ impl Server {
             PeerEvent::Messages(mut messages) => {
                 // Only a member under repair or with restored data drops messages, and neither may serve.
                 if !self.upkeep.may_serve() {
-                    messages.retain(|message| self.upkeep.passes(message, &self.member, self.now_ms));
+                    messages.retain(|message| self.upkeep.passes(message, &self.member, self.now));
                 }
 
                 for message in &messages {
-                    self.autopilot.on_heard(message.sender(), self.now_ms);
+                    self.autopilot.on_heard(message.sender(), self.now);
                 }
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
                     driver.execute(Output::MessageRefused(refused));
@@ -146,20 +146,20 @@ impl Server {
             PeerEvent::Refused(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
             PeerEvent::Connected(id) => {
-                self.autopilot.on_connection(id, true, self.now_ms);
-                self.api.connected_mut().active(id, self.now_ms)
+                self.autopilot.on_connection(id, true, self.now);
+                self.api.connected_mut().active(id, self.now)
             }
             PeerEvent::Disconnected(id) => {
                 self.member.resume_snapshots(id);
-                self.autopilot.on_connection(id, false, self.now_ms);
+                self.autopilot.on_connection(id, false, self.now);
                 self.api.connected_mut().inactive(id)
             }
             PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
 
             PeerEvent::Removed => {
-                self.departure.get_or_insert(Departure { at_ms: self.now_ms, reason: Rejoin::Removed });
+                self.departure.get_or_insert(Departure { at: self.now, reason: Rejoin::Removed });
             }
-            PeerEvent::Stranger { id, urls } => self.upkeep.on_unknown_caller(id, urls, self.now_ms),
+            PeerEvent::Stranger { id, urls } => self.upkeep.on_unknown_caller(id, urls, self.now),
             PeerEvent::Addresses(addresses) => self.autopilot.on_addresses(addresses),
             PeerEvent::ClusterSize(size) => self.autopilot.set_size(size),
 

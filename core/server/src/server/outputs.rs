@@ -48,8 +48,8 @@ impl Server {
             if matches!(notice, Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. })
                 && self.member.state().members().is_removed(self.member.settings().member_id)
             {
-                let at_ms = self.now_ms + EXIT_AFTER_REMOVAL_MS;
-                self.departure.get_or_insert(Departure { at_ms, reason: Rejoin::Removed });
+                let at = self.now + EXIT_AFTER_REMOVAL_MS;
+                self.departure.get_or_insert(Departure { at, reason: Rejoin::Removed });
             }
             driver.notify(notice, &self.member);
         }

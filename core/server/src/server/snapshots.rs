@@ -63,7 +63,7 @@ impl Server {
             return Some(text_error(503, "this member is still installing an earlier snapshot"));
         }
 
-        let passes = self.upkeep.passes(message, &self.member, self.now_ms);
+        let passes = self.upkeep.passes(message, &self.member, self.now);
         if self.upkeep.repair().is_some() {
             return if passes { None } else { Some(text_error(503, "this member is being repaired")) };
         }

@@ -128,7 +128,7 @@ impl Cluster {
                 return response.map(|body| M::decode(body).unwrap());
             }
             for process in &mut self.processes {
-                process.driver.now_ms += HEARTBEAT_MS;
+                process.driver.now += HEARTBEAT_MS;
             }
             self.run();
         }
@@ -138,7 +138,7 @@ impl Cluster {
     pub fn run(&mut self) {
         for index in (0..TURNS).flat_map(|_| 0..NAMES.len()) {
             let Process { server, driver, exit: exit @ None } = &mut self.processes[index] else { continue };
-            driver.now_ms += self.turn_ms;
+            driver.now += self.turn_ms;
             *exit = server.turn(driver).unwrap();
             driver.responses.drain(|id, word, body| {
                 let message = (!matches!(word, ResponsePart::Fail(_))).then(|| body.to_vec());

@@ -91,7 +91,7 @@ pub struct Hosts {
     /// The sender and token of each HTTP request, by request ID.
     requests: Vec<(usize, u64)>,
     calls: u32,
-    now_ms: Time,
+    now: Time,
 }
 
 impl Hosts {
@@ -151,8 +151,8 @@ impl Hosts {
         self.all.push(Host {
             url: config.upkeep.process.peer_urls[0].clone(),
             own_name: None,
-            server: Server::new(config, opened.log, opened.state, self.now_ms).unwrap(),
-            driver: InlineDriver::new(opened.committer, self.now_ms),
+            server: Server::new(config, opened.log, opened.state, self.now).unwrap(),
+            driver: InlineDriver::new(opened.committer, self.now),
             interceptor: |_, _| None,
             end: None,
             accepts_clients: false,
@@ -217,7 +217,7 @@ impl Hosts {
     }
 
     pub fn step(&mut self) {
-        self.now_ms += HEARTBEAT_MS;
+        self.now += HEARTBEAT_MS;
         let count = self.all.len();
         let mut late = Vec::new();
         for index in (0..TURNS).flat_map(|_| 0..count) {
@@ -229,7 +229,7 @@ impl Hosts {
             let has_saved =
                 |result: &&JobResult| matches!(result, JobResult::Logged(all) if all.iter().any(is_saved));
             *disk_snapshots += driver.job_results.iter().filter(has_saved).count();
-            driver.now_ms = self.now_ms;
+            driver.now = self.now;
             *end = server.turn(driver).transpose();
             driver.responses.drain(|_, part, _| {
                 if let ResponsePart::Fail(status) = part {

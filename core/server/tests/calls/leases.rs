@@ -43,7 +43,7 @@ fn a_renewal_times_out_on_a_leader_whose_raft_stands_still() {
     let mut cluster = cluster_with_replaced_leader();
     let call = cluster.send(LEADER, "root", "LeaseKeepAlive", keep_alive());
     let Process { server, driver, .. } = &mut cluster.processes[LEADER];
-    driver.now_ms += server.member().settings().request_timeout_ms;
+    driver.now += server.member().settings().request_timeout_ms;
     server.turn_for_clients_only(driver).unwrap();
     let mut failures = Vec::new();
     driver.responses.drain(|id, part, _| {
@@ -144,7 +144,7 @@ fn a_new_leader_extends_leases_for_longer_if_a_voter_may_be_go() {
 
 fn pass(cluster: &mut Cluster, ms: u64) {
     for _ in 0..ms / HEARTBEAT_MS {
-        cluster.processes.iter_mut().for_each(|process| process.driver.now_ms += HEARTBEAT_MS);
+        cluster.processes.iter_mut().for_each(|process| process.driver.now += HEARTBEAT_MS);
         cluster.run();
     }
 }

@@ -166,16 +166,16 @@ impl Links {
     /// Lets time pass. The member has a turn only if it has input or has asked for one.
     pub fn run(&mut self, ms: u64) {
         for _ in 0..ms / STEP_MS {
-            self.driver.now_ms += STEP_MS;
+            self.driver.now += STEP_MS;
             self.transmit();
-            if self.driver.now_ms.0 % 1000 < STEP_MS {
+            if self.driver.now.0 % 1000 < STEP_MS {
                 self.links.iter_mut().for_each(|link| link.charge.begin_interval());
             }
 
             for _ in 0..TURNS_PER_STEP {
                 self.report();
                 let has_input = !self.driver.client_events.is_empty() || !self.driver.job_results.is_empty();
-                if !has_input && self.server.wake_ms() > self.driver.now_ms {
+                if !has_input && self.server.wake_at() > self.driver.now {
                     break;
                 }
                 self.turn();

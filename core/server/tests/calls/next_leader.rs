@@ -16,7 +16,7 @@ fn across_election<M: Message + Default>(method: &str, request: &impl Message) -
         let mut cluster = Cluster::start();
         cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
         cluster.write("Put", &pb::PutRequest { key: "k".into(), ..Default::default() });
-        let begun_ms = cluster.processes[to].driver.now_ms;
+        let begun_at = cluster.processes[to].driver.now;
         cluster.leader_is_cut_off = true;
         cluster.leader_ignores_requests = true;
         let call = cluster.send(to, "root", method, request.encode_to_vec());
@@ -30,7 +30,7 @@ fn across_election<M: Message + Default>(method: &str, request: &impl Message) -
             return cluster.response(call);
         }
         let response = cluster.response(call);
-        assert_eq!(cluster.processes[to].driver.now_ms, begun_ms, "{method} to {to} waits for a timer");
+        assert_eq!(cluster.processes[to].driver.now, begun_at, "{method} to {to} waits for a timer");
         response
     })
 }

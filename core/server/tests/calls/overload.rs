@@ -46,7 +46,7 @@ fn an_unanswered_call_ends_at_its_deadline() {
     let call = cluster.send_with(FOLLOWER, metadata, "Range", range.encode_to_vec());
     // The member checks the deadlines at each heartbeat.
     for has_ended in [false, false, true] {
-        cluster.processes[FOLLOWER].driver.now_ms += HEARTBEAT_MS;
+        cluster.processes[FOLLOWER].driver.now += HEARTBEAT_MS;
         cluster.run();
         assert_eq!(cluster.messages.contains_key(&call), has_ended);
     }
@@ -126,7 +126,7 @@ fn a_short_list_passes_the_long_ones_of_another_client() {
         .extend((0..20).map(|stream| list(8, stream, "l", "m")).chain([list(9, 0, "s", "t")]));
     let mut answered = Vec::new();
     for turn in 0..100 {
-        driver.now_ms += if turn == 1 { 200 } else { 0 };
+        driver.now += if turn == 1 { 200 } else { 0 };
         server.turn(driver).unwrap();
         driver.responses.drain(|id, _, _| answered.push(id.connection));
         driver.run_jobs().unwrap();

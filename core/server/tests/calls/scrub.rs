@@ -56,7 +56,7 @@ impl Process {
 
     fn run(&mut self, ms: u64) -> Result<(), Fault> {
         for _ in 0..ms / HEARTBEAT_MS {
-            self.driver.now_ms += HEARTBEAT_MS;
+            self.driver.now += HEARTBEAT_MS;
             for _ in 0..4 {
                 self.server.turn(&mut self.driver)?;
                 self.driver.run_jobs()?;

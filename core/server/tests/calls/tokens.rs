@@ -41,7 +41,7 @@ fn start() -> Cluster {
 
 fn set_wall_clock(cluster: &mut Cluster, unix_s: u64) {
     let driver = &mut cluster.processes[LEADER].driver;
-    driver.unix_origin_ms = 1000 * unix_s - driver.now_ms.0;
+    driver.unix_origin_ms = 1000 * unix_s - driver.now.0;
 }
 
 fn send(cluster: &mut Cluster, token: &'static str, method: &str, request: &impl Message) -> CallId {

@@ -58,11 +58,11 @@ struct Deadline {
     /// Seconds granted.
     ttl: i64,
     /// When the lease expires.
-    at_ms: Time,
+    at: Time,
     /// When `expired` next examines the lease: at or before its expiry, then at each retry.
-    wake_ms: Time,
+    wake_at: Time,
     /// When its next checkpoint is due.
-    checkpoint_ms: Option<Time>,
+    checkpoint_at: Option<Time>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -72,9 +72,9 @@ pub struct Deadlines {
     primary: bool,
     /// Clients choose the IDs, so the hasher is randomly keyed. Iterating over this map would break determinism.
     by_id: HashMap<i64, Deadline>,
-    /// Pairs of `wake_ms` and lease ID, earliest first.
+    /// Pairs of `wake_at` and lease ID, earliest first.
     by_time: BTreeSet<(Time, i64)>,
-    /// Pairs of `checkpoint_ms` and lease ID, earliest first.
+    /// Pairs of `checkpoint_at` and lease ID, earliest first.
     checkpoints: BTreeSet<(Time, i64)>,
 }
 
@@ -89,15 +89,15 @@ impl Deadlines {
 
     /// Called on becoming leader. Every lease expires after its full or checkpointed TTL plus `extend_ms` (the election
     /// timeout), or later if too many would expire together.
-    pub fn promote(&mut self, leases: &Leases, now_ms: Time, extend_ms: u64) {
+    pub fn promote(&mut self, leases: &Leases, now: Time, extend_ms: u64) {
         self.demote();
         self.primary = true;
 
         for lease in leases.iter() {
-            self.set(lease, now_ms, end_of(lease, now_ms.saturating_add(extend_ms)));
+            self.set(lease, now, end_of(lease, now.saturating_add(extend_ms)));
         }
         if leases.len() >= SPREAD_FROM_LEASES {
-            self.spread(leases, now_ms, extend_ms);
+            self.spread(leases, now, extend_ms);
         }
     }
 
@@ -110,20 +110,20 @@ impl Deadlines {
     }
 
     /// Updates the deadlines for an applied grant, revocation or checkpoint. `leases` is the state after it.
-    pub fn observe(&mut self, event: &Event, leases: &Leases, now_ms: Time) {
+    pub fn observe(&mut self, event: &Event, leases: &Leases, now: Time) {
         match event {
             Event::Granted { id, .. } => {
                 if let Some(lease) = leases.get(*id)
                     && self.primary
                 {
-                    self.set(lease, now_ms, end_of(lease, now_ms));
+                    self.set(lease, now, end_of(lease, now));
                 }
             }
             Event::Revoked { id } => self.remove(*id),
             Event::Checkpointed { ids } => {
                 for id in ids {
                     if let Some(lease) = leases.get(*id) {
-                        self.plan_checkpoint(lease, now_ms);
+                        self.plan_checkpoint(lease, now);
                     }
                 }
             }
@@ -131,14 +131,14 @@ impl Deadlines {
     }
 
     /// Handles a keep-alive.
-    pub fn renew(&mut self, leases: &Leases, id: i64, now_ms: Time) -> Renewal {
+    pub fn renew(&mut self, leases: &Leases, id: i64, now: Time) -> Renewal {
         if !self.primary {
             return Renewal::NotPrimary;
         }
         let Some(deadline) = self.by_id.get_mut(&id) else {
             return Renewal::NotFound;
         };
-        if deadline.at_ms <= now_ms {
+        if deadline.at <= now {
             return Renewal::Expired;
         }
         // A new leader would restart the lease from its checkpoint, and so cut this renewal short.
@@ -148,74 +148,74 @@ impl Deadlines {
         }
 
         let ttl = deadline.ttl;
-        let at_ms = now_ms.saturating_add(ms(ttl));
-        deadline.at_ms = at_ms;
+        let at = now.saturating_add(ms(ttl));
+        deadline.at = at;
 
         // Reordering `by_time` is the main cost of a renewal. Skip it while the lease's item is at most half a TTL early.
-        if !(at_ms - ms(ttl) / 2..=at_ms).contains(&deadline.wake_ms) {
-            self.move_end(id, at_ms);
+        if !(at - ms(ttl) / 2..=at).contains(&deadline.wake_at) {
+            self.move_end(id, at);
         }
         Renewal::Renewed { ttl }
     }
 
     /// Gives a lease at least its full TTL from now, unless it has expired: its revocation may be in the log already.
-    pub fn extend(&mut self, id: i64, now_ms: Time) {
-        if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at_ms > now_ms) {
+    pub fn extend(&mut self, id: i64, now: Time) {
+        if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at > now) {
             // An early item in `by_time` is harmless, because `expired` moves it.
-            deadline.at_ms = deadline.at_ms.max(now_ms.saturating_add(ms(deadline.ttl)));
+            deadline.at = deadline.at.max(now.saturating_add(ms(deadline.ttl)));
         }
     }
 
     /// Seconds left, truncated toward zero and negative after expiry. `None` for an unknown lease or on a non-leader.
-    pub fn remaining(&self, id: i64, now_ms: Time) -> Option<i64> {
-        self.by_id.get(&id).map(|deadline| (deadline.at_ms.0 as i64 - now_ms.0 as i64) / 1000)
+    pub fn remaining(&self, id: i64, now: Time) -> Option<i64> {
+        self.by_id.get(&id).map(|deadline| (deadline.at.0 as i64 - now.0 as i64) / 1000)
     }
 
     /// All lease IDs, ordered by expiry on the leader and by ID elsewhere.
     pub fn by_remaining(&self, leases: &Leases) -> Vec<i64> {
         let mut ids: Vec<i64> = leases.iter().map(|lease| lease.id).collect();
-        ids.sort_by_key(|id| self.by_id.get(id).map_or(Time::MAX, |deadline| deadline.at_ms));
+        ids.sort_by_key(|id| self.by_id.get(id).map_or(Time::MAX, |deadline| deadline.at));
         ids
     }
 
     /// Up to [`EXPIRED_MAX`] expired leases to revoke. Each is reported again after the retry period.
-    pub fn expired(&mut self, now_ms: Time) -> Vec<i64> {
+    pub fn expired(&mut self, now: Time) -> Vec<i64> {
         let mut ids = Vec::new();
         for _ in 0..EXAMINED_MAX {
-            let Some(&(wake_ms, id)) = self.by_time.first() else { break };
-            if wake_ms > now_ms || ids.len() == EXPIRED_MAX {
+            let Some(&(wake_at, id)) = self.by_time.first() else { break };
+            if wake_at > now || ids.len() == EXPIRED_MAX {
                 break;
             }
 
             self.by_time.pop_first();
             let deadline = self.by_id.get_mut(&id).expect("only known leases are waited for");
-            if wake_ms < deadline.at_ms {
+            if wake_at < deadline.at {
                 // A renewal has left the item early. Move it to the actual expiry.
-                deadline.wake_ms = deadline.at_ms;
+                deadline.wake_at = deadline.at;
             } else {
-                deadline.wake_ms = now_ms.saturating_add(self.timing.retry_ms.max(1));
+                deadline.wake_at = now.saturating_add(self.timing.retry_ms.max(1));
                 ids.push(id);
             }
-            self.by_time.insert((deadline.wake_ms, id));
+            self.by_time.insert((deadline.wake_at, id));
         }
         ids
     }
 
     /// Takes up to [`CHECKPOINTS_PER_ENTRY_MAX`] checkpoints that are due. A lease's next checkpoint is scheduled when
     /// the returned checkpoint is applied.
-    pub fn checkpoints_due(&mut self, leases: &Leases, now_ms: Time) -> CheckpointPlan {
+    pub fn checkpoints_due(&mut self, leases: &Leases, now: Time) -> CheckpointPlan {
         let mut plan = Vec::new();
         while plan.len() < CHECKPOINTS_PER_ENTRY_MAX {
-            let Some(&(due_ms, id)) = self.checkpoints.first() else { break };
-            if due_ms > now_ms {
+            let Some(&(due_at, id)) = self.checkpoints.first() else { break };
+            if due_at > now {
                 break;
             }
 
             self.checkpoints.pop_first();
             let deadline = self.by_id.get_mut(&id).expect("only known leases have checkpoints");
-            deadline.checkpoint_ms = None;
+            deadline.checkpoint_at = None;
 
-            let left_ms = deadline.at_ms.since(now_ms);
+            let left_ms = deadline.at.since(now);
             let remaining = left_ms.div_ceil(1000) as i64;
             let ttl = leases.get(id).map_or(0, |lease| lease.ttl);
             if left_ms > 0 && remaining < ttl {
@@ -226,47 +226,47 @@ impl Deadlines {
     }
 
     /// The next time at which [`Deadlines::expired`] or [`Deadlines::checkpoints_due`] has work, if any.
-    pub fn next_ms(&self) -> Option<Time> {
+    pub fn next_at(&self) -> Option<Time> {
         let expiry = self.by_time.first().map(|(at, _)| *at);
         let checkpoint = self.checkpoints.first().map(|(at, _)| *at);
         expiry.into_iter().chain(checkpoint).min()
     }
 
-    fn set(&mut self, lease: &Lease, now_ms: Time, at_ms: Time) {
+    fn set(&mut self, lease: &Lease, now: Time, at: Time) {
         self.remove(lease.id);
-        self.by_id.insert(lease.id, Deadline { ttl: lease.ttl, at_ms, wake_ms: at_ms, checkpoint_ms: None });
-        self.by_time.insert((at_ms, lease.id));
-        self.plan_checkpoint(lease, now_ms);
+        self.by_id.insert(lease.id, Deadline { ttl: lease.ttl, at, wake_at: at, checkpoint_at: None });
+        self.by_time.insert((at, lease.id));
+        self.plan_checkpoint(lease, now);
     }
 
-    fn move_end(&mut self, id: i64, at_ms: Time) {
+    fn move_end(&mut self, id: i64, at: Time) {
         let deadline = self.by_id.get_mut(&id).expect("only known leases are moved");
-        self.by_time.remove(&(deadline.wake_ms, id));
-        deadline.at_ms = at_ms;
-        deadline.wake_ms = at_ms;
-        self.by_time.insert((at_ms, id));
+        self.by_time.remove(&(deadline.wake_at, id));
+        deadline.at = at;
+        deadline.wake_at = at;
+        self.by_time.insert((at, id));
     }
 
     fn remove(&mut self, id: i64) {
         let Some(deadline) = self.by_id.remove(&id) else { return };
-        assert!(self.by_time.remove(&(deadline.wake_ms, id)), "a known lease was not waited for");
-        if let Some(due) = deadline.checkpoint_ms {
+        assert!(self.by_time.remove(&(deadline.wake_at, id)), "a known lease was not waited for");
+        if let Some(due) = deadline.checkpoint_at {
             self.checkpoints.remove(&(due, id));
         }
     }
 
     /// Schedules the lease's next checkpoint, unless the lease would expire first.
-    fn plan_checkpoint(&mut self, lease: &Lease, now_ms: Time) {
+    fn plan_checkpoint(&mut self, lease: &Lease, now: Time) {
         let Some(period_ms) = self.timing.checkpoint_ms else { return };
         let Some(deadline) = self.by_id.get_mut(&lease.id) else { return };
 
-        if let Some(due) = deadline.checkpoint_ms.take() {
+        if let Some(due) = deadline.checkpoint_at.take() {
             self.checkpoints.remove(&(due, lease.id));
         }
 
         if ms(lease.effective_ttl()) > period_ms {
-            let due = now_ms.saturating_add(period_ms);
-            deadline.checkpoint_ms = Some(due);
+            let due = now.saturating_add(period_ms);
+            deadline.checkpoint_at = Some(due);
             self.checkpoints.insert((due, lease.id));
         }
     }
@@ -276,16 +276,16 @@ impl Deadlines {
     /// Deadlines are grouped into windows, each initially one second long. The first [`SPREAD_PER_S`] leases of a
     /// window keep their deadlines. After those, the n-th lease expires no earlier than n / [`SPREAD_PER_S`] seconds
     /// after the window's start.
-    fn spread(&mut self, leases: &Leases, now_ms: Time, extend_ms: u64) {
+    fn spread(&mut self, leases: &Leases, now: Time, extend_ms: u64) {
         let order: Vec<(Time, i64)> = self.by_time.iter().copied().collect();
-        let mut window_ms = order.first().map_or(Time::ZERO, |(at, _)| *at);
-        let mut window_end_ms = window_ms + 1000;
+        let mut window_start = order.first().map_or(Time::ZERO, |(at, _)| *at);
+        let mut window_end = window_start + 1000;
         let mut ends = 0;
 
-        for (at_ms, id) in order {
-            if at_ms > window_end_ms {
-                window_ms = at_ms;
-                window_end_ms = at_ms + 1000;
+        for (at, id) in order {
+            if at > window_end {
+                window_start = at;
+                window_end = at + 1000;
                 ends = 1;
                 continue;
             }
@@ -295,17 +295,17 @@ impl Deadlines {
                 continue;
             }
 
-            let delay_ms = (1000 * ends / SPREAD_PER_S).saturating_sub(at_ms - window_ms);
-            window_end_ms = window_ms + delay_ms;
+            let delay_ms = (1000 * ends / SPREAD_PER_S).saturating_sub(at - window_start);
+            window_end = window_start + delay_ms;
             let lease = leases.get(id).expect("deadlines are of these leases");
-            self.move_end(id, end_of(lease, now_ms.saturating_add(extend_ms)).saturating_add(delay_ms));
+            self.move_end(id, end_of(lease, now.saturating_add(extend_ms)).saturating_add(delay_ms));
         }
     }
 }
 
-/// The expiry of a lease whose TTL starts at `from_ms`.
-fn end_of(lease: &Lease, from_ms: Time) -> Time {
-    from_ms.saturating_add(ms(lease.effective_ttl()))
+/// The expiry of a lease whose TTL starts at `start`.
+fn end_of(lease: &Lease, start: Time) -> Time {
+    start.saturating_add(ms(lease.effective_ttl()))
 }
 
 /// Seconds to milliseconds.

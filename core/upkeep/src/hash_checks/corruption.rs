@@ -31,8 +31,8 @@ pub struct CorruptionCheck {
 }
 
 impl CorruptionCheck {
-    pub fn new(intervals: Intervals, member: &Member, now_ms: Time) -> CorruptionCheck {
-        let rounds = Rounds::new(member.settings().member_id, intervals, now_ms);
+    pub fn new(intervals: Intervals, member: &Member, now: Time) -> CorruptionCheck {
+        let rounds = Rounds::new(member.settings().member_id, intervals, now);
         CorruptionCheck { rounds, requests: HashRequests::default(), hashes: PeerHashes::new() }
     }
 
@@ -40,7 +40,7 @@ impl CorruptionCheck {
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         let leads_others = cx.member.consensus().is_leader() && cx.member.state().members().len() > 1;
         let compactions = cx.member.state().mvcc().compaction_hashes();
-        if let Some(ask) = self.rounds.poll(cx.now_ms, leads_others, compactions) {
+        if let Some(ask) = self.rounds.poll(cx.now, leads_others, compactions) {
             self.fetch(ask, cx, out);
         }
     }

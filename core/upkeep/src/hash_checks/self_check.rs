@@ -46,7 +46,7 @@ struct Round {
     /// The round says nothing about a database that has arrived since.
     snapshots_installed: u64,
     poll: Option<HashPoll>,
-    hashing_since_ms: Time,
+    hashing_since: Time,
     own_hash: Option<u32>,
 }
 
@@ -67,7 +67,7 @@ impl Round {
             statuses,
             snapshots_installed,
             poll: None,
-            hashing_since_ms: Time::ZERO,
+            hashing_since: Time::ZERO,
             own_hash: None,
         }
     }
@@ -106,7 +106,7 @@ impl Round {
             return false;
         };
         cx.jobs.reads.push(ReadJob::HashKv { tag: TAG, work, pace: Pace::Resting });
-        self.hashing_since_ms = cx.now_ms;
+        self.hashing_since = cx.now;
         self.poll = Some(poll);
         true
     }
@@ -126,7 +126,7 @@ impl Round {
 pub struct SelfCheck {
     interval_ms: u64,
     /// `None` until the first tick.
-    next_round_ms: Option<Time>,
+    next_round_at: Option<Time>,
     round: Option<Round>,
     retries: u32,
     /// The time that this member's own hashes have taken since the last long pause, without their rests.
@@ -147,7 +147,7 @@ impl SelfCheck {
     pub fn new(interval_ms: u64, is_outvoted: bool) -> SelfCheck {
         SelfCheck {
             interval_ms,
-            next_round_ms: is_outvoted.then_some(Time::ZERO),
+            next_round_at: is_outvoted.then_some(Time::ZERO),
             round: None,
             retries: 0,
             busy_ms: 0,
@@ -171,15 +171,14 @@ impl SelfCheck {
     }
 
     /// Makes the next round begin at this time, unless it is due earlier.
-    pub fn compare_by(&mut self, at_ms: Time) {
-        self.next_round_ms = Some(self.next_round_ms.map_or(at_ms, |planned_ms| planned_ms.min(at_ms)));
+    pub fn compare_by(&mut self, at: Time) {
+        self.next_round_at = Some(self.next_round_at.map_or(at, |planned_at| planned_at.min(at)));
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
         // Members that start together must not hash together.
-        let first_ms =
-            || cx.now_ms + Rng::new(process.number).between(self.interval_ms / 2, self.interval_ms);
-        let is_due = cx.now_ms >= *self.next_round_ms.get_or_insert_with(first_ms);
+        let first_at = || cx.now + Rng::new(process.number).between(self.interval_ms / 2, self.interval_ms);
+        let is_due = cx.now >= *self.next_round_at.get_or_insert_with(first_at);
 
         // Earlier rounds say nothing about the database that a snapshot has brought.
         let installed = cx.member.snapshots_installed();
@@ -187,7 +186,7 @@ impl SelfCheck {
             self.snapshots_installed = installed;
             self.was_minority = false;
             self.set_outvoted(false, out);
-            self.compare_by(cx.now_ms + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
+            self.compare_by(cx.now + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
         }
 
         // A cluster's only member compares nothing, but must end the alert about a peer that was removed.
@@ -231,8 +230,7 @@ impl SelfCheck {
         if let Some(round) = &mut self.round {
             round.own_hash = Some(hash.hash);
             // Half of the time was rest. The limit keeps a stall of the process from postponing the next round for long.
-            self.busy_ms +=
-                ((cx.now_ms - round.hashing_since_ms) / 2).min(peer_hashes::slowest_hash_ms(cx.member));
+            self.busy_ms += ((cx.now - round.hashing_since) / 2).min(peer_hashes::slowest_hash_ms(cx.member));
         }
     }
 
@@ -307,7 +305,7 @@ impl SelfCheck {
         // This member hashes for each member's rounds.
         let own_busy_ms = if repeats { 0 } else { std::mem::take(&mut self.busy_ms) };
         let busy_ms = own_busy_ms * cx.member.state().members().len() as u64;
-        self.next_round_ms =
-            Some(cx.now_ms + pause_ms.min(self.interval_ms).max(busy_ms * 100 / BUSY_PERCENT_MAX));
+        self.next_round_at =
+            Some(cx.now + pause_ms.min(self.interval_ms).max(busy_ms * 100 / BUSY_PERCENT_MAX));
     }
 }

@@ -76,7 +76,7 @@ pub struct CloneCheck {
     /// The registered URLs according to the peers, for a member under repair whose state does not list it.
     reported_urls: Option<Vec<String>>,
     in_flight: Option<(u64, Question)>,
-    next_check_ms: Time,
+    next_check_at: Time,
     /// True if this process has served a member list since the check asked for one.
     has_served_members: bool,
     /// Checks in a row that have not found this process, while it advertises other URLs.
@@ -150,7 +150,7 @@ impl CloneCheck {
             return;
         };
 
-        if self.in_flight.is_none() && (cx.now_ms >= self.next_check_ms || urls != self.urls) {
+        if self.in_flight.is_none() && (cx.now >= self.next_check_at || urls != self.urls) {
             self.urls = urls.to_vec();
             self.ask(Question::Process, cx, out);
         }
@@ -253,7 +253,7 @@ impl CloneCheck {
             Responder::Unknown | Responder::ThisProcess => PAUSE_TIMEOUTS,
         };
         let settings = cx.member.settings();
-        self.next_check_ms = cx.now_ms + timeouts * settings.election_ms;
+        self.next_check_at = cx.now + timeouts * settings.election_ms;
 
         let is_missed = responder == Responder::Unknown && process.has_moved(&self.urls);
         self.misses = if is_missed { self.misses % STALE_REMINDER_CHECKS + 1 } else { 0 };

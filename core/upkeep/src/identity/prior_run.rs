@@ -14,7 +14,7 @@ use units::{MemberId, Time};
 pub struct PriorRunCheck {
     /// The peers by the token of their request.
     pending: BTreeMap<u64, MemberId>,
-    next_ask_ms: Time,
+    next_ask_at: Time,
     /// The peers in whose cluster this member has never run.
     unused_at: BTreeSet<MemberId>,
     /// The peers in whose cluster it has run before the restore.
@@ -37,10 +37,10 @@ impl PriorRunCheck {
         }
 
         let member::Settings { member_id, election_ms, request_timeout_ms, .. } = *cx.member.settings();
-        if cx.now_ms < self.next_ask_ms {
+        if cx.now < self.next_ask_at {
             return Ok(());
         }
-        self.next_ask_ms = cx.now_ms + election_ms / 10;
+        self.next_ask_at = cx.now + election_ms / 10;
 
         for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
             if !self.unused_at.contains(&peer.id) && self.pending.values().all(|id| *id != peer.id) {

@@ -31,9 +31,9 @@ const LINEARIZABLE_PATH: &str = "/downgrade/enabled";
 struct Caller {
     /// The peer URLs that the caller claims to have.
     urls: Vec<String>,
-    first_ms: Time,
-    last_ms: Time,
-    probed_ms: Option<Time>,
+    first_at: Time,
+    last_at: Time,
+    probed_at: Option<Time>,
 }
 
 /// The request in flight.
@@ -50,10 +50,10 @@ pub struct UnknownCallers {
     callers: BTreeMap<MemberId, Caller>,
     probe: Option<Probe>,
     reported: usize,
-    next_report_ms: Time,
+    next_report_at: Time,
     is_stray: bool,
     /// A former stray serves only from this time on, so that the callers can prove it again first.
-    waits_until_ms: Option<Time>,
+    waits_until: Option<Time>,
 }
 
 /// True if the member has founded its cluster alone, and has never had another voter. A restore forgets former members.
@@ -68,13 +68,13 @@ fn may_be_stray(process: &Process, member: &Member) -> bool {
 }
 
 impl UnknownCallers {
-    pub fn new(process: &Process, member: &Member, now_ms: Time) -> UnknownCallers {
-        let until_ms = now_ms + GRACE_TIMEOUTS * member.settings().election_ms;
-        UnknownCallers { waits_until_ms: process.was_stray.then_some(until_ms), ..UnknownCallers::default() }
+    pub fn new(process: &Process, member: &Member, now: Time) -> UnknownCallers {
+        let until = now + GRACE_TIMEOUTS * member.settings().election_ms;
+        UnknownCallers { waits_until: process.was_stray.then_some(until), ..UnknownCallers::default() }
     }
 
     pub fn may_serve(&self) -> bool {
-        self.waits_until_ms.is_none()
+        self.waits_until.is_none()
     }
 
     pub fn is_stray(&self) -> bool {
@@ -86,10 +86,10 @@ impl UnknownCallers {
         self.reported
     }
 
-    pub fn on_call(&mut self, id: MemberId, urls: Vec<String>, now_ms: Time) {
+    pub fn on_call(&mut self, id: MemberId, urls: Vec<String>, now: Time) {
         if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&id) {
-            let new = Caller { urls, first_ms: now_ms, last_ms: now_ms, probed_ms: None };
-            self.callers.entry(id).or_insert(new).last_ms = now_ms;
+            let new = Caller { urls, first_at: now, last_at: now, probed_at: None };
+            self.callers.entry(id).or_insert(new).last_at = now;
         }
     }
 
@@ -97,21 +97,21 @@ impl UnknownCallers {
         let members = cx.member.state().members();
         let election_ms = cx.member.settings().election_ms;
         self.callers.retain(|id, caller| {
-            cx.now_ms - caller.last_ms < MEMORY_TIMEOUTS * election_ms
+            cx.now - caller.last_at < MEMORY_TIMEOUTS * election_ms
                 && members.get(*id).is_none()
                 && !members.is_removed(*id)
         });
-        self.waits_until_ms.take_if(|until_ms| cx.now_ms >= *until_ms);
+        self.waits_until.take_if(|until| cx.now >= *until);
         self.report(cx);
 
         // The callers are probed in turn, one at a time.
-        let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_ms);
+        let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_at);
         if let Some((id, caller)) = next
             && self.probe.is_none()
             && may_be_stray(process, cx.member)
-            && caller.probed_ms.is_none_or(|at_ms| cx.now_ms - at_ms >= election_ms)
+            && caller.probed_at.is_none_or(|at| cx.now - at >= election_ms)
         {
-            caller.probed_ms = Some(cx.now_ms);
+            caller.probed_at = Some(cx.now);
             let token = status::get(&caller.urls, MEMBERS_PATH, election_ms, cx, out);
             self.probe = Some(Probe { token, caller: *id, is_listed: false });
         }
@@ -125,12 +125,12 @@ impl UnknownCallers {
         }
 
         let grace_ms = GRACE_TIMEOUTS * cx.member.settings().election_ms;
-        let lasting = self.callers.iter().filter(|(_, caller)| caller.last_ms - caller.first_ms >= grace_ms);
+        let lasting = self.callers.iter().filter(|(_, caller)| caller.last_at - caller.first_at >= grace_ms);
         let ids: Vec<String> = lasting.map(|(id, _)| hex(*id)).collect();
         self.reported = ids.len();
 
-        if !ids.is_empty() && cx.now_ms >= self.next_report_ms {
-            self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
+        if !ids.is_empty() && cx.now >= self.next_report_at {
+            self.next_report_at = cx.now + REPORT_INTERVAL_MS;
             log::error!(
                 "remote-peer-ids" = ids.join(","), see = "docs/recovery.md",
                 action = "compare the keys of both sides; stop the side that you do not need, and move its data aside";

@@ -47,8 +47,8 @@ struct SilentVoters(Vec<String>);
 struct Heartbeats {
     leader: MemberId,
     term: Term,
-    first_ms: Time,
-    last_ms: Time,
+    first_at: Time,
+    last_at: Time,
 }
 
 /// The result of either proof. See [`Admission`] for the fields.
@@ -62,25 +62,25 @@ struct Proof {
 pub(super) struct Wait {
     barrier: Option<EntryId>,
     heartbeats: Heartbeats,
-    /// The term that each member has reported since `poll_from_ms`.
+    /// The term that each member has reported since `poll_from`.
     terms: BTreeMap<MemberId, Term>,
-    poll_from_ms: Time,
+    poll_from: Time,
     /// The members that have reported term 0.
     emptied: BTreeSet<MemberId>,
     /// 0 until the poll has sent a probe.
-    next_probe_ms: Time,
+    next_probe_at: Time,
 }
 
 impl Wait {
-    pub fn observe(&mut self, message: &Message, now_ms: Time) {
+    pub fn observe(&mut self, message: &Message, now: Time) {
         let leader = message.sender();
         let term = message.raft_term();
         match message.r#type() {
             MessageType::MsgHeartbeat if term > self.heartbeats.term => {
-                self.heartbeats = Heartbeats { leader, term, first_ms: now_ms, last_ms: now_ms };
+                self.heartbeats = Heartbeats { leader, term, first_at: now, last_at: now };
             }
-            MessageType::MsgHeartbeat if term == self.heartbeats.term => self.heartbeats.last_ms = now_ms,
-            MessageType::MsgPreVoteResp if self.next_probe_ms > Time::ZERO => {
+            MessageType::MsgHeartbeat if term == self.heartbeats.term => self.heartbeats.last_at = now,
+            MessageType::MsgPreVoteResp if self.next_probe_at > Time::ZERO => {
                 self.note_term(message.sender(), term)
             }
             _ => {}
@@ -97,16 +97,16 @@ impl Wait {
         for answer in contacts.answers() {
             if answer.term == Term::ZERO && self.emptied.insert(answer.member_id) {
                 self.terms.clear();
-                self.next_probe_ms = Time::ZERO;
+                self.next_probe_at = Time::ZERO;
                 // A response does not name its probe, so those in flight get time to arrive and be ignored.
-                self.poll_from_ms = cx.now_ms + cx.member.settings().election_ms;
-                self.heartbeats = Heartbeats { first_ms: cx.now_ms, last_ms: cx.now_ms, ..self.heartbeats };
+                self.poll_from = cx.now + cx.member.settings().election_ms;
+                self.heartbeats = Heartbeats { first_at: cx.now, last_at: cx.now, ..self.heartbeats };
             }
         }
 
         for contact in &contacts.0 {
             if let Some(answer) = contact.answer()
-                && contact.reply_asked_ms >= self.poll_from_ms
+                && contact.reply_asked_at >= self.poll_from
             {
                 self.note_term(answer.member_id, answer.term);
             }
@@ -178,17 +178,17 @@ impl Wait {
         let voters = members.iter().filter(|member| !member.is_learner && member.id != member_id);
         let silent: Vec<_> = voters.filter(|voter| !self.terms.contains_key(&voter.id)).collect();
 
-        if cx.now_ms >= self.next_probe_ms.max(self.poll_from_ms) && !silent.is_empty() {
-            self.next_probe_ms = cx.now_ms + election_ms;
+        if cx.now >= self.next_probe_at.max(self.poll_from) && !silent.is_empty() {
+            self.next_probe_at = cx.now + election_ms;
             cx.jobs.messages.extend(silent.iter().map(|voter| term_probe(member_id, voter.id)));
         }
         if !silent.is_empty() {
             return Err(Some(SilentVoters(silent.iter().map(|voter| voter.name.clone()).collect())));
         }
 
-        let Heartbeats { term, first_ms, last_ms, .. } = self.heartbeats;
+        let Heartbeats { term, first_at, last_at, .. } = self.heartbeats;
         let has_quorum =
-            last_ms - first_ms > QUORUM_CHECK_TIMEOUTS * election_ms && cx.now_ms - last_ms < election_ms;
+            last_at - first_at > QUORUM_CHECK_TIMEOUTS * election_ms && cx.now - last_at < election_ms;
         let is_highest = self.terms.values().all(|reported| *reported <= term);
         if has_quorum && is_highest && !members.is_empty() {
             Ok(Proof { term, barrier: None, members: members.to_vec() })

@@ -35,14 +35,14 @@ pub(super) struct Contact {
     pub member: peer::Member,
     pub reply: Reply,
     /// The time of the request that `reply` answers.
-    pub reply_asked_ms: Time,
+    pub reply_asked_at: Time,
     /// The wish to send with the next query.
     pub wish: Option<Wish>,
     /// The successor to name in the next query.
     pub successor: Option<MemberId>,
     in_flight: Option<u64>,
-    asked_ms: Time,
-    next_ms: Time,
+    asked_at: Time,
+    next_at: Time,
 }
 
 impl Contact {
@@ -150,7 +150,7 @@ impl Contacts {
     pub fn poll(&mut self, step: Step, cx: &Context<'_>, out: &mut Outputs) {
         let member::Settings { cluster_id, member_id, election_ms, request_timeout_ms, .. } =
             *cx.member.settings();
-        let is_due = |contact: &&mut Contact| contact.in_flight.is_none() && cx.now_ms >= contact.next_ms;
+        let is_due = |contact: &&mut Contact| contact.in_flight.is_none() && cx.now >= contact.next_at;
 
         for contact in self.0.iter_mut().filter(is_due) {
             let query = Query {
@@ -169,8 +169,8 @@ impl Contacts {
 
             contact.in_flight = Some(token);
 
-            contact.asked_ms = cx.now_ms;
-            contact.next_ms = cx.now_ms + election_ms / POLLS_PER_TIMEOUT;
+            contact.asked_at = cx.now;
+            contact.next_at = cx.now + election_ms / POLLS_PER_TIMEOUT;
         }
     }
 
@@ -195,7 +195,7 @@ impl Contacts {
 
         contact.in_flight = None;
         contact.reply = reply.unwrap_or_default();
-        contact.reply_asked_ms = contact.asked_ms;
+        contact.reply_asked_at = contact.asked_at;
 
         let members = contact.reply.members().to_vec();
         self.learn(members, settings.member_id, out);

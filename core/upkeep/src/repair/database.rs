@@ -22,10 +22,10 @@ pub(super) struct Fetch {
     /// The member that was asked last.
     source: MemberId,
     requests: u32,
-    next_request_ms: Time,
+    next_request_at: Time,
     transfers: usize,
     /// Since when a majority without this member answers, and none of it can offer a database.
-    only_legacy_since_ms: Option<Time>,
+    only_legacy_since: Option<Time>,
 }
 
 impl Fetch {
@@ -61,14 +61,14 @@ impl Fetch {
             return Outcome::Pending(Some(contacts.describe_lack_of_majority()));
         };
 
-        self.only_legacy_since_ms = None;
-        if cx.now_ms >= self.next_request_ms
+        self.only_legacy_since = None;
+        if cx.now >= self.next_request_at
             && contacts.get(self.source).is_none_or(Contact::is_settled)
             && let Some(contact) = contacts.get_mut(source)
         {
             contact.wish = Some(Wish::Database);
             let timeouts = 2u64.saturating_pow(self.requests).min(PAUSE_TIMEOUTS_MAX);
-            self.next_request_ms = cx.now_ms + timeouts * cx.member.settings().election_ms;
+            self.next_request_at = cx.now + timeouts * cx.member.settings().election_ms;
             self.source = source;
             self.requests += 1;
         }
@@ -107,8 +107,8 @@ impl Fetch {
         let is_majority =
             contacts.member_lists().next().is_some() && contacts.member_lists().all(has_legacy_majority);
 
-        self.only_legacy_since_ms = is_majority.then(|| self.only_legacy_since_ms.unwrap_or(cx.now_ms));
+        self.only_legacy_since = is_majority.then(|| self.only_legacy_since.unwrap_or(cx.now));
         let wait_ms = LEGACY_TIMEOUTS * cx.member.settings().election_ms;
-        self.only_legacy_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= wait_ms)
+        self.only_legacy_since.is_some_and(|since| cx.now - since >= wait_ms)
     }
 }

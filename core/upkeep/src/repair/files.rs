@@ -272,7 +272,7 @@ impl Files {
 
     /// The times of the repairs in the last hour, in milliseconds since 1970.
     pub(super) fn recent_repairs(&self, unix_ms: u64) -> io::Result<Vec<u64>> {
-        Ok(self.repairs()?.into_iter().filter(|at_ms| at_ms.abs_diff(unix_ms) < HISTORY_MS).collect())
+        Ok(self.repairs()?.into_iter().filter(|at| at.abs_diff(unix_ms) < HISTORY_MS).collect())
     }
 
     /// Returns the Unix milliseconds of the last repair and of those in the hour before it, oldest first.

@@ -34,10 +34,10 @@ pub(super) struct Sources {
     /// The sources that have been up so far.
     seen: BTreeSet<MemberId>,
     /// Until this time, the contacts that are no source yet may become one. `None` before the first tick.
-    gathers_until_ms: Option<Time>,
+    gathers_until: Option<Time>,
     comparison: Option<Comparison>,
     attempts: usize,
-    next_ms: Time,
+    next_at: Time,
     is_decided: bool,
     confirmed: BTreeSet<MemberId>,
     contradicted: BTreeSet<MemberId>,
@@ -69,8 +69,8 @@ impl Sources {
             let is_conclusive = self.conclude(comparison, contacts);
             self.attempts += 1;
             self.is_decided |= is_conclusive || self.attempts >= ATTEMPTS_MAX;
-            self.next_ms =
-                cx.now_ms + if self.is_decided { PAUSE_TIMEOUTS * election_ms } else { election_ms / 2 };
+            self.next_at =
+                cx.now + if self.is_decided { PAUSE_TIMEOUTS * election_ms } else { election_ms / 2 };
         }
         if self.comparison.is_some() {
             return;
@@ -84,19 +84,19 @@ impl Sources {
             .collect();
         let seen = self.seen.len();
         self.seen.extend(up.iter().map(|source| source.member.id));
-        if self.seen.len() > seen || self.gathers_until_ms.is_none() {
+        if self.seen.len() > seen || self.gathers_until.is_none() {
             self.is_decided = false;
             self.attempts = 0;
-            self.next_ms = Time::ZERO;
-            self.gathers_until_ms = Some(cx.now_ms + election_ms);
+            self.next_at = Time::ZERO;
+            self.gathers_until = Some(cx.now + election_ms);
         }
 
-        let is_gathering = up.len() < contacts.0.len() && Some(cx.now_ms) < self.gathers_until_ms;
+        let is_gathering = up.len() < contacts.0.len() && Some(cx.now) < self.gathers_until;
         if is_gathering && contacts.0.len() >= SOURCES_MIN {
             return;
         }
 
-        if (!self.is_decided || !self.contradicted.is_empty()) && cx.now_ms >= self.next_ms {
+        if (!self.is_decided || !self.contradicted.is_empty()) && cx.now >= self.next_at {
             self.comparison = self.compare(&up, cx, out);
             self.is_decided |= self.comparison.is_none();
         }

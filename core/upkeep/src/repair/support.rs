@@ -18,9 +18,9 @@ const REPORT_TIMEOUTS: u64 = 2;
 #[derive(Clone, Copy, Debug)]
 struct Report {
     step: Step,
-    at_ms: Time,
+    at: Time,
     /// The member's next wish is granted from this time on, so that requests cannot cause unbounded work.
-    next_wish_ms: Time,
+    next_wish_at: Time,
 }
 
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ impl Support {
 
     pub fn tick(&mut self, cx: &Context<'_>) {
         let lifetime_ms = REPORT_TIMEOUTS * cx.member.settings().election_ms;
-        self.reports.retain(|_, report| cx.now_ms - report.at_ms < lifetime_ms);
+        self.reports.retain(|_, report| cx.now - report.at < lifetime_ms);
     }
 
     /// `own_step` is set if this member is being repaired too. See [`Answer::can_offer`].
@@ -77,7 +77,7 @@ impl Support {
     /// Records the sender's step and grants its wish. Returns the index of the barrier, if one was appended.
     fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<Index> {
         let Query { member_id: id, step, .. } = *query;
-        let at_ms = cx.now_ms;
+        let at = cx.now;
         if id == cx.member.settings().member_id {
             return None;
         }
@@ -87,16 +87,16 @@ impl Support {
         if before.is_none_or(|before| before.step != step) {
             log::warn!("member-id":% = notation::hex(id), name, step = step.label(); "a member repairs itself: {step}");
         }
-        let next_wish_ms = before.map_or(Time::ZERO, |before| before.next_wish_ms);
-        let report = self.reports.entry(id).or_insert(Report { step, at_ms, next_wish_ms });
+        let next_wish_at = before.map_or(Time::ZERO, |before| before.next_wish_at);
+        let report = self.reports.entry(id).or_insert(Report { step, at, next_wish_at });
         report.step = step;
-        report.at_ms = at_ms;
+        report.at = at;
 
         let asks_for_help = query.wish.is_some() || query.successor.is_some();
-        if at_ms < next_wish_ms || !asks_for_help {
+        if at < next_wish_at || !asks_for_help {
             return None;
         }
-        report.next_wish_ms = at_ms + cx.member.settings().election_ms / 2;
+        report.next_wish_at = at + cx.member.settings().election_ms / 2;
 
         let node = cx.member.consensus().node();
         if let Some(successor) = query.successor

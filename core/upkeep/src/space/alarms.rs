@@ -52,8 +52,8 @@ impl Obstacle {
 #[derive(Debug)]
 struct Alarm {
     /// When this member proposes to disarm the alarm. `None` while it has no reason or no right to.
-    disarm_ms: Option<Time>,
-    check_ms: Time,
+    disarm_at: Option<Time>,
+    check_at: Time,
     /// The token of the request that asks the alarm's member whether it disarms.
     question: Option<u64>,
 }
@@ -75,12 +75,12 @@ impl Alarms {
         self.active.retain(|id, _| listed.iter().any(|alarm| MemberId(alarm.member_id) == *id));
 
         for id in listed.iter().map(|alarm| MemberId(alarm.member_id)) {
-            let new = Alarm { disarm_ms: None, check_ms: cx.now_ms + FIRST_CHECK_MS, question: None };
+            let new = Alarm { disarm_at: None, check_at: cx.now + FIRST_CHECK_MS, question: None };
             let alarm = self.active.entry(id).or_insert(new);
             if let Some(after_ms) = self.disarm_after_ms {
                 alarm.disarm_if_due(id, after_ms, cx, out);
             }
-            if cx.now_ms >= alarm.check_ms {
+            if cx.now >= alarm.check_at {
                 alarm.check(id, self.disarm_after_ms.is_some(), cx, out);
             }
         }
@@ -112,19 +112,19 @@ impl Alarm {
             (!is_member && cx.member.is_settled_leader(), after_ms.min(NON_MEMBER_MS))
         };
 
-        self.disarm_ms = may_disarm.then(|| self.disarm_ms.unwrap_or(cx.now_ms + wait_ms));
-        if self.disarm_ms.is_some_and(|due_ms| cx.now_ms >= due_ms)
+        self.disarm_at = may_disarm.then(|| self.disarm_at.unwrap_or(cx.now + wait_ms));
+        if self.disarm_at.is_some_and(|due_at| cx.now >= due_at)
             && cx.member.consensus().status().leader != MemberId::NONE
         {
             // The proposal may be lost.
-            self.disarm_ms = Some(cx.now_ms + settings.request_timeout_ms);
+            self.disarm_at = Some(cx.now + settings.request_timeout_ms);
             cx.member.disarm_no_space(id);
             notify(SpaceNotice::Disarming { id, is_member }, out);
         }
     }
 
     fn check(&mut self, id: MemberId, disarms: bool, cx: &Context<'_>, out: &mut Outputs) {
-        self.check_ms = cx.now_ms + CHECK_INTERVAL_MS;
+        self.check_at = cx.now + CHECK_INTERVAL_MS;
         let settings = cx.member.settings();
 
         match cx.member.state().members().get(id) {

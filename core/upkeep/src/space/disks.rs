@@ -57,14 +57,14 @@ pub struct Disks {
     /// The lowest threshold that was logged for each volume.
     reported: [Option<u64>; 2],
     is_measuring: bool,
-    due_ms: Time,
+    due_at: Time,
 }
 
 impl Disks {
-    pub(super) fn tick(&mut self, now_ms: Time, out: &mut Outputs) {
-        if !self.is_measuring && now_ms >= self.due_ms {
+    pub(super) fn tick(&mut self, now: Time, out: &mut Outputs) {
+        if !self.is_measuring && now >= self.due_at {
             self.is_measuring = true;
-            self.due_ms = now_ms + INTERVAL_MS;
+            self.due_at = now + INTERVAL_MS;
             out.events.push(Event::MeasureDisks);
         }
     }

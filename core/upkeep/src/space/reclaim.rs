@@ -24,14 +24,14 @@ const ALARM_PAUSE_MS: u64 = 5000;
 /// The revision that was current at a time.
 #[derive(Debug)]
 struct Sample {
-    at_ms: Time,
+    at: Time,
     revision: i64,
 }
 
 #[derive(Debug)]
 struct LastCompaction {
     /// When it was proposed, or last seen running.
-    at_ms: Time,
+    at: Time,
     /// The fewest bytes that have been in use since.
     lowest_bytes: u64,
 }
@@ -52,11 +52,11 @@ impl Reclaim {
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         let state = cx.member.state();
         let quota = cx.member.settings().quota_bytes;
-        let old_revision = self.sample(state.revision(), cx.now_ms);
+        let old_revision = self.sample(state.revision(), cx.now);
         let size = state.read_tx().size();
         let used = state.read_tx().size_in_use();
         if state.mvcc().compactions_queued() > 0 {
-            self.last = Some(LastCompaction { at_ms: cx.now_ms, lowest_bytes: used });
+            self.last = Some(LastCompaction { at: cx.now, lowest_bytes: used });
             return;
         }
 
@@ -67,7 +67,7 @@ impl Reclaim {
         let has_alarm = has_alarm(cx.member);
         let pause_ms = if has_alarm { ALARM_PAUSE_MS } else { PAUSE_MS };
         let is_due = self.last.as_ref().is_none_or(|last| {
-            cx.now_ms >= last.at_ms + pause_ms || reaches(used - last.lowest_bytes, GROWTH_PERCENT, quota)
+            cx.now >= last.at + pause_ms || reaches(used - last.lowest_bytes, GROWTH_PERCENT, quota)
         });
         let needs_room =
             has_alarm || reaches(used, WARNING_PERCENT, quota) || reaches(size, NEARLY_FULL_PERCENT, quota);
@@ -78,24 +78,22 @@ impl Reclaim {
         let is_new = |revision: &i64| *revision > state.mvcc().compact_revision().max(1);
         let Some(revision) = old_revision.filter(is_new) else { return };
 
-        let is_old =
-            |sample: &Sample| sample.revision >= revision && sample.at_ms + self.retention_ms <= cx.now_ms;
+        let is_old = |sample: &Sample| sample.revision >= revision && sample.at + self.retention_ms <= cx.now;
         assert!(self.samples.iter().any(is_old), "revision {revision} is younger than the retention");
         if cx.member.compact_as_leader(revision) {
-            self.last = Some(LastCompaction { at_ms: cx.now_ms, lowest_bytes: used });
+            self.last = Some(LastCompaction { at: cx.now, lowest_bytes: used });
             notify(SpaceNotice::Reclaiming { revision }, out);
         }
     }
 
     /// Notes the current revision. Returns the newest revision that was current a whole retention ago.
-    fn sample(&mut self, revision: i64, now_ms: Time) -> Option<i64> {
+    fn sample(&mut self, revision: i64, now: Time) -> Option<i64> {
         let step_ms = (self.retention_ms / 10).min(1000).max(self.retention_ms / SAMPLES_MAX);
-        if self.samples.back().is_none_or(|last| last.revision != revision && now_ms >= last.at_ms + step_ms)
-        {
-            self.samples.push_back(Sample { at_ms: now_ms, revision });
+        if self.samples.back().is_none_or(|last| last.revision != revision && now >= last.at + step_ms) {
+            self.samples.push_back(Sample { at: now, revision });
         }
 
-        let is_old = |sample: &&Sample| now_ms - sample.at_ms >= self.retention_ms;
+        let is_old = |sample: &&Sample| now - sample.at >= self.retention_ms;
         while self.samples.get(1).filter(is_old).is_some() {
             self.samples.pop_front();
         }

@@ -50,7 +50,7 @@ enum Step {
 /// The bytes that were in use at a time.
 #[derive(Debug)]
 struct Sample {
-    at_ms: Time,
+    at: Time,
     bytes: u64,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct UsageMonitor {
     /// The percentage in the last log line.
     reported_percent: u64,
     /// Until this time, only a higher percentage is logged.
-    next_report_ms: Time,
+    next_report_at: Time,
 }
 
 impl UsageMonitor {
@@ -74,8 +74,8 @@ impl UsageMonitor {
     pub fn tick(&mut self, config: SpaceConfig, cx: &mut Context<'_>, out: &mut Outputs) {
         let state = cx.member.state();
         let used = state.read_tx().size_in_use();
-        if self.samples.back().is_none_or(|last| cx.now_ms >= last.at_ms + SAMPLE_MS) {
-            self.samples.push_back(Sample { at_ms: cx.now_ms, bytes: used });
+        if self.samples.back().is_none_or(|last| cx.now >= last.at + SAMPLE_MS) {
+            self.samples.push_back(Sample { at: cx.now, bytes: used });
             self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
         }
 
@@ -88,7 +88,7 @@ impl UsageMonitor {
             return;
         };
 
-        let is_news = percent > self.reported_percent || cx.now_ms >= self.next_report_ms;
+        let is_news = percent > self.reported_percent || cx.now >= self.next_report_at;
         let census = match step {
             Step::Read(census) => census,
             _ if is_news || self.data_bytes.is_none() => Box::new(Census::new(state.mvcc().index_len())),
@@ -107,15 +107,15 @@ impl UsageMonitor {
         self.data_bytes = Some((used as f64 * share) as u64);
         if is_news {
             self.reported_percent = percent;
-            self.next_report_ms = cx.now_ms + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS);
-            let usage = self.usage(cx.member, cx.now_ms);
+            self.next_report_at = cx.now + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS);
+            let usage = self.usage(cx.member, cx.now);
             let largest = census.into_largest(PREFIXES_NAMED);
             let action = action(&usage, config, cx.member);
             notify(SpaceNotice::Filling { percent, usage, largest, action }, out);
         }
     }
 
-    pub fn usage(&self, member: &Member, now_ms: Time) -> Usage {
+    pub fn usage(&self, member: &Member, now: Time) -> Usage {
         let read_tx = member.state().read_tx();
         let quota = member.settings().quota_bytes;
         let size = read_tx.size();
@@ -129,7 +129,7 @@ impl UsageMonitor {
                 return Some(0);
             }
             let lowest = lowest.filter(|lowest| used > lowest.bytes)?;
-            let ms_per_byte = now_ms.since(lowest.at_ms) as f64 / (used - lowest.bytes) as f64;
+            let ms_per_byte = now.since(lowest.at) as f64 / (used - lowest.bytes) as f64;
             Some((quota.saturating_sub(used) as f64 * ms_per_byte) as u64)
         });
 

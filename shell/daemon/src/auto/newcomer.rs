@@ -107,18 +107,18 @@ fn run(
     let clock = Clock::start();
     let mut init = Init::from_environment();
     let mut reason = "looking up the other hosts".to_owned();
-    let mut report_ms = Time(REMINDER_MS);
+    let mut report_at = Time(REMINDER_MS);
     init.status(&reason);
 
     loop {
-        let now_ms = clock.now_ms();
-        for action in newcomer.turn(now_ms)? {
+        let now = clock.now();
+        for action in newcomer.turn(now)? {
             match action {
                 Action::LookUp => lookups.request(),
                 Action::Request(request) => transport.request(request),
                 Action::Waiting(text) => {
                     reason = text;
-                    report_ms = now_ms;
+                    report_at = now;
                 }
                 Action::Begin(beginning) => {
                     init.status("");
@@ -128,18 +128,18 @@ fn run(
             }
         }
 
-        if now_ms >= report_ms {
-            report_ms = now_ms + REMINDER_MS;
+        if now >= report_at {
+            report_at = now + REMINDER_MS;
             log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
             init.status(&reason);
         }
-        if now_ms >= Time(STARTUP_MS) || newcomer.wait_kind() == WaitKind::Spare {
+        if now >= Time(STARTUP_MS) || newcomer.wait_kind() == WaitKind::Spare {
             init.waiting();
         }
-        init.turn(now_ms);
+        init.turn(now);
 
         // A notification that is still due has found the socket full. Waking for it at once would spin.
-        let watchdog_ms = init.wake_ms().filter(|due_ms| *due_ms > now_ms).unwrap_or(Time::MAX) - now_ms;
+        let watchdog_ms = init.wake_at().filter(|due_at| *due_at > now).unwrap_or(Time::MAX) - now;
         pages.serve(
             config.timing.heartbeat.min(Duration::from_millis(watchdog_ms)),
             newcomer.wait_kind(),

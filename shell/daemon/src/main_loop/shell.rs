@@ -102,12 +102,12 @@ pub struct Workers {
 }
 
 impl Shell {
-    /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_ms`.
-    pub fn wait_until(&mut self, wake_ms: Time) -> io::Result<()> {
-        let now_ms = self.clock.now_ms();
-        self.init.turn(now_ms);
-        let wake_ms = self.init.wake_ms().unwrap_or(Time::MAX).min(wake_ms);
-        let timeout = Duration::from_millis(wake_ms.since(now_ms));
+    /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_at`.
+    pub fn wait_until(&mut self, wake_at: Time) -> io::Result<()> {
+        let now = self.clock.now();
+        self.init.turn(now);
+        let wake_at = self.init.wake_at().unwrap_or(Time::MAX).min(wake_at);
+        let timeout = Duration::from_millis(wake_at.since(now));
         self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
     }
 
@@ -208,8 +208,8 @@ impl Shell {
 }
 
 impl Driver for Shell {
-    fn now_ms(&self) -> Time {
-        self.clock.now_ms()
+    fn now(&self) -> Time {
+        self.clock.now()
     }
 
     fn unix_ms(&self) -> u64 {
@@ -258,7 +258,7 @@ impl Driver for Shell {
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
         metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
-        observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
+        observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now());
         auto::observe(server.autopilot(), metrics);
         damage::observe(server, metrics);
         observe::returns(metrics, server.member());

@@ -90,7 +90,7 @@ pub(super) fn start(
 
     let id = opened.member_id;
     let alone = opened.log.conf_state.voter_ids().eq([opened.member_id]);
-    let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms().0));
+    let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now().0));
     let autopilot = auto::autopilot_settings(&config, opened.cluster_id);
     let mut settings =
         settings::server_config(&config, id, opened.cluster_id, api, autopilot, budget, rpc.workers())?;
@@ -99,7 +99,7 @@ pub(super) fn start(
     settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));
     settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
     settings.upkeep.process.was_stray = startup::ban::take_stray_marker(&config)?;
-    let server = Server::new(settings, opened.log, opened.state, clock.now_ms())?;
+    let server = Server::new(settings, opened.log, opened.state, clock.now())?;
 
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
     notices::started(&config, id, alone);

@@ -15,7 +15,7 @@ impl Clock {
     }
 
     /// Monotonic milliseconds since [`Clock::start`].
-    pub fn now_ms(&self) -> Time {
+    pub fn now(&self) -> Time {
         Time(self.start.elapsed().as_millis() as u64)
     }
 

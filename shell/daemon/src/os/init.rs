@@ -31,7 +31,7 @@ pub struct Init {
     is_waiting: bool,
     /// Time between two watchdog notifications; `None` if the watchdog is disabled.
     watchdog_interval_ms: Option<u64>,
-    watchdog_due_ms: Time,
+    watchdog_due_at: Time,
 }
 
 impl Init {
@@ -48,7 +48,7 @@ impl Init {
             ready_pending: false,
             is_waiting: false,
             watchdog_interval_ms: timeout_us.and_then(|us| half_in_ms(&us)),
-            watchdog_due_ms: Time::ZERO,
+            watchdog_due_at: Time::ZERO,
         }
     }
 
@@ -105,22 +105,22 @@ impl Init {
 
     /// Sends the notifications that are due. Once the member has started, only the main loop calls this, so that the
     /// watchdog detects a stalled loop.
-    pub fn turn(&mut self, now_ms: Time) {
+    pub fn turn(&mut self, now: Time) {
         if self.ready_pending {
             self.notify_ready();
         }
 
         if let Some(every_ms) = self.watchdog_interval_ms
-            && now_ms >= self.watchdog_due_ms
+            && now >= self.watchdog_due_at
             && !matches!(self.notify(WATCHDOG), Err(NotifyError::WouldBlock))
         {
-            self.watchdog_due_ms = now_ms + every_ms;
+            self.watchdog_due_at = now + every_ms;
         }
     }
 
     /// When the next watchdog notification is due.
-    pub fn wake_ms(&self) -> Option<Time> {
-        self.watchdog_interval_ms.map(|_| self.watchdog_due_ms)
+    pub fn wake_at(&self) -> Option<Time> {
+        self.watchdog_interval_ms.map(|_| self.watchdog_due_at)
     }
 
     fn notify_ready(&mut self) {
@@ -206,7 +206,7 @@ mod tests {
             ready_pending: false,
             is_waiting: false,
             watchdog_interval_ms: Some(100),
-            watchdog_due_ms: Time::ZERO,
+            watchdog_due_at: Time::ZERO,
         };
         let mut filled = 0;
         while init.notify(b"").is_ok() {
@@ -214,7 +214,7 @@ mod tests {
         }
         init.serving();
         init.turn(Time(1000));
-        assert_eq!((init.ready_pending, init.wake_ms()), (true, Some(Time::ZERO)));
+        assert_eq!((init.ready_pending, init.wake_at()), (true, Some(Time::ZERO)));
         let receive = || {
             let mut buffer = [0; 16];
             let length = listener.recv(&mut buffer).expect("a datagram");
@@ -225,6 +225,6 @@ mod tests {
         }
         init.turn(Time(1001));
         assert_eq!((receive(), receive()), ("READY=1".to_string(), "WATCHDOG=1".to_string()));
-        assert_eq!((init.ready_pending, init.wake_ms()), (false, Some(Time(1101))));
+        assert_eq!((init.ready_pending, init.wake_at()), (false, Some(Time(1101))));
     }
 }

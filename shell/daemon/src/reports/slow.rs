@@ -131,7 +131,7 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
     }
 
     let (slow, omitted) = api.take_slow();
-    let unix_origin_ms = clock.unix_ms().saturating_sub(clock.now_ms().0);
+    let unix_origin_ms = clock.unix_ms().saturating_sub(clock.now().0);
     for call in slow {
         let took = Duration::from_millis(call.took_ms);
         if took > config.observe.slow_apply && !matches!(call.request, SlowRequest::Write { .. }) {
@@ -171,7 +171,7 @@ fn slow_read(call: &SlowCall, took: Duration, expected: Duration) {
 }
 
 fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
-    let start = logging::time_text(unix_origin_ms + call.since_ms.0);
+    let start = logging::time_text(unix_origin_ms + call.since.0);
     let remote = call.remote.map_or_else(|| "No remote client info.".into(), |remote| remote.to_string());
 
     let mut request = String::new();

@@ -22,7 +22,7 @@ pub(super) struct SimDriver<'a, 'b> {
 }
 
 impl Driver for SimDriver<'_, '_> {
-    fn now_ms(&self) -> Time {
+    fn now(&self) -> Time {
         self.host.clock.ms(self.host.busy_until)
     }
 
@@ -142,8 +142,8 @@ impl Driver for SimDriver<'_, '_> {
 
     fn observe(&mut self, phase: Phase, server: &mut Server) {
         if phase == Phase::BeforeApply {
-            let now_ms = self.now_ms();
-            self.cx.plant.before_turn(server.member_mut(), now_ms);
+            let now = self.now();
+            self.cx.plant.before_turn(server.member_mut(), now);
         }
     }
 }

@@ -20,20 +20,20 @@ const IDLE_LEARNER_TIMEOUTS: u64 = 10;
 /// The times since which every inspection has found too many members.
 #[derive(Debug, Default)]
 pub struct Surplus {
-    voters_since_ms: Option<Time>,
-    learner_since_ms: Option<Time>,
+    voters_since: Option<Time>,
+    learner_since: Option<Time>,
 }
 
 impl Surplus {
     /// Returns the removal of a running member, if one is due. Call this for every inspection.
-    pub fn next_step(&mut self, findings: &Findings<'_>, auto: &Auto, now_ms: Time) -> Option<Step> {
-        let lasted_ms = |since_ms: &mut Option<Time>, holds: bool| {
-            *since_ms = holds.then(|| since_ms.unwrap_or(now_ms));
-            since_ms.map(|since_ms| now_ms - since_ms)
+    pub fn next_step(&mut self, findings: &Findings<'_>, auto: &Auto, now: Time) -> Option<Step> {
+        let lasted_ms = |since: &mut Option<Time>, holds: bool| {
+            *since = holds.then(|| since.unwrap_or(now));
+            since.map(|since| now - since)
         };
         let idle = findings.idle_learner(auto);
-        let idle_ms = lasted_ms(&mut self.learner_since_ms, idle.is_some());
-        let surplus_ms = lasted_ms(&mut self.voters_since_ms, findings.has_surplus(auto));
+        let idle_ms = lasted_ms(&mut self.learner_since, idle.is_some());
+        let surplus_ms = lasted_ms(&mut self.voters_since, findings.has_surplus(auto));
 
         if !findings.has_quorum() {
             return None;

@@ -199,7 +199,7 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
         (0..3).for_each(|_| {
             c.propose(
                 0,
-                Payload::LeaseGrant(&pb::LeaseGrantRequest { id: c.worlds[0].now_ms.0 as i64, ttl: 999 }),
+                Payload::LeaseGrant(&pb::LeaseGrantRequest { id: c.worlds[0].now.0 as i64, ttl: 999 }),
             )
         });
         c.worlds[0].member.state().alarms().any(pb::AlarmType::Nospace)

@@ -13,9 +13,9 @@ fn put_beside(cluster: &mut Cluster, slow: usize, out: &mut Outputs) {
                 world.turn();
                 continue;
             }
-            world.now_ms += 100;
+            world.now += 100;
             world.member.tick();
-            world.member.turn(world.now_ms, out).unwrap();
+            world.member.turn(world.now, out).unwrap();
             world.messages.append(&mut out.messages);
         }
         let sent: Vec<_> =
@@ -42,7 +42,7 @@ fn a_write_is_answered_before_a_slow_log_has_it_but_reaches_the_database_after()
     for done in world.writer.handle(mem::take(&mut out.log)).unwrap() {
         world.member.log_done(done, &mut out);
     }
-    world.member.turn(world.now_ms, &mut out).unwrap();
+    world.member.turn(world.now, &mut out).unwrap();
     assert_eq!((out.commit.len(), world.member.is_logged()), (1, true));
     (0..3).for_each(|_| world.member.tick());
     assert_eq!(world.member.database_wait_ticks(), 3);

@@ -29,8 +29,8 @@ impl Cluster {
     fn apply_long_entry(&mut self, leader: usize, takes_ms: u64) {
         let world = &mut self.worlds[leader];
         let applied = world.member.take_long_entry().unwrap().0.apply().unwrap();
-        world.now_ms += takes_ms;
-        world.member.set_time(world.now_ms);
+        world.now += takes_ms;
+        world.member.set_time(world.now);
         let mut out = Outputs::default();
         world.member.long_entry_applied(applied, &mut out);
         world.messages.append(&mut out.messages);
@@ -55,7 +55,7 @@ impl Cluster {
 #[test]
 fn a_pause_of_the_leader_does_not_count() {
     let (mut cluster, leader) = cluster_with_lease();
-    cluster.worlds[leader].now_ms += 60_000;
+    cluster.worlds[leader].now += 60_000;
     (0..10).for_each(|_| cluster.turn());
     assert_eq!(cluster.worlds[leader].member.renew(LEASE), Renewal::Renewed { ttl: 3 });
     (0..40).for_each(|_| cluster.turn());

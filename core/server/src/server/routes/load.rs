@@ -14,7 +14,7 @@ use notation::{path::query_values, quote, unquote};
 const GROUPS_MAX: usize = 1000;
 
 pub(super) fn top(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
-    RouteReply::Now(json(&server.api.activity(&server.member, server.now_ms)))
+    RouteReply::Now(json(&server.api.activity(&server.member, server.now)))
 }
 
 /// Begins a walk, or polls one. The status is 202 until the result is ready.
@@ -31,7 +31,7 @@ pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteRep
         }
         (None, Some(prefix), Some(depth), Some(limit @ ..=GROUPS_MAX)) => {
             let tally = Tally::new(&prefix, depth, Tally::USUAL_BYTES.min(server.api.budget().limit() / 4));
-            match server.api.walks().begin(tally, limit, &mut server.member, server.now_ms) {
+            match server.api.walks().begin(tally, limit, &mut server.member, server.now) {
                 Some((id, job)) => {
                     server.out.reads.push(job);
                     poll(server, id)
@@ -47,7 +47,7 @@ pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteRep
 }
 
 fn poll(server: &mut Server, id: u64) -> HttpResponse {
-    match server.api.walks().poll(id, server.now_ms) {
+    match server.api.walks().poll(id, server.now) {
         None => text_error(410, "this walk has ended"),
         Some(Progress::Compacted) => text_error(409, "a compaction has overtaken this walk"),
         Some(Progress::Reading { read_bytes }) => {

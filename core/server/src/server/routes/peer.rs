@@ -19,7 +19,7 @@ pub(super) fn repair(server: &mut Server, request: &RouteRequest<'_>) -> RouteRe
 
 pub(super) fn report(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(match protocol::parse(request.http) {
-        Ok(query) => json(&server.autopilot.report(query, &server.member, server.now_ms)),
+        Ok(query) => json(&server.autopilot.report(query, &server.member, server.now)),
         Err(refusal) => refusal,
     })
 }
@@ -31,6 +31,6 @@ pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> Rout
     };
 
     let action = query.action;
-    server.autopilot.on_stop_query(RequestId(request.token), query, &server.member, server.now_ms);
+    server.autopilot.on_stop_query(RequestId(request.token), query, &server.member, server.now);
     RouteReply::AfterVerdict(action)
 }

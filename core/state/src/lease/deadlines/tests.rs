@@ -22,10 +22,10 @@ fn only_the_leader_expires_leases() {
     let leases = leases(&[(1, 10)]);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.observe(&granted(1), &leases, Time::ZERO);
-    assert_eq!((deadlines.next_ms(), deadlines.remaining(1, Time::ZERO)), (None, None));
+    assert_eq!((deadlines.next_at(), deadlines.remaining(1, Time::ZERO)), (None, None));
     assert_eq!(deadlines.renew(&leases, 1, Time::ZERO), Renewal::NotPrimary);
     deadlines.promote(&leases, Time(1000), 500);
-    assert_eq!(deadlines.next_ms(), Some(Time(11_500)));
+    assert_eq!(deadlines.next_at(), Some(Time(11_500)));
     assert!(deadlines.expired(Time(11_499)).is_empty());
     assert_eq!(deadlines.expired(Time(11_500)), [1]);
     deadlines.demote();
@@ -43,7 +43,7 @@ fn an_expired_lease_is_reported_until_it_is_revoked() {
     assert_eq!(deadlines.renew(&leases, -5, Time(9000)), Renewal::Expired);
     assert_eq!(deadlines.remaining(-5, Time(9000)), Some(-7));
     deadlines.observe(&Event::Revoked { id: -5 }, &Leases::default(), Time(9000));
-    assert_eq!(deadlines.next_ms(), None);
+    assert_eq!(deadlines.next_at(), None);
     assert_eq!(deadlines.renew(&Leases::default(), -5, Time(9000)), Renewal::NotFound);
 }
 
@@ -135,7 +135,7 @@ fn a_revoked_lease_leaves_no_deadline() {
     deadlines.promote(&all, Time::ZERO, 0);
     deadlines.observe(&Event::Revoked { id: 1 }, &Leases::default(), Time(5));
     deadlines.observe(&Event::Revoked { id: 1 }, &Leases::default(), Time(5));
-    assert_eq!(deadlines.next_ms(), None);
+    assert_eq!(deadlines.next_at(), None);
     assert!(deadlines.by_id.is_empty() && deadlines.checkpoints.is_empty());
 }
 

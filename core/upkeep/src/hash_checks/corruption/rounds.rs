@@ -72,20 +72,20 @@ pub struct Rounds {
     /// This member's ID.
     own: MemberId,
     intervals: Intervals,
-    next_periodic_ms: Time,
-    next_compaction_ms: Time,
+    next_periodic_at: Time,
+    next_compaction_at: Time,
     round: Option<Round>,
     /// The revision of the newest compaction whose hash matched on all members. Only later ones are checked.
     agreed_revision: i64,
 }
 
 impl Rounds {
-    pub fn new(own: MemberId, intervals: Intervals, now_ms: Time) -> Rounds {
+    pub fn new(own: MemberId, intervals: Intervals, now: Time) -> Rounds {
         Rounds {
             own,
             intervals,
-            next_periodic_ms: now_ms + intervals.periodic_ms.unwrap_or(0),
-            next_compaction_ms: now_ms + intervals.compaction_ms.unwrap_or(0),
+            next_periodic_at: now + intervals.periodic_ms.unwrap_or(0),
+            next_compaction_at: now + intervals.compaction_ms.unwrap_or(0),
             round: None,
             agreed_revision: 0,
         }
@@ -93,16 +93,11 @@ impl Rounds {
 
     /// Starts a round if one is due and this member is the leader of a cluster with several members. `compactions` are
     /// the hashes of this member's recent compactions.
-    pub fn poll(
-        &mut self,
-        now_ms: Time,
-        leads_others: bool,
-        compactions: &[CompactionHash],
-    ) -> Option<Query> {
+    pub fn poll(&mut self, now: Time, leads_others: bool, compactions: &[CompactionHash]) -> Option<Query> {
         let due = |interval: Option<u64>, next: &mut Time| {
-            let due = interval.is_some() && now_ms >= *next;
+            let due = interval.is_some() && now >= *next;
             if due {
-                *next = now_ms + interval.unwrap_or(0);
+                *next = now + interval.unwrap_or(0);
             }
             due
         };
@@ -114,13 +109,13 @@ impl Rounds {
         }
 
         let periodic_is_first =
-            self.intervals.compaction_ms.is_none() || self.next_periodic_ms <= self.next_compaction_ms;
-        if periodic_is_first && due(self.intervals.periodic_ms, &mut self.next_periodic_ms) && leads_others {
+            self.intervals.compaction_ms.is_none() || self.next_periodic_at <= self.next_compaction_at;
+        if periodic_is_first && due(self.intervals.periodic_ms, &mut self.next_periodic_at) && leads_others {
             self.round = Some(Round::First);
             return Some(Query::OwnHash);
         }
 
-        if !due(self.intervals.compaction_ms, &mut self.next_compaction_ms) || !leads_others {
+        if !due(self.intervals.compaction_ms, &mut self.next_compaction_at) || !leads_others {
             return None;
         }
 
@@ -329,9 +324,9 @@ mod tests {
         let mut checks =
             Rounds::new(MemberId(1), Intervals { periodic_ms: Some(100), compaction_ms: None }, Time::ZERO);
         let mut begun = Vec::new();
-        for now_ms in (0..500).step_by(10) {
-            if checks.poll(Time(now_ms), true, &[]).is_some() {
-                begun.push(now_ms);
+        for now in (0..500).step_by(10) {
+            if checks.poll(Time(now), true, &[]).is_some() {
+                begun.push(now);
                 checks.give_up();
             }
         }
@@ -346,9 +341,9 @@ mod tests {
             Intervals { periodic_ms: Some(100), compaction_ms: Some(100) },
             Time::ZERO,
         );
-        let asked = [100, 200, 300, 400].map(|now_ms| {
+        let asked = [100, 200, 300, 400].map(|now| {
             checks.give_up();
-            checks.poll(Time(now_ms), true, &[compaction(7, 20)])
+            checks.poll(Time(now), true, &[compaction(7, 20)])
         });
         let periodic = Some(Query::OwnHash);
         let compaction = Some(Query::PeerHashes { revision: 20 });

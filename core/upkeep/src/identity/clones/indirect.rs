@@ -26,7 +26,7 @@ const QUESTIONS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub struct IndirectCheck {
     in_flight: BTreeSet<u64>,
-    next_ms: Time,
+    next_at: Time,
     pub state: CheckState,
 }
 
@@ -50,7 +50,7 @@ impl IndirectCheck {
     }
 
     pub fn tick(&mut self, cx: &Context<'_>, out: &mut Outputs) {
-        if !self.in_flight.is_empty() || cx.now_ms < self.next_ms {
+        if !self.in_flight.is_empty() || cx.now < self.next_at {
             return;
         }
 
@@ -93,7 +93,7 @@ impl IndirectCheck {
         self.state = self.state.after(is_duplicate);
 
         let timeouts = if is_duplicate { 0 } else { PAUSE_TIMEOUTS };
-        self.next_ms = cx.now_ms + timeouts * cx.member.settings().election_ms;
+        self.next_at = cx.now + timeouts * cx.member.settings().election_ms;
     }
 }
 
