@@ -22,15 +22,11 @@ use call::{
     Budget, CallId, Event, HttpRequest, Metadata, Origin, Status, Work,
     peer::{ReceivedResponse, RequestError, RequestId},
 };
-use member::{Member, reader::ReadDone};
+use member::{InternalRequester, Member, reader::ReadDone};
 use messages::{refusal::ClientRefusal, top::Report};
 use proto::method::Role;
 use std::sync::Arc;
 use units::Time;
-
-/// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses these
-/// values for a waiting call.
-pub const SERVER_TOKENS: std::ops::Range<u64> = 1 << 63..(1 << 63) + 8;
 
 /// The events of a turn may take the watchers' room divided by this, because they exist in up to four copies on their way.
 const EVENT_COPIES: usize = 4;
@@ -192,7 +188,7 @@ impl Api {
 
         // Withdraw the queued reads and proposals whose calls have ended.
         cx.member.forget(
-            |token| !SERVER_TOKENS.contains(&token) && !waits.contains(token),
+            |token| InternalRequester::from_token(token).is_none() && !waits.contains(token),
             |id| !waits.needs_proposal(id),
         );
     }

@@ -45,7 +45,7 @@ mod status;
 mod timeouts;
 mod waits;
 
-pub use api::{Api, SERVER_TOKENS};
+pub use api::Api;
 pub use auth::credentials::Identity;
 pub use clients::ClientCalls;
 pub use cluster::Promotions;

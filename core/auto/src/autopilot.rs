@@ -66,7 +66,7 @@ pub enum Event {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Requester {
+enum StopRequester {
     Local { token: u64 },
     Peer(RequestId),
     StopGuard,
@@ -82,11 +82,11 @@ struct Outputs {
 }
 
 impl Outputs {
-    fn answer(&mut self, requester: Requester, verdict: Verdict) {
+    fn answer(&mut self, requester: StopRequester, verdict: Verdict) {
         match requester {
-            Requester::Local { token } => self.events.push(Event::Verdict { token, verdict }),
-            Requester::Peer(id) => self.responses.push((id, json(&verdict))),
-            Requester::StopGuard => self.own_verdict = Some(verdict),
+            StopRequester::Local { token } => self.events.push(Event::Verdict { token, verdict }),
+            StopRequester::Peer(id) => self.responses.push((id, json(&verdict))),
+            StopRequester::StopGuard => self.own_verdict = Some(verdict),
         }
     }
 }
@@ -123,7 +123,7 @@ pub struct Autopilot {
     host_poller: HostPoller,
     relocation: Relocation,
     /// The stop requests that were forwarded to the leader, by the token of the peer request.
-    forwarded: BTreeMap<u64, Requester>,
+    forwarded: BTreeMap<u64, StopRequester>,
     /// Set once the local member has been told to stop.
     stop_guard: Option<StopGuard>,
     out: Outputs,
@@ -216,7 +216,7 @@ impl Autopilot {
     pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now: Time) {
         self.follow_leadership(member, now);
 
-        let requester = Requester::Peer(id);
+        let requester = StopRequester::Peer(id);
         match &mut self.leader {
             Some(leader) if query.cluster_id == member.settings().cluster_id => {
                 leader.stop_requests.push(requester, query.member, query.action, now, &mut self.out)
@@ -254,7 +254,7 @@ impl Autopilot {
         };
         let must_ask = guard.tick(&mut cx);
         if must_ask {
-            self.ask_leader(Requester::StopGuard, None, StopAction::Reserve, member, now);
+            self.ask_leader(StopRequester::StopGuard, None, StopAction::Reserve, member, now);
         }
     }
 
@@ -267,12 +267,12 @@ impl Autopilot {
         member: &Member,
         now: Time,
     ) {
-        self.ask_leader(Requester::Local { token }, name, action, member, now);
+        self.ask_leader(StopRequester::Local { token }, name, action, member, now);
     }
 
     fn ask_leader(
         &mut self,
-        requester: Requester,
+        requester: StopRequester,
         name: Option<&str>,
         action: StopAction,
         member: &Member,

@@ -7,7 +7,7 @@
 //! authentication was ever on, since Go too writes it only at a change.
 
 use api::auth::secret::{Secret, SecretJob, SecretResult};
-use member::{Member, Outputs, proposal::Payload};
+use member::{InternalRequester, Member, Outputs, proposal::Payload};
 use proto::etcdserverpb as pb;
 use state::{
     auth::{ROOT, Request},
@@ -16,8 +16,8 @@ use state::{
 use std::fmt;
 use units::Time;
 
-/// Identifies the reads and the password jobs. It is among `api::SERVER_TOKENS`.
-pub(crate) const TOKEN: u64 = (1 << 63) + 4;
+/// Identifies the reads and the password jobs.
+pub(crate) const TOKEN: u64 = InternalRequester::RootPassword.token();
 /// The revision of a store that has never held a key.
 const FIRST_REVISION: i64 = 1;
 /// An obstacle that needs an operator is logged again after this long.

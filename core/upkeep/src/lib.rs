@@ -26,13 +26,10 @@ pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
 use go_checks::GoChecks;
-use hash_checks::{
-    corruption::{self, CorruptionCheck},
-    self_check::{self, SelfCheck},
-};
+use hash_checks::{corruption::CorruptionCheck, self_check::SelfCheck};
 use identity::{Identity, Verdict};
 use late_leader::LateLeader;
-use member::{Fault, Member};
+use member::{Fault, InternalRequester, Member};
 use messages::{apply_checks::Choice, process::Status};
 use mvcc::HashKv;
 use proto::raftpb::Message;
@@ -40,9 +37,6 @@ use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
 use units::{Index, MemberId, Time};
-
-/// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
-pub const TOKENS: [u64; 3] = [(1 << 63) + 1, (1 << 63) + 2, (1 << 63) + 3];
 
 /// The settings of all policies.
 #[derive(Clone, Debug, Default)]
@@ -340,16 +334,16 @@ impl Upkeep {
         }
     }
 
-    /// Takes the result of a reader job whose tag is one of the [`TOKENS`].
+    /// Takes the result of a reader job whose tag is the token of a [`InternalRequester`].
     pub fn on_own_hash(&mut self, tag: u64, hash: HashKv, cx: &mut Context<'_>) {
-        if tag == corruption::TOKEN {
-            self.corruption.on_own_hash(hash, cx, &mut self.out);
-        }
-        if let (self_check::TAG, Some(hashes)) = (tag, &mut self.hashes) {
-            hashes.on_own_hash(hash, cx);
-        }
-        if let (restored::TOKEN, Some(restored)) = (tag, &mut self.restored) {
-            restored.on_own_hash(hash);
+        match (InternalRequester::from_token(tag), &mut self.hashes, &mut self.restored) {
+            (Some(InternalRequester::CorruptionCheck), _, _) => {
+                self.corruption.on_own_hash(hash, cx, &mut self.out)
+            }
+            (Some(InternalRequester::SelfCheck), Some(hashes), _) => hashes.on_own_hash(hash, cx),
+            (Some(InternalRequester::RestoreCheck), _, Some(restored)) => restored.on_own_hash(hash),
+            // The check has ended while its job ran.
+            _ => {}
         }
     }
 

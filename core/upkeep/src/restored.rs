@@ -19,7 +19,7 @@ use crate::{
 };
 use call::peer::RequestError;
 use member::{
-    Fault, Member,
+    Fault, InternalRequester, Member,
     reader::{Pace, ReadJob},
 };
 use messages::process::{Counts, Status};
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 use units::{Index, MemberId, Term, Time};
 
 /// Identifies the reader job that computes this member's hash, and its linearizable read.
-pub const TOKEN: u64 = crate::TOKENS[1];
+const TOKEN: u64 = InternalRequester::RestoreCheck.token();
 
 /// Election timeouts for which a peer may lag behind this member. After that, its lower revision is a difference.
 const LAG_TIMEOUTS: u64 = 5;

@@ -4,7 +4,7 @@
 //! run on for any time before it is destroyed.
 
 use super::{
-    Context, Outputs, Requester, STOP_REQUESTS_MAX,
+    Context, Outputs, STOP_REQUESTS_MAX, StopRequester,
     policy::{Finding, Findings},
     step::{Step, StepKind},
 };
@@ -17,7 +17,7 @@ use units::{MemberId, Time, quorum};
 
 #[derive(Debug)]
 struct StopRequest {
-    requester: Requester,
+    requester: StopRequester,
     name: String,
     action: StopAction,
     arrived_at: Time,
@@ -36,7 +36,7 @@ impl StopRequests {
 
     pub fn push(
         &mut self,
-        requester: Requester,
+        requester: StopRequester,
         name: String,
         action: StopAction,
         now: Time,
@@ -66,7 +66,7 @@ impl StopRequests {
         &mut self,
         findings: &Findings<'_>,
         inspected_at: Time,
-    ) -> (Option<Step>, Vec<(Requester, Verdict)>) {
+    ) -> (Option<Step>, Vec<(StopRequester, Verdict)>) {
         assert!(!self.0.iter().any(|request| request.is_pending), "a step answers only its own request");
 
         let mut step = None;

@@ -17,7 +17,7 @@ use call::{
     http::{json, method_not_allowed, redirect},
     peer::{RequestId, Versions},
 };
-use member::{Fault, Member, reader::ReadDone};
+use member::{Fault, InternalRequester, Member, reader::ReadDone};
 
 /// Maximum number of job results that one turn handles, so that the turn takes only a millisecond or two.
 const RESULTS_PER_TURN_MAX: usize = 256;
@@ -84,7 +84,9 @@ impl Server {
             ) => {
                 self.member.read_done(done, &mut self.out)?;
             }
-            JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
+            JobResult::Read(ReadDone::HashKv { tag, hash })
+                if InternalRequester::from_token(tag).is_some() =>
+            {
                 self.with_upkeep(|upkeep, cx| upkeep.on_own_hash(tag, hash, cx))
             }
             JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice, self.now),

@@ -7,9 +7,9 @@ mod rounds;
 pub use rounds::Intervals;
 
 use super::peer_hashes::{HashRequests, RequestOptions};
-use crate::{Context, Outputs, Response, TOKENS};
+use crate::{Context, Outputs, Response};
 use member::{
-    Member,
+    InternalRequester, Member,
     reader::{Pace, ReadJob},
 };
 use mvcc::{HashJob, HashKv};
@@ -19,7 +19,7 @@ use std::mem;
 use units::{MemberId, Time};
 
 /// Identifies a check's linearizable read and its hash job.
-pub const TOKEN: u64 = TOKENS[2];
+const TOKEN: u64 = InternalRequester::CorruptionCheck.token();
 /// The timeout of a hash request. It is long because the peer reads its whole database.
 const HASH_TIMEOUT_MS: u64 = 30_000;
 

@@ -13,7 +13,7 @@ use crate::{
     status::{self, Process},
 };
 use member::{
-    Member,
+    InternalRequester, Member,
     reader::{Pace, ReadJob},
 };
 use messages::process::Status;
@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use units::{MemberId, Time};
 
 /// Identifies the reader job that computes this member's hash.
-pub const TAG: u64 = crate::TOKENS[0];
+const TAG: u64 = InternalRequester::SelfCheck.token();
 
 /// Election timeouts before an inconclusive round is repeated. A lagging peer usually catches up in that time.
 const RETRY_TIMEOUTS: u64 = 2;
