@@ -59,7 +59,7 @@ impl Layout {
     }
 
     /// The file that marks a member whose repair is not finished. Go etcd ignores it.
-    pub fn damage_mark(&self) -> PathBuf {
+    pub fn damage_marker(&self) -> PathBuf {
         self.snap_dir.with_file_name("damaged.json")
     }
 

@@ -38,7 +38,7 @@ pub struct Status {
     pub copied_from: Option<MemberId>,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
-    /// True while the member repairs itself. Its numbers may then be those of a stand-in.
+    /// True while the member repairs itself. Its numbers may then be those of a scratch database.
     pub is_repairing: bool,
     /// True if the member ends its NOSPACE alarm by itself.
     pub disarms: bool,

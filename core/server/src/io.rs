@@ -108,7 +108,7 @@ pub enum PeerEvent {
     /// A peer reports that the cluster has removed the local member.
     Removed,
     /// A caller with this cluster's ID was refused because it is no member. `urls` are the peer URLs that it claims.
-    Stranger {
+    UnknownCaller {
         id: MemberId,
         urls: Vec<String>,
     },

@@ -144,7 +144,7 @@ pub enum Event {
     Removed,
     /// A caller with the local cluster ID has asked for a stream, but is no member. `urls` are the peer URLs that it
     /// claims. At most a few calls per second are reported.
-    Stranger { id: MemberId, urls: Vec<String> },
+    UnknownCaller { id: MemberId, urls: Vec<String> },
     /// The peer with this ID has become active: a stream, POST request or snapshot transfer to it succeeded.
     Active(MemberId),
     /// The peer `id` is no longer active: a stream, POST request or snapshot transfer to it failed, or it was removed.

@@ -238,7 +238,7 @@ impl Peers {
                 PeerEvent::SnapshotReceived { id: request_id, message, checked: Some(checked) }
             }
             Event::Removed => PeerEvent::Removed,
-            Event::Stranger { id, urls } => PeerEvent::Stranger { id, urls },
+            Event::UnknownCaller { id, urls } => PeerEvent::UnknownCaller { id, urls },
             Event::Active(id) => PeerEvent::Connected(id),
             Event::Inactive { id, .. } => PeerEvent::Disconnected(id),
             Event::TermTags { id, honored } => PeerEvent::TermTags { id, honored },

@@ -110,11 +110,11 @@ impl Plant {
         let has_note = || disk.exists(&layout.snap_dir.with_file_name("failed-read.json")).unwrap_or(false);
         if self.bug == Some(Bug::MarkAfterFailedRead)
             && has_note()
-            && !disk.exists(&layout.damage_mark()).unwrap_or(true)
+            && !disk.exists(&layout.damage_marker()).unwrap_or(true)
         {
             let mark =
                 br#"{"damage":{"part":"log","evidence":"a failed read"},"stage":"found","admission":null}"#;
-            _ = small_file::replace(&**disk, &layout.damage_mark(), mark);
+            _ = small_file::replace(&**disk, &layout.damage_marker(), mark);
         }
         if self.bug != Some(Bug::HoleTakenForEnd) {
             return;
@@ -131,7 +131,7 @@ impl Plant {
 
     pub fn opened(&self, opened: &mut Opened, files: &Files) {
         if self.bug == Some(Bug::MarkClearedEarly) && !opened.restarted {
-            _ = small_file::remove(&*files.disk, &files.layout.damage_mark());
+            _ = small_file::remove(&*files.disk, &files.layout.damage_marker());
         }
         if self.bug == Some(Bug::ForgottenCommit) && opened.restarted {
             let logged = &mut opened.log.hard_state;

@@ -62,7 +62,7 @@ impl Member {
         let may_keep = self.settings.sends_from_wal && self.settings.keeps_wal_for_absent;
         Retention {
             installing: self.installing_index(),
-            // A stand-in skips entries, so its applied index says nothing about the database that it waits for.
+            // A scratch database skips entries, so its applied index says nothing about the database that it waits for.
             obsolete_below: if self.lacks_database() { Index::ZERO } else { self.applied_index() },
             for_receiver: self.consensus.node().needed_by_receivers(),
             for_absent: may_keep && self.has_absent_member(is_connected),

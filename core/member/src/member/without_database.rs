@@ -1,10 +1,10 @@
 //! A member whose database is damaged while its log is intact, and the member that sends it a new database.
 //!
-//! Such a member has forgotten nothing, so it votes and acknowledges entries as usual. Its state is a stand-in that
+//! Such a member has forgotten nothing, so it votes and acknowledges entries as usual. Its state is a scratch database that
 //! holds only the membership. Any other member can *offer* it a database: a snapshot that raft never sees, and that
 //! leaves the log as it is.
 //!
-//! The stand-in skips the entries that it applies, so an offer must not lie before them. It therefore applies entries
+//! The scratch database skips the entries that it applies, so an offer must not lie before them. It therefore applies entries
 //! only when it must: up to an offer, and while raft needs the current membership to campaign or to lead.
 
 use super::{APPLIED_PER_TURN, Member};
@@ -38,7 +38,7 @@ fn index_of(snapshot: &raftpb::Snapshot) -> Index {
 }
 
 impl Member {
-    /// Declares that the state is a stand-in from [`crate::restart::open_without_database`]. Call this before the first
+    /// Declares that the state is a scratch database from [`crate::restart::open_without_database`]. Call this before the first
     /// turn.
     pub fn begin_without_database(&mut self) {
         self.snapshots.lack = Some(Lack::default());

@@ -1,4 +1,4 @@
-//! The files of a damaged member: the stand-ins on which it runs meanwhile, and the copies that it keeps.
+//! The files of a damaged member: the scratch databases on which it runs meanwhile, and the copies that it keeps.
 //!
 //! Damaged files move to a directory inside their own, because that may be a volume of its own. Each such directory
 //! holds the files of one repair, so copies never fill the disk.
@@ -12,8 +12,8 @@ use std::{io, path::Path, sync::Arc};
 use units::{Index, MemberId};
 use wal::{DAMAGED_DIR, Wal};
 
-/// Bytes of the stand-in's log, to which nothing is appended.
-const STAND_IN_LOG_BYTES: u64 = 4096;
+/// Bytes of the scratch log, to which nothing is appended.
+const SCRATCH_LOG_BYTES: u64 = 4096;
 
 /// The IDs of a member and of its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,35 +40,35 @@ pub fn salvage(disk: &dyn Disk, layout: &Layout) -> Salvage {
     Salvage { ids, members: members.iter().cloned().collect() }
 }
 
-fn stand_in(layout: &Layout) -> Layout {
+fn scratch_layout(layout: &Layout) -> Layout {
     let snap_dir = layout.snap_dir.with_file_name("stand-in");
-    Layout { wal_dir: snap_dir.join("wal"), snap_dir, segment_bytes: STAND_IN_LOG_BYTES }
+    Layout { wal_dir: snap_dir.join("wal"), snap_dir, segment_bytes: SCRATCH_LOG_BYTES }
 }
 
 fn remove_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     if disk.exists(dir)? { disk.remove_dir_all(dir) } else { Ok(()) }
 }
 
-/// True while a member runs on its stand-in, and so holds no lock on its own files.
-pub(super) fn is_running_on_stand_in(disk: &dyn Disk, layout: &Layout) -> bool {
+/// True while a member runs on its scratch database, and so holds no lock on its own files.
+pub(super) fn is_running_on_scratch(disk: &dyn Disk, layout: &Layout) -> bool {
     matches!(
-        bolt::Store::read(disk, &stand_in(layout).backend(), PEEK_CACHE_BYTES),
+        bolt::Store::read(disk, &scratch_layout(layout).backend(), PEEK_CACHE_BYTES),
         Err(bolt::Error::Locked(_))
     )
 }
 
-pub fn remove_stand_in(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
-    remove_dir(disk, &stand_in(layout).snap_dir)
+pub fn remove_scratch(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
+    remove_dir(disk, &scratch_layout(layout).snap_dir)
 }
 
 fn empty_database(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Committer, Error> {
-    remove_stand_in(&**disk, layout)?;
-    let stand_in = stand_in(layout);
-    disk.create_dir_all(&stand_in.snap_dir)?;
+    remove_scratch(&**disk, layout)?;
+    let scratch = scratch_layout(layout);
+    disk.create_dir_all(&scratch.snap_dir)?;
 
     // No later start reads this file, so it need not survive a crash.
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
-    Ok(Committer::open(disk.clone(), &stand_in.backend(), options)?)
+    Ok(Committer::open(disk.clone(), &scratch.backend(), options)?)
 }
 
 /// Opens an empty log and an empty database, and leaves the member's own files alone. Raft must get no input.
@@ -79,7 +79,7 @@ pub fn open_without_data(
     Ids { member_id, cluster_id }: Ids,
 ) -> Result<Opened, Error> {
     let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
-    let mut opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
+    let mut opened = create(disk, &scratch_layout(layout), empty_database(disk, layout)?, options, first)?;
     opened.wal.forgo_spare();
     Ok(Opened { restarted: true, ..opened })
 }

@@ -161,7 +161,7 @@ impl Server {
             PeerEvent::Removed => {
                 self.departure.get_or_insert(Departure { at: self.now, reason: Rejoin::Removed });
             }
-            PeerEvent::Stranger { id, urls } => self.upkeep.on_unknown_caller(id, urls, self.now),
+            PeerEvent::UnknownCaller { id, urls } => self.upkeep.on_unknown_caller(id, urls, self.now),
             PeerEvent::Addresses(addresses) => self.autopilot.on_addresses(addresses),
             PeerEvent::ClusterSize(size) => self.autopilot.set_size(size),
 

@@ -30,7 +30,7 @@ fn start_empty(hosts: &mut Hosts, configure: impl Fn(&mut Config)) -> usize {
     hosts.all[empty].server.member_mut().campaign_once_applied();
     let id = hosts.all[CALLER].member().settings().member_id;
     for _ in 0..20 {
-        hosts.all[empty].driver.peer_events.push(PeerEvent::Stranger { id, urls: vec![url("b")] });
+        hosts.all[empty].driver.peer_events.push(PeerEvent::UnknownCaller { id, urls: vec![url("b")] });
         hosts.pass_seconds(1);
     }
     empty

@@ -202,7 +202,7 @@ impl Files {
 
     fn end_repair(&self) -> io::Result<()> {
         self.remove_marker()?;
-        damaged::remove_stand_in(&*self.disk, &self.layout)
+        damaged::remove_scratch(&*self.disk, &self.layout)
     }
 
     /// See [`Stage::NoLog`].
@@ -213,7 +213,7 @@ impl Files {
 
     /// A marker that cannot be parsed counts as damage to the log, which is the worst that it could have said.
     pub(super) fn read_marker(&self) -> io::Result<Option<DamageMarker>> {
-        let path = self.layout.damage_mark();
+        let path = self.layout.damage_marker();
         let unreadable = |error| DamageMarker {
             damage: Damage {
                 part: Part::Log,
@@ -229,11 +229,11 @@ impl Files {
     }
 
     pub(super) fn write_marker(&self, marker: &DamageMarker) -> io::Result<()> {
-        small_file::replace(&*self.disk, &self.layout.damage_mark(), &serde_json::to_vec(marker)?)
+        small_file::replace(&*self.disk, &self.layout.damage_marker(), &serde_json::to_vec(marker)?)
     }
 
     pub(super) fn remove_marker(&self) -> io::Result<()> {
-        small_file::remove(&*self.disk, &self.layout.damage_mark())
+        small_file::remove(&*self.disk, &self.layout.damage_marker())
     }
 
     fn failed_read_path(&self) -> PathBuf {

@@ -107,7 +107,7 @@ pub fn open(
     if repair.is_none()
         && let Some(FailedRead { evidence, .. }) = &passed
     {
-        damaged::remove_stand_in(&*files.disk, &files.layout)?;
+        damaged::remove_scratch(&*files.disk, &files.layout)?;
         log::warn!(
             error = evidence.as_str(), see = "docs/recovery.md";
             "a read had failed, but this member's files have now passed their check; going on with them"
@@ -324,7 +324,7 @@ fn known_members(files: &Files, options: &StartOptions, admission: Option<Admiss
 }
 
 fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, StartError> {
-    damaged::remove_stand_in(&*files.disk, &files.layout)?;
+    damaged::remove_scratch(&*files.disk, &files.layout)?;
     // Nothing would ever remove a sole member's marker. Its next start examines the files anew.
     if matches!(obstacle, Obstacle::Alone)
         && files.read_marker()?.is_some_and(|marker| marker.damage.part == Part::Database)
@@ -355,13 +355,13 @@ fn open_for_refill(
         && let Some(reason) = admission.flaw(damaged::salvage(&**disk, layout).ids)
     {
         return Err(restart::Error::WrongAdmission {
-            mark: layout.damage_mark().display().to_string(),
+            mark: layout.damage_marker().display().to_string(),
             reason,
         });
     }
 
     if stage == Stage::RemoveOldCopies {
-        damaged::remove_stand_in(&**disk, layout)?;
+        damaged::remove_scratch(&**disk, layout)?;
         damaged::remove_copies(&**disk, layout)?;
         stage = reach(Stage::MoveAside)?;
     }

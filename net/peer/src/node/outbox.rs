@@ -9,8 +9,8 @@ use std::{
 };
 use units::MemberId;
 
-/// Maximum number of [`Event::Stranger`] per second. Anyone who reaches the peer port can cause them.
-const STRANGERS_PER_SECOND: u32 = 50;
+/// Maximum number of [`Event::UnknownCaller`] per second. Anyone who reaches the peer port can cause them.
+const UNKNOWN_CALLERS_PER_SECOND: u32 = 50;
 
 pub(super) struct Outbox {
     sink: EventSink,
@@ -19,7 +19,7 @@ pub(super) struct Outbox {
     /// The members to which messages were dropped in this iteration.
     unreachable: BTreeSet<MemberId>,
     removal_reported: bool,
-    strangers: Option<RateWindow>,
+    unknown_callers: Option<RateWindow>,
 }
 
 /// Counts the events of one second.
@@ -36,7 +36,7 @@ impl Outbox {
             events: Vec::new(),
             unreachable: BTreeSet::new(),
             removal_reported: false,
-            strangers: None,
+            unknown_callers: None,
         }
     }
 
@@ -76,12 +76,15 @@ impl Outbox {
     }
 
     /// `urls` is the caller's header `X-PeerURLs`. Only its first URL is reported.
-    pub(super) fn stranger(&mut self, id: MemberId, urls: &str, now: Instant) {
-        self.strangers.take_if(|window| now >= window.start + Duration::from_secs(1));
-        let window = self.strangers.get_or_insert(RateWindow { start: now, count: 0 });
-        if window.count < STRANGERS_PER_SECOND {
+    pub(super) fn unknown_caller(&mut self, id: MemberId, urls: &str, now: Instant) {
+        self.unknown_callers.take_if(|window| now >= window.start + Duration::from_secs(1));
+        let window = self.unknown_callers.get_or_insert(RateWindow { start: now, count: 0 });
+        if window.count < UNKNOWN_CALLERS_PER_SECOND {
             window.count += 1;
-            self.push(Event::Stranger { id, urls: urls.split(',').take(1).map(str::to_owned).collect() });
+            self.push(Event::UnknownCaller {
+                id,
+                urls: urls.split(',').take(1).map(str::to_owned).collect(),
+            });
         }
     }
 

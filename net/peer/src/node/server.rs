@@ -398,11 +398,11 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(MemberId, Strea
 
     if !cx.peers.is_listed(from) {
         cx.queue(Task::LookUpMembers);
-        // A remote is no stranger: it is a member that the local state does not list yet.
+        // A remote is no unknown caller: it is a member that the local state does not list yet.
         if let Some(urls) = head.header("X-PeerURLs")
             && !cx.peers.contains(from)
         {
-            cx.outbox.stranger(from, urls, cx.now);
+            cx.outbox.unknown_caller(from, urls, cx.now);
         }
         throttled!(
             cx.identity.throttle,

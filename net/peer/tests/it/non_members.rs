@@ -68,7 +68,9 @@ fn a_non_member_is_rejected_and_never_contacted() {
     exchange(&member, &get("/raft/probing", ""));
     non_member.set_nonblocking(true).unwrap();
     assert!(non_member.accept().is_err(), "it was written to");
-    assert!(member.events.try_iter().all(|event| matches!(event, Event::Stranger { id: MemberId(2), .. })));
+    assert!(
+        member.events.try_iter().all(|event| matches!(event, Event::UnknownCaller { id: MemberId(2), .. }))
+    );
 }
 
 /// The local member has not yet applied the addition of member 3. It learns of member 3 from the member list of member

@@ -101,7 +101,7 @@ pub(super) fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Erro
 }
 
 pub(super) fn check_unused(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
-    if restart::damaged::is_running_on_stand_in(disk, layout) {
+    if restart::damaged::is_running_on_scratch(disk, layout) {
         return Err(Error::InUse);
     }
     if is_unfinished(disk, layout)? {

@@ -191,7 +191,7 @@ impl Paths {
         }
 
         // These files describe the old data, and must not apply to the new.
-        disk::small_file::remove(disk, &self.layout.damage_mark())?;
+        disk::small_file::remove(disk, &self.layout.damage_marker())?;
         for name in VERDICTS {
             disk::small_file::remove(disk, &self.member.join(name))?;
         }
