@@ -11,12 +11,13 @@
 //! | Was it restored, while its cluster went on? | [`prior_run`] | exits | stays |
 //! | Was it restored with other keys than a majority? | [`crate::restored`] | exits | stays |
 //! | Has the cluster removed it? | `auto`: `host_poller` | joins again | is set aside |
-//! | Has it founded a cluster that can never elect a leader? | `auto`: `host_poller` | starts over | is set aside |
-//! | Was its cluster recovered elsewhere, with all acknowledged writes? | `auto`: `rivalry` | joins again | is set aside, and never deleted |
+//! | Has it founded a cluster that has never had a leader, and cannot elect one or is overtaken by another? | `auto`: `host_poller` | starts over | is set aside |
+//! | Was its cluster recovered elsewhere, with no acknowledged write known or suspected to be missing? | `auto`: `rivalry` | joins again | is set aside, and never deleted |
 //! | Was its cluster recovered elsewhere, perhaps without some? | `auto`: `rivalry` | reports a dispute | stays |
 //! | Has an operator kept a rival cluster? | `auto`: `rivalry`, `lineage` | joins again | is set aside, and never deleted |
 //!
-//! Apart from these, a member gives up data only in a [`crate::repair`] of damaged files. Silence is never evidence.
+//! Apart from these, a member gives up data only in a [`crate::repair`] of damaged files. It never does so merely
+//! because its peers are silent.
 
 mod clones;
 mod copies;

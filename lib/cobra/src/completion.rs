@@ -99,7 +99,7 @@ pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Fi
     }
 
     if last.starts_with('-') {
-        // A bare `-` or `--` offers only the command's own flags.
+        // A program whose help omits the global flags offers them only once a long name is begun.
         let hides_global = program.flags_hint.is_some() && last.len() <= 2;
         return (flag_names(&path, &rest, &last, !hides_global), Files::Forbidden);
     }

@@ -13,8 +13,9 @@ use crate::{
     survey::{HandshakeError, Member, Release, Survey},
 };
 
-/// The oldest and the newest release of Go etcd whose data Quorate takes over. Quorate itself reports the newest.
+/// The oldest release of Go etcd whose data Quorate takes over.
 const OLDEST_RELEASE: Release = Release { major: 3, minor: 4 };
+/// The newest such release, which Quorate itself reports.
 const NEWEST_RELEASE: Release = Release { major: 3, minor: 7 };
 /// These warnings mean that the cluster cannot spare a member now.
 const BLOCKERS: [&str; 9] = [

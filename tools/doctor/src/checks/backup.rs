@@ -10,7 +10,7 @@ use crate::{
     survey::{Backup, Survey},
 };
 
-/// The ages in seconds from which a backup is a warning, and critical. A writer is at most 10 s behind, even when idle.
+/// The age from which a backup is a warning. A writer is at most 10 s behind, even when idle.
 const AGE_WARNING_SECONDS: i64 = 60;
 const AGE_CRITICAL_SECONDS: i64 = 3600;
 

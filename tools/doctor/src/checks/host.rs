@@ -9,7 +9,7 @@ use crate::{
 
 /// A member keeps this many descriptors for itself, and accepts no client beyond the rest.
 const RESERVED_DESCRIPTORS: f64 = 150.0;
-/// The used shares of the rest from which they are a warning, and critical.
+/// The used share of the other descriptors from which the doctor warns.
 const DESCRIPTORS_WARNING_SHARE: f64 = 0.8;
 const DESCRIPTORS_CRITICAL_SHARE: f64 = 0.95;
 /// A repair or a failed read is noted for a week.

@@ -10,10 +10,10 @@ use crate::{
     survey::{Answer, Disk, Member, Reading, Survey},
 };
 
-/// The shares of the quota from which a database file is a warning, and critical. The members log at the same shares.
+/// The share of the quota from which a database file is a warning. The members log at this share and at the next.
 const QUOTA_WARNING_SHARE: f64 = 0.8;
 const QUOTA_CRITICAL_SHARE: f64 = 0.9;
-/// The free shares of a disk from which it is a warning, and critical.
+/// The free share of a disk at which it is a warning.
 const DISK_WARNING_SHARE: f64 = 0.1;
 const DISK_CRITICAL_SHARE: f64 = 0.05;
 /// A disk is never a finding with room for this much log, and for twice the quota: the database, and its copy.

@@ -33,7 +33,7 @@ pub struct PeerWriter {
     pub member_id: MemberId,
     /// True if the chain can be restored.
     pub is_sound: bool,
-    /// True if the chain names a predecessor.
+    /// True if the chain names a predecessor in its own timeline.
     pub is_linked: bool,
 }
 
