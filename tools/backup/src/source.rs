@@ -113,10 +113,12 @@ pub fn target(flags: &Flags) -> Result<Target, Failure> {
     TargetOptions::parse(flags).resolve()
 }
 
-/// A target as the operator has written it. Its time may be relative, so it is resolved when it is needed.
+/// A target as the operator has written it. It is validated when it is needed.
 pub struct TargetOptions {
     time: Option<String>,
     revision: Option<i64>,
+    /// A relative time counts from here, so that it means one moment for all sources, however long each takes to read.
+    given_at: Zoned,
 }
 
 impl TargetOptions {
@@ -124,17 +126,31 @@ impl TargetOptions {
         TargetOptions {
             time: flags.changed(TO_TIME.name).then(|| flags.string(TO_TIME.name).to_owned()),
             revision: flags.changed(TO_REVISION.name).then(|| flags.int(TO_REVISION.name)),
+            given_at: Zoned::now(),
         }
     }
 
     pub fn resolve(&self) -> Result<Target, Failure> {
         let target = match (&self.time, self.revision) {
             (Some(_), Some(_)) => Err("give --to-time or --to-revision, not both".into()),
-            (Some(time), None) => moment::parse(time, &Zoned::now()).map(Target::Time),
+            (Some(time), None) => moment::parse(time, &self.given_at).map(Target::Time),
             (None, Some(..1)) => Err("--to-revision must be at least 1".into()),
             (None, Some(revision)) => Ok(Target::Revision(revision)),
             (None, None) => Ok(Target::Latest),
         };
         target.map_err(exit::with(exit::BAD_ARGS))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relative_time_counts_from_the_start_of_the_command() {
+        let at = |second| jiff::Timestamp::from_second(second).unwrap();
+        let given_at = at(1000).to_zoned(jiff::tz::TimeZone::UTC);
+        let options = TargetOptions { time: Some("10m ago".into()), revision: None, given_at };
+        assert_eq!(options.resolve(), Ok(Target::Time(at(400))));
     }
 }
