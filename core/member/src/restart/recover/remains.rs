@@ -190,13 +190,14 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
 fn apply_context(disk: &dyn Disk, layout: &Layout) -> state::Context {
     let note = restart::checks_note::read(disk, layout);
     state::Context {
-        are_checks_in_doubt: note.is_none(),
+        // The note outlives a return to Go etcd, which may have logged the last entries.
+        are_checks_in_doubt: true,
         apply_checks: note.unwrap_or_default().checks,
         ..Default::default()
     }
 }
 
-/// Returns the number of disputed entries.
+/// Returns the number of disputed entries that were refused.
 fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<u64, Error> {
     let mut disputed = 0;
     for entry in entries {
@@ -204,8 +205,9 @@ fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context)
             Ok(applied) => applied,
             Err(Stop::Fault(fault)) => return Err(fault.into()),
             Err(stop) => {
-                disputed += u64::from(matches!(stop, Stop::Disputed));
-                state.apply(entry, context)?
+                let applied = state.apply(entry, context)?;
+                disputed += u64::from(matches!(stop, Stop::Disputed) && applied.result.is_err());
+                applied
             }
         };
 

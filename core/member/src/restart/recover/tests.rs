@@ -3,6 +3,7 @@
 use super::*;
 use crate::restart::{self, Bootstrap, InitialMember, NewCluster, Opened};
 use disk::sim::{Crash, Fault, FaultOn, SimDisk};
+use messages::apply_checks::{ApplyChecks, Choice};
 use proto::{Message, etcdserverpb as pb};
 use units::{Index, MemberId, Term};
 
@@ -243,6 +244,8 @@ fn a_request_that_only_an_older_go_accepts_is_counted() {
     drop(wal);
     assert_eq!(read_member(&disk, &layout).unwrap().disputed, 1);
 
-    restart::checks_note::write(&*disk, &layout, Default::default()).unwrap();
-    assert_eq!(read_member(&disk, &layout).unwrap().disputed, 0);
+    for (checks, refused) in [(ApplyChecks::All, 1), (ApplyChecks::AnyGrant, 0)] {
+        restart::checks_note::write(&*disk, &layout, Choice { checks, ..Choice::default() }).unwrap();
+        assert_eq!(read_member(&disk, &layout).unwrap().disputed, refused);
+    }
 }
