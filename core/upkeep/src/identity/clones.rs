@@ -97,7 +97,7 @@ impl CloneCheck {
             direct: self.direct,
             indirect: self.indirect.state,
             starts_elsewhere: false,
-            has_other_cluster_token: self.has_other_cluster_token,
+            has_other_cluster_token: self.has_other_cluster_token || self.indirect.has_other_cluster_token,
         }
     }
 

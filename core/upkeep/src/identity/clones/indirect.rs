@@ -28,6 +28,8 @@ pub struct IndirectCheck {
     in_flight: BTreeSet<u64>,
     next_at: Time,
     pub state: CheckState,
+    /// True if the process that the last check has found has another cluster token.
+    pub has_other_cluster_token: bool,
 }
 
 fn is_name(url: &str) -> bool {
@@ -83,6 +85,8 @@ impl IndirectCheck {
 
         let responder = Responder::of(response, process, cx.member);
         if responder != Responder::Unknown || self.in_flight.is_empty() {
+            self.has_other_cluster_token =
+                status::parse(response).is_some_and(|status| process.has_other_cluster_token(&status));
             self.conclude(responder, cx);
         }
     }
