@@ -6,6 +6,8 @@
 mod aside;
 mod lineage_file;
 
+pub(crate) use aside::MarkedCopy;
+
 use crate::{
     Rejoin,
     protocol::{Host, Plan},
@@ -104,6 +106,8 @@ impl DataDir {
     pub(crate) fn clear_remains(&self) -> io::Result<()> {
         if self.has_database()? {
             let path = self.move_aside()?;
+            // The newcomer has compared this database with the cluster already.
+            self.confirm_mark(&path)?;
             log::warn!(path:% = path.display(); "moved aside a database that has no log");
         }
         self.make_room()

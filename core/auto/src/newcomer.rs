@@ -12,7 +12,7 @@ pub use waiting::WaitKind;
 
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
-    data_dir::{DataDir, Ticket},
+    data_dir::{DataDir, MarkedCopy, Ticket},
     protocol::{self, EmptyReport, Host, Plan, Query, REPORT_PATH, Report},
     round::{Answer, Requests, Response, Round},
 };
@@ -65,6 +65,8 @@ pub struct Newcomer {
     ticket: Ticket,
     /// The IDs in a database whose log is lost, if the host had one at its start.
     old_members: Option<Vec<MemberId>>,
+    /// They are read at the start, because a leader does not wait long for a learner that it has admitted.
+    marked_copies: Vec<MarkedCopy>,
     lookup: Lookup,
     requests: Requests,
     /// The round in flight, with the source's answer at its start.
@@ -101,6 +103,7 @@ impl Newcomer {
         let mut newcomer = Newcomer {
             ticket: dir.read_ticket()?.unwrap_or_default(),
             old_members: dir.has_database()?.then(|| dir.members_of_remains()),
+            marked_copies: dir.marked_copies()?,
             auto,
             may_found: true,
             dir,
@@ -114,6 +117,12 @@ impl Newcomer {
             member_urls: Vec::new(),
             waiting: Waiting::default(),
         };
+
+        // The ticket may be older than the database. An interrupted first start leaves a database without members.
+        if let Some(old_members) = &newcomer.old_members {
+            newcomer.ticket.joins_only |= !old_members.is_empty();
+            newcomer.ticket.keeps_moved = true;
+        }
 
         // A ticket with another name or address may have been copied with a machine image.
         let Newcomer { ticket, auto, .. } = &newcomer;
@@ -200,7 +209,7 @@ impl Newcomer {
             self.waiting.is_spare = decision.as_ref().is_err_and(Wait::is_spare);
             match decision.map_err(|wait| wait.to_string()) {
                 Ok(beginning) => {
-                    self.dir.clear_remains()?;
+                    self.clear_old_data(&beginning)?;
                     return Ok(vec![Action::Begin(beginning)]);
                 }
                 Err(reason) if reason == self.waiting.reason => {}
@@ -230,6 +239,14 @@ impl Newcomer {
         }
         actions.extend(self.requests.unsent.drain(..).map(Action::Request));
         Ok(actions)
+    }
+
+    fn clear_old_data(&self, beginning: &Beginning) -> io::Result<()> {
+        let members: Vec<MemberId> = beginning.remotes.iter().map(|member| member.id).collect();
+        for copy in &self.marked_copies {
+            self.dir.check_mark(copy, &members)?;
+        }
+        self.dir.clear_remains()
     }
 
     fn host(&self) -> &Host {

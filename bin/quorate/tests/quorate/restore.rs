@@ -347,3 +347,23 @@ fn a_database_without_a_log_stays_out_of_a_restored_cluster() {
     site.member(2).wait_for_log("moved aside a database").unwrap();
     assert!(!site.dir().join("m2/aside/1/expendable").exists());
 }
+
+#[test]
+fn the_data_of_a_member_that_a_forced_cluster_has_removed_is_not_expendable() {
+    let auto = "--initial-cluster-state auto";
+    let mut site = Site::new(3, auto);
+    site.prepare(&["put key precious", "defrag @2", "defrag @3"]);
+    site.kill(&[1, 2, 3]);
+
+    // A ticket from an earlier wait does not let a host found a cluster over its database.
+    fs::remove_dir_all(site.dir().join("m3/member/wal")).unwrap();
+    fs::write(site.dir().join("m3/newcomer.json"), "{}").unwrap();
+    site.start(3, auto);
+    site.member(3).wait_for_log("has seen a cluster").unwrap();
+    site.kill(&[3]);
+
+    site.start(1, &format!("{auto} --force-new-cluster"));
+    site.start(2, auto);
+    site.member(2).wait_for_log("may have writes that this cluster lacks").unwrap();
+    assert!(!site.dir().join("m2/aside/1/expendable").exists());
+}

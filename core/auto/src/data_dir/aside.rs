@@ -5,15 +5,19 @@
 //!
 //! A copy is marked as *expendable* if the cluster has all its writes. Only the newest of those stays, so a host that
 //! joins again and again cannot fill its disk. It goes too if the next member needs its room. The other copies are never deleted.
+//!
+//! A removed member cannot tell whether its cluster has gone on, or was forced anew from older data. So the mark counts
+//! only after it was checked against the cluster that admits the host.
 
 use super::{DataDir, Ticket};
 use crate::lineage;
 use disk::OpenMode;
-use member::restart::recover::{RECOVERED_AT, RECOVERED_FROM, REPLACED};
+use member::restart::recover::{self, RECOVERED_AT, RECOVERED_FROM, REPLACED};
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
 };
+use units::{MemberId, Term};
 
 /// The beginning of the name of a directory that keeps old files on their own file system.
 const NEARBY: &str = "aside-";
@@ -21,11 +25,91 @@ const NEARBY: &str = "aside-";
 const LOG_SEGMENTS: u64 = 3;
 /// The name of the file in `aside/N` that says that the copy may be deleted.
 const EXPENDABLE: &str = "expendable";
+/// The name of the file in `aside/N` that suspends [`EXPENDABLE`] until that check.
+const UNCHECKED: &str = "unchecked";
 /// The files without a number that a member leaves in `member` and `member/snap`.
 const OWN_FILES: [&str; 7] =
     ["db", RECOVERED_FROM, RECOVERED_AT, REPLACED, lineage::FILE, "cloned", "force-new-cluster-used"];
 
+/// A copy whose mark has yet to be checked.
+#[derive(Debug)]
+pub(crate) struct MarkedCopy {
+    number: u32,
+    content: Content,
+}
+
+#[derive(Debug)]
+enum Content {
+    NoWrites,
+    Writes { voters: Vec<MemberId> },
+    Unreadable,
+}
+
+impl Content {
+    fn is_continued_by(&self, members: &[MemberId]) -> bool {
+        match self {
+            Content::NoWrites => true,
+            // One common voter of several proves nothing, because `--force-new-cluster` keeps its ID.
+            Content::Writes { voters } => {
+                voters.iter().filter(|voter| members.contains(voter)).count() >= voters.len().clamp(1, 2)
+            }
+            Content::Unreadable => false,
+        }
+    }
+}
+
 impl DataDir {
+    pub(crate) fn marked_copies(&self) -> io::Result<Vec<MarkedCopy>> {
+        // A copy of another user may be unreadable. It then stays, and must not keep the host from starting.
+        let is_unchecked =
+            |number: &u32| self.disk.exists(&self.target(*number).join(UNCHECKED)).unwrap_or(false);
+        let numbers = self.numbers()?.into_iter().filter(is_unchecked);
+        Ok(numbers.map(|number| MarkedCopy { number, content: self.content(number) }).collect())
+    }
+
+    fn content(&self, number: u32) -> Content {
+        let paths = self.database_paths(number);
+        let remains = paths.iter().find_map(|path| recover::read_file(&*self.disk, path).ok());
+        let Some(recover::Remains { survivor, state, .. }) = remains else { return Content::Unreadable };
+
+        // A failed founding has only the entries of term 1. A restored database has that term too, but keys.
+        if survivor.last.term <= Term(1) && survivor.revision <= 1 {
+            return Content::NoWrites;
+        }
+        Content::Writes { voters: state.members().voters().map(|voter| voter.id).collect() }
+    }
+
+    /// Confirms the copy's mark if the cluster with these members continues its data, and removes it otherwise.
+    pub(crate) fn check_mark(&self, copy: &MarkedCopy, members: &[MemberId]) -> io::Result<()> {
+        let target = self.target(copy.number);
+        if !copy.content.is_continued_by(members) {
+            self.remove_mark(&target, EXPENDABLE)?;
+            log::warn!(
+                path:% = target.display(), action = "delete it when you no longer need it", see = "docs/auto.md";
+                "the data that was set aside may have writes that this cluster lacks; it stays"
+            );
+        }
+        self.confirm_mark(&target)
+    }
+
+    pub(super) fn confirm_mark(&self, target: &Path) -> io::Result<()> {
+        self.remove_mark(target, UNCHECKED)
+    }
+
+    /// The operator may have deleted the file, or the whole copy.
+    fn remove_mark(&self, target: &Path, name: &str) -> io::Result<()> {
+        if self.disk.exists(&target.join(name))? {
+            self.disk.remove_file(&target.join(name))?;
+            self.disk.sync_dir(target)?;
+        }
+        Ok(())
+    }
+
+    /// The two places in which a copy's database may be.
+    fn database_paths(&self, number: u32) -> [PathBuf; 2] {
+        [self.target(number).join("member/snap/db"), nearby(&self.layout.snap_dir, number).join("db")]
+    }
+
     /// Returns `aside/N`.
     pub(super) fn move_aside(&self) -> io::Result<PathBuf> {
         let ticket = self.read_ticket()?.unwrap_or_default();
@@ -59,8 +143,10 @@ impl DataDir {
         }
 
         if !ticket.keeps_moved {
-            disk.open(&target.join(EXPENDABLE), OpenMode::Create)?;
-            disk.sync_dir(&target)?;
+            for name in [UNCHECKED, EXPENDABLE] {
+                disk.open(&target.join(name), OpenMode::Create)?;
+                disk.sync_dir(&target)?;
+            }
         }
         self.write_ticket(&Ticket { moving_to: None, keeps_moved: false, ..ticket })?;
         Ok(target)
@@ -71,10 +157,7 @@ impl DataDir {
         let is_short =
             |dir: &Path, bytes: u64| self.disk.space(dir).is_some_and(|space| space.free_bytes < bytes);
         self.delete_expendable(|number| {
-            let copies = [
-                self.target(number).join("member/snap/db"),
-                nearby(&self.layout.snap_dir, number).join("db"),
-            ];
+            let copies = self.database_paths(number);
             let size = |path: &PathBuf| {
                 self.disk.open(path, OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
             };
@@ -98,7 +181,7 @@ impl DataDir {
     fn delete_if_expendable(&self, number: u32) -> wal::Result<()> {
         let disk = &*self.disk;
         let target = self.target(number);
-        if !disk.exists(&target.join(EXPENDABLE))? {
+        if !disk.exists(&target.join(EXPENDABLE))? || disk.exists(&target.join(UNCHECKED))? {
             return Ok(());
         }
 
@@ -214,7 +297,7 @@ mod tests {
     };
     use member::restart::Layout;
     use std::sync::Arc;
-    use units::{Index, Term};
+    use units::Index;
 
     const SEGMENTS: [&str; 2] =
         ["0000000000000000-0000000000000000.wal", "0000000000000001-0000000000000009.wal"];
@@ -279,7 +362,8 @@ mod tests {
             if reason == Rejoin::Cloned {
                 create(Path::new("d/member/snap/notes"));
             }
-            set_aside(&data_dir(&disk), reason).unwrap();
+            let dir = data_dir(&disk);
+            dir.confirm_mark(&set_aside(&dir, reason).unwrap()).unwrap();
         }
         assert_eq!(list(&disk, "d/aside"), ["2", "3", "5"]);
         assert_eq!(list(&disk, "d/aside/3/member"), ["snap"]);
@@ -314,11 +398,44 @@ mod tests {
             (Rejoin::Recovered, 12_000, true),
         ] {
             let disk = disk_with_member();
-            set_aside(&data_dir(&disk), reason).unwrap();
+            let dir = data_dir(&disk);
+            dir.confirm_mark(&set_aside(&dir, reason).unwrap()).unwrap();
             disk.set_capacity(Some(capacity));
             data_dir(&disk).clear_remains().unwrap();
             assert_eq!(!list(&disk, "d/aside").is_empty(), stays, "{reason:?} {capacity}");
         }
+    }
+
+    #[test]
+    fn a_mark_stays_only_if_the_admitting_cluster_continues_the_copy() {
+        let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect::<Vec<_>>();
+        let writes = |voters| Content::Writes { voters: ids(voters) };
+        for (content, members, stays) in [
+            (writes(&[1, 2, 3]), ids(&[1, 3, 4]), true),
+            (writes(&[1, 2, 3]), ids(&[1, 4, 5]), false),
+            (writes(&[1]), ids(&[1]), true),
+            (writes(&[1]), ids(&[]), false),
+            (writes(&[]), ids(&[1]), false),
+            (Content::Unreadable, ids(&[1, 2]), false),
+            (Content::NoWrites, ids(&[]), true),
+        ] {
+            let dir = data_dir(&disk_with_member());
+            let mark = set_aside(&dir, Rejoin::Removed).unwrap().join(EXPENDABLE);
+            let copy = MarkedCopy { content, ..dir.marked_copies().unwrap().remove(0) };
+
+            dir.check_mark(&copy, &members).unwrap();
+            assert_eq!(dir.disk.exists(&mark).unwrap(), stays, "{copy:?} {members:?}");
+            assert!(dir.marked_copies().unwrap().is_empty());
+        }
+    }
+
+    #[test]
+    fn an_unchecked_copy_outlasts_the_next_one() {
+        let disk = disk_with_member();
+        for _ in 0..2 {
+            set_aside(&data_dir(&disk), Rejoin::Removed).unwrap();
+        }
+        assert_eq!(list(&disk, "d/aside/1/member/wal"), SEGMENTS);
     }
 
     #[test]
