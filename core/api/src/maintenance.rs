@@ -44,6 +44,7 @@ impl Maintenance {
         Ok(())
     }
 
+    /// With `rests`, the hash pauses after each slice of its work, for as long as that slice took.
     pub fn hash_kv_for_peer(&mut self, id: RequestId, revision: i64, rests: bool, env: &mut Env<'_>) {
         self.hashes.request(id.into(), HashTarget::Keys { revision, rests }, env);
     }
@@ -138,6 +139,7 @@ impl Maintenance {
         self.transfers.forget_ended(env);
     }
 
+    /// Call this when the backlog of a snapshot stream has room again.
     pub fn on_room(&mut self, id: CallId) {
         self.backups.on_room(id);
     }
@@ -160,7 +162,8 @@ pub fn alarm(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     };
     access::check_role(role, &call.credentials, env)?;
 
-    // Activating an alarm of any other type would crash every member of etcd 3.5.
+    // Activating an alarm other than NOSPACE or CORRUPT would crash every member of etcd 3.5. `alarm()` returns
+    // `AlarmType::None` for an unknown number too.
     let is_known = request.action() != AlarmAction::Activate || request.alarm() != pb::AlarmType::None;
     if !is_known
         && matches!(env.member.state().members().version(), Some(state::version::V3_4 | state::version::V3_5))

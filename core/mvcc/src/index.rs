@@ -34,7 +34,8 @@ pub(crate) struct Index {
     earlier: EarlierVersions,
     /// Number of keys that exist at the current revision.
     live: usize,
-    /// Stored rows that are no version of a key, ascending: tombstones of deleted keys, and rows of revision 0.
+    /// Stored rows that are no version of a key, ascending: tombstones of already deleted keys, and rows of
+    /// revision 0.
     ignored: Vec<RowKey>,
 }
 
@@ -60,15 +61,15 @@ impl Index {
 
     /// Records a put at a new revision and returns the key's new state.
     pub fn put(&mut self, key: &[u8], at: Revision) -> KeyState {
-        let mut now = KeyState::first(at);
+        let mut latest = KeyState::first(at);
         self.keys.update(key, |known| {
             self.live += usize::from(known.as_ref().is_none_or(|known| !known.is_live()));
-            let Some(known) = known else { return Some(now) };
+            let Some(known) = known else { return Some(latest) };
             self.earlier.replace(known, known.put(at));
-            now = *known;
+            latest = *known;
             None
         });
-        now
+        latest
     }
 
     /// Adds a row read at restart. Rows must arrive in ascending order. Returns true if the row is the first version of
@@ -96,9 +97,9 @@ impl Index {
     /// revision of its tombstone.
     pub fn delete_range(&mut self, range: &KeyRange, mut write: impl FnMut(&[u8], Found) -> Revision) {
         let Some(bounds) = range.bounds() else { return };
-        self.keys.each_mut(bounds, |key, now| {
-            if let Some(last) = now.found() {
-                self.earlier.replace(now, KeyState::tombstone(write(key.as_slice(), last)));
+        self.keys.each_mut(bounds, |key, latest| {
+            if let Some(last) = latest.found() {
+                self.earlier.replace(latest, KeyState::tombstone(write(key.as_slice(), last)));
                 self.live -= 1;
             }
             ControlFlow::Continue(())
@@ -118,9 +119,9 @@ impl Index {
     ) -> Option<Key> {
         let (begin, end) = range.bounds()?;
         let mut step_budget = StepBudget::new(budget, resume);
-        self.keys.each((resume.map_or(begin, after), end), |key, now| {
+        self.keys.each((resume.map_or(begin, after), end), |key, latest| {
             step_budget.step(key)?;
-            visit(key, self.earlier.find(now, before));
+            visit(key, self.earlier.find(latest, before));
             ControlFlow::Continue(())
         });
         step_budget.resume()
@@ -145,9 +146,9 @@ impl Index {
         // the whole index.
         let mut empty = Vec::with_capacity(budget);
         let mut step_budget = StepBudget::new(budget, resume);
-        self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, now| {
+        self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, latest| {
             step_budget.step(key)?;
-            if self.earlier.compact(now, revision, dropped) {
+            if self.earlier.compact(latest, revision, dropped) {
                 empty.push(key.clone());
             }
             ControlFlow::Continue(())
@@ -244,8 +245,8 @@ mod tests {
                     written.delete_range(&KeyRange::new(key.clone().into(), Bytes::new()), |_, _| at);
                     KeyState::tombstone(at)
                 } else {
-                    let now = written.put(&key, at);
-                    KeyState::read(at.into(), now.created, now.version).unwrap()
+                    let latest = written.put(&key, at);
+                    KeyState::read(at.into(), latest.created, latest.version).unwrap()
                 };
                 restored.restore(&key, state);
             }

@@ -10,7 +10,7 @@
 //! | Has it bootstrapped alone, while a cluster with its IDs still runs? | [`unknown_callers`] | exits | stays |
 //! | Was it restored, while its cluster went on? | [`prior_run`] | exits | stays |
 //! | Was it restored with other keys than a majority? | [`crate::restored`] | exits | stays |
-//! | Has the cluster removed it? | `auto`: `host_poller` | joins again | is set aside |
+//! | Has the cluster removed it? | `auto`: `host_poller` | under `auto`, joins again, unless its data is just restored; otherwise exits | is set aside if it joins again |
 //! | Has it founded a cluster that has never had a leader, and cannot elect one or is overtaken by another? | `auto`: `host_poller` | starts over | is set aside |
 //! | Was its cluster recovered elsewhere, with no acknowledged write known or suspected to be missing? | `auto`: `rivalry` | joins again | is set aside, and never deleted |
 //! | Was its cluster recovered elsewhere, perhaps without some? | `auto`: `rivalry` | reports a dispute | stays |

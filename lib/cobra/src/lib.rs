@@ -57,8 +57,8 @@ pub fn run<A: Copy>(
     act: impl FnOnce(Invocation<A>, &[Arg]) -> Outcome,
 ) -> Outcome {
     let args = argv.get(1..).unwrap_or_default();
-    if let Some(described) = completion::requested(args) {
-        return completion::complete(program, &args[1..], described);
+    if let Some(with_descriptions) = completion::requested(args) {
+        return completion::complete(program, &args[1..], with_descriptions);
     }
 
     let error = match resolve(program.root, args) {

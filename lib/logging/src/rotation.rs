@@ -45,8 +45,8 @@ impl Rotation {
         let megabytes = number(&fields, "maxsize")?;
         let days = number(&fields, "maxage")?;
         let files = number(&fields, "maxbackups")?;
-        let local_time = switch(&fields, "localtime")?;
-        let compress = switch(&fields, "compress")?;
+        let local_time = bool_field(&fields, "localtime")?;
+        let compress = bool_field(&fields, "compress")?;
 
         let positive =
             |number: i64| Some(number.clamp(0, i32::MAX.into()) as i32).filter(|number| *number > 0);
@@ -75,7 +75,7 @@ fn number(fields: &Fields<'_>, key: &str) -> Result<i64, String> {
 }
 
 /// Reads a boolean field. A missing or null field is false.
-fn switch(fields: &Fields<'_>, key: &str) -> Result<bool, String> {
+fn bool_field(fields: &Fields<'_>, key: &str) -> Result<bool, String> {
     match fields.get(key).map(|value| value.get()) {
         None | Some("null" | "false") => Ok(false),
         Some("true") => Ok(true),
@@ -121,7 +121,7 @@ fn go_syntax_error(text: &str, error: &serde_json::Error) -> String {
         ("invalid escape", "in string escape code"),
     ]
     .into_iter()
-    .find(|(ours, _)| reason.starts_with(ours));
+    .find(|(serde_text, _)| reason.starts_with(serde_text));
 
     let line = text.split('\n').nth(error.line() - 1).unwrap_or_default();
     match (place, line.as_bytes().get(error.column().wrapping_sub(1))) {

@@ -5,14 +5,15 @@
 pub fn alters_numbers(text: &str) -> bool {
     let mut is_quoted = false;
     let mut is_escaped = false;
-    let is_apart = |c: char| {
+    // Every character of a string counts as a separator, so that digits in strings are skipped.
+    let is_separator = |c: char| {
         is_quoted ^= c == '"' && !is_escaped;
         is_escaped = c == '\\' && !is_escaped;
         is_quoted || !c.is_ascii_alphanumeric() && !"+-.".contains(c)
     };
 
     let mut numbers =
-        text.split(is_apart).filter(|word| word.starts_with(|c: char| c == '-' || c.is_ascii_digit()));
+        text.split(is_separator).filter(|word| word.starts_with(|c: char| c == '-' || c.is_ascii_digit()));
     text.trim_start().starts_with(['{', '['])
         && numbers
             .any(|word| !word.parse::<serde_json::Number>().is_ok_and(|number| number.to_string() == word))

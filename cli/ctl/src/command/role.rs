@@ -66,10 +66,10 @@ fn grant_usage_error() -> Failure {
 }
 
 pub async fn revoke_permission(run: &mut Invocation) -> Outcome {
-    let needs =
+    let usage_error =
         || bad_args("role revoke-permission command requires role name and key [endkey] as its argument");
-    let [role, range @ ..] = run.args.as_slice() else { return Err(needs()) };
-    let given = range.first().ok_or_else(needs)?.clone();
+    let [role, range @ ..] = run.args.as_slice() else { return Err(usage_error()) };
+    let given_key = range.first().ok_or_else(usage_error)?.clone();
     let role = text(role);
     let (key, end) = permission_range(&run.flags, range)?;
 
@@ -80,7 +80,7 @@ pub async fn revoke_permission(run: &mut Invocation) -> Outcome {
     };
     let (session, response) = super::call(run, &method::ROLE_REVOKE_PERMISSION, false, request).await?;
 
-    let key = text(&given);
+    let key = text(&given_key);
     let shown_end = text(&end);
     let text = match end.as_slice() {
         b"" => format!("Permission of key {key} is revoked from role {role}"),

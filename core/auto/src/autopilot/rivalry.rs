@@ -158,7 +158,7 @@ impl Rivalry {
         self.reachable.values().flat_map(|rival| rival.reports.keys())
     }
 
-    /// True if the sender of a query claims to be a rival, or a peer whose record has more than the local one.
+    /// True if the sender of a query claims to be a rival, or a peer whose lineage has more than the local one.
     pub fn is_news(&self, query: &Query, cluster_id: u64) -> bool {
         if query.cluster_id != cluster_id {
             return self.lineage.is_related(cluster_id, query.cluster_id, &query.lineage);
@@ -169,8 +169,8 @@ impl Rivalry {
         merged != self.lineage
     }
 
-    /// Adopts the records of the peers, and returns the other reports by their cluster.
-    fn sort_reports(
+    /// Merges the lineages of the peers, and returns the other reports by their cluster.
+    fn merge_and_group_reports(
         &mut self,
         own: &MemberReport,
         round: &Round,
@@ -199,7 +199,7 @@ impl Rivalry {
         election_ms: u64,
     ) -> Option<Rejoin> {
         assert!(round.is_complete(), "an answer that is still to come may forbid giving up the data");
-        let others = self.sort_reports(own, round);
+        let others = self.merge_and_group_reports(own, round);
         self.reachable.retain(|_, rival| now < rival.last_at + FORGET_TIMEOUTS * election_ms);
 
         let mut may_yield = false;
@@ -333,17 +333,19 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     let is_related = ours.is_related(own_id, other_id, &theirs);
     let is_superseded = is_superseded(own, round, other_id);
     let reports_dispute = reports().any(|report| report.disputes.contains(&own_id));
+    // The reverse case: an isolated member of the other cluster disputes with this one, which has a leader.
     let supersedes =
         reports_dispute && own.leader != MemberId::NONE && reports().any(|it| is_isolated(it, round));
     if !(is_related || is_superseded || supersedes) {
         return Judgement::Irrelevant;
     }
 
+    // The decision with the higher number wins, but only while its cluster has a leader.
     // A winner without a leader may be long dead, and `etcdutl` may have given its rival's ID to a new cluster.
     // No report tells that cluster from a loser that returns: it can repeat the members, the log's end and the revision.
-    let won = ours.decision_against(other_id);
-    let lost = theirs.decision_against(own_id);
-    if lost > won && reports().any(|report| report.leader != MemberId::NONE) {
+    let our_decision = ours.decision_against(other_id);
+    let their_decision = theirs.decision_against(own_id);
+    if their_decision > our_decision && reports().any(|report| report.leader != MemberId::NONE) {
         return Judgement::Defeated;
     }
 
@@ -354,7 +356,7 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
         None => Relation::Unrelated,
     };
 
-    let is_on_record = won > 0 || ours.rivals.contains(&other_id) || theirs.rivals.contains(&own_id);
+    let is_on_record = our_decision > 0 || ours.rivals.contains(&other_id) || theirs.rivals.contains(&own_id);
     let risk = match recovery {
         _ if is_on_record => LossRisk::Certain,
         Some(point) => loss_risk(own, round, point.as_ref()),
@@ -368,7 +370,7 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     Judgement::Rival(RivalFinding { relation, risk, reports_dispute })
 }
 
-/// Merges the records of some members of one cluster.
+/// Merges the lineages of some members of one cluster.
 fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineage {
     let mut lineage = Lineage::default();
     for report in reports {
@@ -434,7 +436,7 @@ fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -
     leader.max(if is_in_doubt { LossRisk::Possible } else { LossRisk::None })
 }
 
-/// Describes a cluster from the reports of its members. `other` has the ID and the record of the opposite side.
+/// Describes a cluster from the reports of its members. `other` has the ID and the lineage of the opposite side.
 fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &Lineage)>) -> Side {
     reports.sort_by_key(|report| report.member_id);
     reports.dedup_by_key(|report| report.member_id);

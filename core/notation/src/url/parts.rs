@@ -33,7 +33,7 @@ impl UrlParts {
             let plain =
                 unescape(fragment).map_err(|syntax| UrlError::Syntax { text: text.to_owned(), syntax })?;
             parts.text.push('#');
-            parts.text.push_str(&escape_unless(fragment, &plain, b"?", b"$&+,/:;=?@!()*"));
+            parts.text.push_str(&escape_if_needed(fragment, &plain, b"?", b"$&+,/:;=?@!()*"));
         }
         Ok(parts)
     }
@@ -77,7 +77,7 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, UrlSyntax> {
     }
 
     let path = unescape(raw_path)?;
-    shown.push_str(&escape_unless(raw_path, &path, b"", b"$&+,/:;=@"));
+    shown.push_str(&escape_if_needed(raw_path, &path, b"", b"$&+,/:;=@"));
     shown.push_str(query);
     Ok(UrlParts { scheme, host: into_text(host), path: into_text(path), text: shown })
 }
@@ -206,7 +206,8 @@ fn hex_digit(digit: u8) -> Option<u8> {
 }
 
 /// Returns `raw` if it needs no escaping. Otherwise escapes its decoded form `plain`, except for the bytes in `kept`.
-fn escape_unless(raw: &str, plain: &[u8], tolerated: &[u8], kept: &[u8]) -> String {
+/// `tolerated` lists the bytes that `raw` may hold in addition to [`TOLERATED`].
+fn escape_if_needed(raw: &str, plain: &[u8], tolerated: &[u8], kept: &[u8]) -> String {
     let stays = |byte: u8| {
         byte.is_ascii_alphanumeric()
             || [UNRESERVED, TOLERATED, tolerated].iter().any(|set| set.contains(&byte))

@@ -54,7 +54,8 @@ impl Server {
             driver.notify(notice, &self.member);
         }
 
-        // An outvoted member that starts too far behind never joins, but the operator must reach its data.
+        // A member is outvoted if a majority has other keys. If it starts too far behind, it never joins, but the
+        // operator must reach its data.
         if !self.is_serving
             && (self.has_joined() || self.api.refusal() == Some(ClientRefusal::Outvoted))
             && self.root_setup.as_ref().is_none_or(|setup| setup.conclude(&self.member))

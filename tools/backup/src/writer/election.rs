@@ -110,7 +110,7 @@ impl WriterElection {
             }
             Decision::KeepWriting(chain) => {
                 self.add_notes(cx, chain, &probe, &ClusterTokens::of_cluster(cx));
-                Ok(self.report(chain))
+                Ok(self.advise_writer(chain))
             }
             Decision::TakeOver { may_resume } => self.takeover.advise(cx, &mut self.listing, may_resume),
         }
@@ -168,7 +168,7 @@ impl WriterElection {
         }
     }
 
-    fn report(&self, name: ChainName) -> Advice {
+    fn advise_writer(&self, name: ChainName) -> Advice {
         let chain = self.listing.iter().find(|chain| chain.name == name && chain.base().is_ok());
         let chain_health = match chain {
             None => ChainHealth::ObjectsMissing,

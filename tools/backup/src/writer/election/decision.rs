@@ -84,6 +84,7 @@ pub fn decide(facts: &ElectionFacts<'_>) -> Decision {
 pub fn prevailing_peer(active: &ActiveWriters, role: Role, member_id: MemberId) -> Option<PeerWriter> {
     active.peers.iter().copied().rfind(|peer| match role {
         Role::Standby { .. } => true,
+        // This host's own chain counts as restorable once it is complete.
         Role::Writer { is_complete, .. } if is_complete != peer.is_sound => peer.is_sound,
         Role::Writer { .. } => peer.member_id < member_id,
     })

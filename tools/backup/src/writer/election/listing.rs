@@ -54,7 +54,7 @@ impl Listing {
         let now = cx.host.uptime();
         let mut finished = 0;
         let mut abandoned = Vec::new();
-        for (newer, name) in all.into_iter().rev().enumerate() {
+        for (newer_count, name) in all.into_iter().rev().enumerate() {
             let is_recent = finished < CHAINS_RECENT && Some(name) >= oldest;
             let is_watched = is_recent || Some(name) == own;
             if !is_watched {
@@ -64,7 +64,9 @@ impl Listing {
 
             let is_urgent = [own, furthest].contains(&Some(name));
             match self.chains.get_mut(&name) {
-                Some(watched) if newer >= CHAINS_RECENT && !is_urgent && watched.seems_abandoned(now) => {
+                Some(watched)
+                    if newer_count >= CHAINS_RECENT && !is_urgent && watched.seems_abandoned(now) =>
+                {
                     abandoned.push(name)
                 }
                 Some(watched) => watched.refresh(cx, is_urgent)?,

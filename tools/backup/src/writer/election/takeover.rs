@@ -37,6 +37,7 @@ struct Deferral {
 impl Takeover {
     /// Continues the branch that reaches furthest, if the member's log holds its end.
     pub fn advise(&mut self, cx: &Context, listing: &mut Listing, may_resume: bool) -> Result<Advice, Error> {
+        // Check that the log on disk belongs to the member that answers.
         let end = cx.log.end()?;
         let probe = cx.member.probe()?;
         end.check(&probe)?;
@@ -47,7 +48,7 @@ impl Takeover {
         // gap.
         let own = own.filter(|watched| !watched.chain.differs());
         let branches = own.filter_map(|watched| Some((watched.chain.best_branch()?, watched)));
-        let Some((known, watched)) = branches.max_by_key(|(branch, _)| branch.reach()) else {
+        let Some((listed_branch, watched)) = branches.max_by_key(|(branch, _)| branch.reach()) else {
             return Ok(Advice::StartChain);
         };
 
@@ -60,7 +61,7 @@ impl Takeover {
         let Some(branch) = chain.best_branch().filter(|branch| {
             !branch.is_unsound && chain.branches().iter().all(|branch| branch.flaw.is_none())
         }) else {
-            cx.reports.on_gap(known.tip(), "the chain is damaged");
+            cx.reports.on_gap(listed_branch.tip(), "the chain is damaged");
             return Ok(Advice::StartChain);
         };
 

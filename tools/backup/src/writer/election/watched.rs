@@ -13,9 +13,9 @@ use crate::{
 
 /// A branch without a new object for this long is stale. With two rounds, another host takes over within 45 s.
 pub const WRITER_TIMEOUT: Duration = Duration::from_secs(20);
-/// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th round. Stores charge
-/// for listings.
-const COLD: u32 = 12;
+/// After this many listings without a change, a chain is *cold*: it is listed only in every [`COLD_PERIOD`]th round.
+/// Stores charge for listings.
+const COLD_AFTER_ROUNDS: u32 = 12;
 const COLD_PERIOD: u32 = 30;
 
 pub struct WatchedChain {
@@ -66,7 +66,7 @@ impl WatchedChain {
 
     /// Lists the end, unless the chain is cold, and the base if the chain is being written.
     pub fn refresh(&mut self, cx: &Context, is_urgent: bool) -> Result<(), Error> {
-        if !is_urgent && self.quiet >= COLD && !self.quiet.is_multiple_of(COLD_PERIOD) {
+        if !is_urgent && self.quiet >= COLD_AFTER_ROUNDS && !self.quiet.is_multiple_of(COLD_PERIOD) {
             self.quiet += 1;
             return Ok(());
         }
