@@ -1,13 +1,13 @@
 //! The Maintenance service: status, alarms, hashes, backups, defragmentation, leadership transfer and downgrade.
 
-mod backups;
 pub mod downgrade;
 mod hashes;
+mod snapshot_streams;
 mod transfers;
 
 use self::{
-    backups::Backups,
     hashes::{HashTarget, Hashes},
+    snapshot_streams::SnapshotStreams,
     transfers::Transfers,
 };
 use crate::{
@@ -31,7 +31,7 @@ use units::MemberId;
 #[derive(Debug, Default)]
 pub struct Maintenance {
     hashes: Hashes,
-    backups: Backups,
+    snapshot_streams: SnapshotStreams,
     transfers: Transfers,
     /// The calls that wait for the running defragmentation.
     defragment_calls: Vec<CallId>,
@@ -88,22 +88,22 @@ impl Maintenance {
     pub fn resume(&mut self, id: CallId, step: &MaintenanceStep, env: &mut Env<'_>) {
         match step {
             MaintenanceStep::Hash => self.hashes.request(id.into(), HashTarget::File, env),
-            MaintenanceStep::StartBackup => self.backups.start(id, env),
+            MaintenanceStep::StartBackup => self.snapshot_streams.start(id, env),
             _ => unreachable!("{step:?} does not wait for a commit"),
         }
     }
 
     pub fn on_job_finished(&mut self, ticket: Ticket, env: &mut Env<'_>) {
         self.hashes.on_job_finished(ticket, env);
-        self.backups.on_job_finished(ticket);
+        self.snapshot_streams.on_job_finished(ticket);
     }
 
     pub fn resume_connection(&mut self, connection: u64) {
-        self.backups.resume_connection(connection);
+        self.snapshot_streams.resume_connection(connection);
     }
 
     pub fn has_long_responses(&self) -> bool {
-        self.backups.has_work()
+        self.snapshot_streams.has_work()
     }
 
     pub fn on_read(
@@ -124,14 +124,14 @@ impl Maintenance {
                 );
             }
             (MaintenanceStep::SendBackup { version }, ReadDone::Image { image, chunks, .. }) => {
-                self.backups.send(requester.client(), version, image, chunks, env);
+                self.snapshot_streams.send(requester.client(), version, image, chunks, env);
             }
             (step, done) => unreachable!("{step:?} does not expect {done:?}"),
         }
     }
 
     pub fn advance(&mut self, env: &mut Env<'_>) {
-        self.backups.advance(env);
+        self.snapshot_streams.advance(env);
         self.transfers.advance(env);
     }
 
@@ -141,16 +141,16 @@ impl Maintenance {
 
     /// Call this when the backlog of a snapshot stream has room again.
     pub fn on_room(&mut self, id: CallId) {
-        self.backups.on_room(id);
+        self.snapshot_streams.on_room(id);
     }
 
     pub fn cancel(&mut self, id: CallId, env: &mut Env<'_>) {
-        self.backups.close(id, env);
+        self.snapshot_streams.close(id, env);
         self.hashes.cancel(id);
     }
 
     pub fn is_idle(&self) -> bool {
-        self.backups.is_empty() && self.hashes.is_empty() && !self.is_defragmenting()
+        self.snapshot_streams.is_empty() && self.hashes.is_empty() && !self.is_defragmenting()
     }
 }
 

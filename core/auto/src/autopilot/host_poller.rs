@@ -110,16 +110,7 @@ impl HostPoller {
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
         let now = cx.now;
         let election_ms = cx.election_ms();
-
-        // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
-        let is_published = cx.member.is_published();
-        // It cannot answer a leader that has moved too and released its address, so it looks for that leader.
-        let has_no_address = |id| {
-            let peer = cx.member.state().members().get(id);
-            id != cx.member.settings().member_id
-                && peer.is_some_and(|peer| peer.peer_urls == placeholder_urls(id))
-        };
-        let has_leader = is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id));
+        let has_leader = has_usable_leader(cx);
 
         self.rivalry.log(cx.member.settings().cluster_id, now);
         self.plan_search(auto, cx);
@@ -231,14 +222,15 @@ impl HostPoller {
                 || members.get(settings.member_id).is_some_and(|own| own.peer_urls == *urls)
         };
 
-        let is_separate = |report: &MemberReport| match report.cluster_id == settings.cluster_id {
-            true => {
-                report.member_id == settings.member_id
-                    && report.members.iter().any(|m| {
-                        m.id == report.member_id && !is_own_address(&m.peer_urls) && !are_local(&m.peer_urls)
-                    })
+        let is_separate = |report: &MemberReport| {
+            if report.cluster_id != settings.cluster_id {
+                // With a lineage on either side, the cluster is for `Rivalry` to judge.
+                return report.lineage.is_empty() && self.rivalry.lineage().is_empty();
             }
-            false => report.lineage.is_empty() && self.rivalry.lineage().is_empty(),
+
+            let is_elsewhere = |urls: &Urls| !is_own_address(urls) && !are_local(urls);
+            report.member_id == settings.member_id
+                && report.members.iter().any(|m| m.id == report.member_id && is_elsewhere(&m.peer_urls))
         };
 
         let runs_another = |urls: &&Urls| match round.answers.get(*urls) {
@@ -317,6 +309,18 @@ impl HostPoller {
         self.failed_founding_rounds = if has_failed { self.failed_founding_rounds + 1 } else { 0 };
         (self.failed_founding_rounds >= FAILED_FOUNDING_ROUNDS).then_some(Rejoin::FoundingFailed)
     }
+}
+
+fn has_usable_leader(cx: &Context<'_>) -> bool {
+    // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
+    let is_published = cx.member.is_published();
+    // It cannot answer a leader that has moved too and released its address, so it looks for that leader.
+    let has_no_address = |id| {
+        let peer = cx.member.state().members().get(id);
+        id != cx.member.settings().member_id
+            && peer.is_some_and(|peer| peer.peer_urls == placeholder_urls(id))
+    };
+    is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id))
 }
 
 /// False if so many founders have lost their disk or turned to another plan that the rest is no quorum.

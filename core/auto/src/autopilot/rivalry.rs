@@ -5,6 +5,8 @@
 //! it reaches has a leader. Otherwise both clusters go on and report a *dispute*, until an operator keeps one. The winner
 //! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
 //!
+//! A recovery by an earlier release has recorded no end of its log. Only the leader is checked then, and the data stays in `aside`.
+//!
 //! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader, or without peers,
 //! also disputes with any cluster that serves on its hosts, with its cluster token. Such an unrelated cluster is never
 //! defeated, since nothing shows whose data it is. `quorate restore --join` compares the keys instead.

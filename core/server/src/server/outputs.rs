@@ -43,6 +43,7 @@ impl Server {
         self.dispatch_peer_http(driver);
     }
 
+    /// Passes the member's notices on, and has the driver accept clients once the member may serve.
     fn dispatch_notices(&mut self, driver: &mut impl Driver) {
         for notice in self.out.notices.drain(..) {
             if matches!(notice, Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. })

@@ -21,7 +21,7 @@ struct Backup {
 }
 
 #[derive(Debug, Default)]
-pub struct Backups {
+pub struct SnapshotStreams {
     /// The backups for which no reader job is running.
     waiting: StreamQueue<Backup>,
     jobs: Vec<Ticket>,
@@ -29,7 +29,7 @@ pub struct Backups {
     started_at: BTreeMap<CallId, Time>,
 }
 
-impl Backups {
+impl SnapshotStreams {
     pub fn start(&mut self, id: CallId, env: &Env<'_>) {
         self.started_at.insert(id, env.now);
 
