@@ -1,6 +1,6 @@
 //! Runs every tidy rule on this repository.
 
-use std::path::Path;
+use std::{path::Path, thread};
 use tidy::{RULES, Tree};
 
 /// Minimum number of files that must be found, because an empty tree would pass every rule.
@@ -11,11 +11,16 @@ fn the_repository_is_tidy() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let tree = Tree::of_repository(&root);
     assert!(tree.len() >= FILES_MIN, "{} files in {}", tree.len(), root.display());
+
+    // Several rules parse every file, so they run side by side.
     let mut report = String::new();
-    for (name, check) in RULES {
-        for finding in check(&tree) {
-            report.push_str(&format!("\n{name}: {finding}"));
+    thread::scope(|scope| {
+        let runs: Vec<_> = RULES.iter().map(|(name, check)| (name, scope.spawn(|| check(&tree)))).collect();
+        for (name, run) in runs {
+            for finding in run.join().unwrap() {
+                report.push_str(&format!("\n{name}: {finding}"));
+            }
         }
-    }
+    });
     assert!(report.is_empty(), "{report}");
 }
