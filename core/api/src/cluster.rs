@@ -214,7 +214,7 @@ fn start_promotion(
         // The permission of a local client was checked when its call arrived.
         Requester::Client(_) => Deadline::NONE,
         Requester::Peer(_) => {
-            // Unless the peer port demands a certificate, anybody could name a user there. A token proves itself.
+            // Unless the peer port demands a certificate, any caller could name a user there. A token proves itself.
             let is_believed = env.config.verifies_peers || !matches!(caller, Forwarded::User(_));
             let proved = if is_believed { &caller } else { &Forwarded::Anonymous };
             access::check_role(Role::Root, &proved.credentials(env.tokens), env)?;

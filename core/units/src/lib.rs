@@ -11,7 +11,7 @@ use std::{
 
 /// Declares a wrapper of `u64` that is printed and serialized as its number.
 macro_rules! number {
-    ($(#[$doc:meta])* $name:ident) => {
+    ($(#[$doc:meta])* pub struct $name:ident;) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
@@ -118,7 +118,7 @@ macro_rules! point {
 
 number! {
     /// The ID of a member. etcd shows it in hexadecimal: use `{:x}`.
-    MemberId
+    pub struct MemberId;
 }
 
 impl MemberId {
@@ -128,13 +128,13 @@ impl MemberId {
 
 number! {
     /// A raft term.
-    Term
+    pub struct Term;
 }
 point!(Term);
 
 number! {
     /// The position of an entry in the raft log. The first entry has index 1, and a distance counts entries.
-    Index
+    pub struct Index;
 }
 point!(Index);
 
@@ -150,7 +150,7 @@ number! {
     /// A moment on the driver's monotonic clock, in milliseconds. It means nothing to another process.
     ///
     /// A length of time is a `u64` whose name ends in `_ms`, and a time of the wall clock one that ends in `unix_ms`.
-    Time
+    pub struct Time;
 }
 point!(Time);
 

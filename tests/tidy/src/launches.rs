@@ -72,9 +72,9 @@ fn called_launches(code: &str) -> Vec<usize> {
         let inside = code[at + call.len()..].trim_start().trim_start_matches('[');
         let (program, after) = inside.split_at(end_of(inside, &[',', ']', ')']));
         // In Rust, the arguments follow in method calls.
-        let rest = match after.strip_prefix(')').filter(|_| call.contains("::")) {
-            Some(methods) => &methods[..end_of(methods, &[';', ')', '}'])],
-            None => &after[..end_of(after, &[')'])],
+        let rest = match after.strip_prefix(')') {
+            Some(methods) if call.contains("::") => &methods[..end_of(methods, &[';', ')', '}'])],
+            _ => &after[..end_of(after, &[')'])],
         };
         let first =
             rest.split_once(['(', ',']).map_or("", |(_, first)| first).trim_start_matches([' ', '\n', '[']);

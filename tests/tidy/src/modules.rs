@@ -79,7 +79,7 @@ impl Modules {
                 at.pop()?;
             }
             name if !self.has_child(&at, name) => {
-                return self.imported(&at, name).filter(|_| segments.len() > 1);
+                return if segments.len() > 1 { self.imported(&at, name) } else { None };
             }
             _ => {}
         }

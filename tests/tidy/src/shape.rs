@@ -27,7 +27,8 @@ struct Item<'a> {
 }
 
 pub(crate) fn check_paragraphs(tree: &Tree) -> Vec<String> {
-    let is_product = |path: &str| !path.starts_with("tests/") && !path.starts_with("bench/");
+    let is_product =
+        |path: &str| !path.contains("tests/") && !path.ends_with("tests.rs") && !path.starts_with("bench/");
 
     let mut findings = Vec::new();
     for (path, text) in tree.rust_sources().filter(|(path, _)| is_product(path)) {

@@ -186,7 +186,8 @@ mod tests {
         assert!(refused(|m| m.set_entries(vec![entry(21, 5), entry(22, 4)].into())));
         assert!(refused(|m| m.set_entries(vec![entry(21, 6)].into())));
         assert!(refused(|m| {
-            (m.index, m.log_term) = (0, 0);
+            m.index = 0;
+            m.log_term = 0;
             m.set_entries(vec![entry(1, 0)].into());
         }));
     }

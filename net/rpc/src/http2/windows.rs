@@ -228,6 +228,7 @@ proptest! {
         let mut streams: BTreeMap<u32, ModelStream> = BTreeMap::new();
         let mut all = 65_535;
         let mut initial = 65_535;
+
         // Use up most of the connection's window, so that it limits sending too.
         let key = peer.open();
         peer.send(key, 65_000);
@@ -236,6 +237,7 @@ proptest! {
         }
         all -= 65_000;
         peer.sent();
+
         for step in steps {
             let pick = |at: prop::sample::Index| {
                 streams.keys().nth(at.index(streams.len().max(1))).copied().unwrap_or(0)

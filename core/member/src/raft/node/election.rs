@@ -30,17 +30,6 @@ use units::{Index, MemberId, Term};
 /// Slow syncs lengthen the election timeout by at most this many times its configured value.
 const SLOW_TIMEOUTS_MAX: usize = 5;
 
-impl Reluctance {
-    /// The election timeouts that the member waits longer than others.
-    fn timeouts(self) -> usize {
-        match self {
-            Reluctance::None => 0,
-            Reluctance::Avoids => 1,
-            Reluctance::Unfit => 2,
-        }
-    }
-}
-
 /// A request for a pre-vote that arrived while this node still had a leader.
 #[derive(Debug)]
 struct RecentRequest {

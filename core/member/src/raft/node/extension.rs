@@ -113,6 +113,15 @@ pub enum Reluctance {
 }
 
 impl Reluctance {
+    /// The election timeouts that the member waits longer than others.
+    pub(super) fn timeouts(self) -> usize {
+        match self {
+            Reluctance::None => 0,
+            Reluctance::Avoids => 1,
+            Reluctance::Unfit => 2,
+        }
+    }
+
     fn encode(self) -> u64 {
         match self {
             Reluctance::None => 0,
