@@ -6,6 +6,7 @@
 //! | question | asked in | if so, the member | its data |
 //! |---|---|---|---|
 //! | Does another process answer at this member's URLs? | [`clones`], [`verdict`] | exits; under `auto`, joins again | stays; under `auto`, is set aside |
+//! | Does that other process have another cluster token? | [`clones`], [`verdict`] | exits | stays |
 //! | Has it moved, while its cluster runs with another cluster token? | [`copies`] | exits | stays |
 //! | Has it bootstrapped alone, while a cluster with its IDs still runs? | [`unknown_callers`] | exits | stays |
 //! | Was it restored, while its cluster went on? | [`prior_run`] | exits | stays |
@@ -62,6 +63,10 @@ impl Identity {
         out: &mut Outputs,
     ) -> Result<(), Fault> {
         self.copies.tick(process, cx, out)?;
+        if let Some(urls) = self.clones.original_of_copy() {
+            return Err(Fault::Copy { original: urls.join(",") });
+        }
+
         self.clones.tick(process, cx, out);
         Ok(())
     }

@@ -114,16 +114,15 @@ fn a_copy_that_resolves_the_members_name_to_itself_exits() {
 }
 
 #[test]
-fn a_copy_with_another_token_that_only_peers_find_keeps_its_data() {
+fn a_copy_with_another_token_that_only_peers_find_exits_with_its_data() {
     let mut hosts = Hosts::found("abc", |config| with_token(config, 1));
     let copy = start_copy(&mut hosts, "abc", "b", |config| with_token(config, 2));
     hosts.all[copy].own_name = Some(url("b"));
     hosts.all[copy].is_deaf = true;
 
-    hosts.pass_seconds(30);
-    let host = &hosts.all[copy];
-    assert_eq!(exit_of(host), None);
-    assert!(host.server.upkeep().is_suspended(host.member()));
+    hosts.until(|all| all[copy].end.is_some());
+    assert!(matches!(hosts.all[copy].end, Some(Err(Fault::Copy { .. }))));
+    assert!(hosts.all[..copy].iter().all(|host| host.end.is_none()));
 }
 
 #[test]

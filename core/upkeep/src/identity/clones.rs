@@ -123,6 +123,11 @@ impl CloneCheck {
         judge(self.facts()) == Verdict::Clone
     }
 
+    /// The original's URLs, once this process is known to be a copy with another cluster token.
+    pub fn original_of_copy(&self) -> Option<&[String]> {
+        (judge(self.facts()) == Verdict::Copy).then_some(&self.urls[..])
+    }
+
     pub fn set_reported_urls(&mut self, urls: &[String]) {
         self.reported_urls = Some(urls.to_vec());
     }

@@ -60,21 +60,23 @@ pub enum Verdict {
     Suspect,
     /// Another process is the member. This one exits; under `auto` it sets its data aside and joins again.
     Clone,
+    /// Another process is the member, and has another cluster token. This one belongs to another deployment, so it exits
+    /// with its data in place. If it stayed, it would keep taking the original's raft streams.
+    Copy,
 }
 
 impl Verdict {
     #[inline]
     pub fn suspends_raft(self) -> bool {
-        matches!(self, Verdict::Suspect | Verdict::Clone)
+        matches!(self, Verdict::Suspect | Verdict::Clone | Verdict::Copy)
     }
 }
 
 #[inline]
 pub fn judge(facts: Facts) -> Verdict {
-    // With another cluster token, this process is a copy that belongs to another deployment. It keeps its data.
     let duplicates = facts.direct.duplicates().max(facts.indirect.duplicates());
-    if duplicates >= DUPLICATES_MIN && !facts.has_other_cluster_token {
-        return Verdict::Clone;
+    if duplicates >= DUPLICATES_MIN {
+        return if facts.has_other_cluster_token { Verdict::Copy } else { Verdict::Clone };
     }
 
     match (facts.direct, facts.indirect) {
@@ -104,7 +106,7 @@ mod tests {
             (Facts { direct: Duplicate(1), ..clear }, Verdict::Suspect),
             (Facts { indirect: Duplicate(1), ..clear }, Verdict::Suspect),
             (Facts { direct: Duplicate(2), indirect: Duplicate(2), ..clear }, Verdict::Suspect),
-            (Facts { direct: Duplicate(3), has_other_cluster_token: true, ..clear }, Verdict::Suspect),
+            (Facts { direct: Duplicate(3), has_other_cluster_token: true, ..clear }, Verdict::Copy),
             (Facts { direct: Duplicate(3), ..clear }, Verdict::Clone),
             (Facts { direct: Pending, indirect: Duplicate(3), ..clear }, Verdict::Clone),
         ] {
