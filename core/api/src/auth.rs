@@ -60,13 +60,9 @@ impl Auth {
             Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } => {
                 match self.awaited(Rpc::ALL[*method], metadata, env) {
                     Ok(None) => return Some(event),
-                    Ok(Some(awaited)) => self.deferred.defer(
-                        *id,
-                        awaited,
-                        env.server_deadline().server_time,
-                        event,
-                        env.budget,
-                    ),
+                    Ok(Some(awaited)) => {
+                        self.deferred.defer(*id, awaited, env.server_deadline().server_at, event, env.budget)
+                    }
                     Err(status) => {
                         env.fail(*id, &status);
                         return None;

@@ -86,21 +86,21 @@ pub struct Wait {
 /// The times, on the member's clock, at which a wait expires.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
-    /// `u64::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this
+    /// `Time::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this
     /// value.
-    pub server_time: Time,
+    pub server_at: Time,
     pub client_at: Option<Time>,
 }
 
 impl Deadline {
-    pub const NONE: Deadline = Deadline { server_time: Time::MAX, client_at: None };
+    pub const NONE: Deadline = Deadline { server_at: Time::MAX, client_at: None };
 
-    pub fn at(server_time: Time) -> Deadline {
-        Deadline { server_time, client_at: None }
+    pub fn at(server_at: Time) -> Deadline {
+        Deadline { server_at, client_at: None }
     }
 
     pub fn client_only(self) -> Deadline {
-        Deadline { server_time: Time::MAX, ..self }
+        Deadline { server_at: Time::MAX, ..self }
     }
 }
 
@@ -176,12 +176,12 @@ impl Waits {
             | WaitFor::Recipe => {}
         }
 
-        match (deadline.server_time, wait.requester) {
+        match (deadline.server_at, wait.requester) {
             (Time::MAX, Requester::Client(call)) => drop(self.unbounded.insert(call, ticket)),
             (Time::MAX, Requester::Peer(_)) => {}
-            (server_time, _) => self.server_timers[timer_queue(wait.reason)].push_back((server_time, ticket)),
+            (server_at, _) => self.server_timers[timer_queue(wait.reason)].push_back((server_at, ticket)),
         }
-        if let Some(at) = deadline.client_at.filter(|at| *at < deadline.server_time) {
+        if let Some(at) = deadline.client_at.filter(|at| *at < deadline.server_at) {
             self.client_timers.push(Reverse((at, ticket)));
         }
 
@@ -376,8 +376,8 @@ mod tests {
     #[test]
     fn proposals_wait_until_their_result_or_fail() {
         let mut waits = Waits::default();
-        for (ticket, server_time) in [(1, 100), (2, 200), (3, u64::MAX), (4, 300)] {
-            waits.add(ticket, Deadline::at(Time(server_time)), wait(ticket as u32, WaitFor::Proposal));
+        for (ticket, server_at) in [(1, 100), (2, 200), (3, u64::MAX), (4, 300)] {
+            waits.add(ticket, Deadline::at(Time(server_at)), wait(ticket as u32, WaitFor::Proposal));
         }
         let counts = |pending, failed| ProposalCounts { pending, failed };
         assert_eq!(waits.proposal_counts(), counts(4, 0));
@@ -394,7 +394,7 @@ mod tests {
     #[test]
     fn each_wait_ends_once() {
         let mut waits = Waits::default();
-        let deadline = Deadline { server_time: Time(1000), client_at: Some(Time(500)) };
+        let deadline = Deadline { server_at: Time(1000), client_at: Some(Time(500)) };
         for (ticket, index) in [(1, 5), (2, 7), (3, 9)] {
             waits.add(ticket, deadline, wait(ticket as u32, WaitFor::Applied(Index(index))));
         }

@@ -63,8 +63,8 @@ pub fn stop(error: impl Into<Fault>) -> ! {
 
 /// Sets the time of the last repair, which an earlier process may have made.
 pub fn recall_repair(metrics: &Metrics) {
-    let last_at = lock().files.as_ref().and_then(|files| files.repairs().ok()?.pop());
-    metrics.last_repair.with([]).set((last_at.unwrap_or(0) / 1000) as i64);
+    let last_unix_ms = lock().files.as_ref().and_then(|files| files.repairs().ok()?.pop());
+    metrics.last_repair.with([]).set((last_unix_ms.unwrap_or(0) / 1000) as i64);
 }
 
 pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {

@@ -52,7 +52,7 @@ impl Env<'_> {
             body: body.into_owned(),
             credentials,
             client_at: call.deadline.client_at,
-            is_limited: call.deadline.server_time != Deadline::NONE.server_time,
+            is_limited: call.deadline.server_at != Deadline::NONE.server_at,
             _charge,
         };
 
