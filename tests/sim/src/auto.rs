@@ -286,3 +286,8 @@ impl Simulation for AutoWorld {
         }
     }
 }
+
+/// The checks have their own formula, so that they would notice a mistake in the product's.
+fn quorum(voters: usize) -> usize {
+    voters / 2 + 1
+}

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use messages::stoppable::StopAction;
 use proto::{Message, etcdserverpb as pb};
 use std::{collections::BTreeMap, sync::LazyLock};
-use units::{MemberId, quorum};
+use units::MemberId;
 
 static METHODS: LazyLock<Vec<call::Method>> = LazyLock::new(api::table);
 
@@ -190,7 +190,7 @@ impl AutoWorld {
             let left = members
                 .voters()
                 .filter(|voter| voter.id != id && cluster.has_caught_up(voter.id, index, request.asked));
-            left.count() >= quorum(members.voters().count())
+            left.count() >= super::quorum(members.voters().count())
         });
         ensure(keeps_quorum, || format!("{id:x} may stop although the other voters are no quorum"))?;
         let mut others = self.clients.stop_requests.iter().filter(|other| other.member != id);

@@ -8,7 +8,6 @@ use crate::{
     simulation::{Simulation, closing::Closing},
 };
 use auto::StepKind;
-use units::quorum;
 
 /// The time after the last fault within which a write must succeed. Like all limits, it excludes copying snapshots.
 const WRITABLE_WITHIN: Micros = 20 * ELECTION;
@@ -59,7 +58,9 @@ impl AutoWorld {
     fn check_liveness(&mut self) -> Result<(), String> {
         let healed = self.env.now;
         let writable = self.await_write();
-        if writable.is_err() && self.founders_lost >= quorum(self.plan.size) && self.clients.last_written == 0
+        if writable.is_err()
+            && self.founders_lost >= super::quorum(self.plan.size)
+            && self.clients.last_written == 0
         {
             self.env.exempt(Exemption::FoundersLost);
         }

@@ -8,7 +8,7 @@ use crate::{
 };
 use backend::{Bucket, meta};
 use member::Member;
-use units::{Index, MemberId, quorum};
+use units::{Index, MemberId};
 
 /// The index up to which a member's database file has applied the log.
 fn durable_index(member: &Member) -> Index {
@@ -93,7 +93,7 @@ impl AutoWorld {
             if remains { self.env.member(slot) } else { None }
         };
         // While the cluster shrinks, the leader may remove one more voter that runs.
-        let needed = |voters: usize| quorum(voters) + usize::from(self.is_shrinking());
+        let needed = |voters: usize| super::quorum(voters) + usize::from(self.is_shrinking());
         let has_quorum =
             |ids: Vec<MemberId>| ids.iter().filter_map(|id| remaining(*id)).count() >= needed(ids.len());
         let voters = self.members().filter(|member| !member.is_learner);

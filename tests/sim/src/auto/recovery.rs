@@ -39,7 +39,7 @@ impl AutoWorld {
 
     pub(super) fn lose_majority(&mut self) {
         let mut voters = self.voters();
-        for _ in 0..units::quorum(voters.len()) {
+        for _ in 0..super::quorum(voters.len()) {
             let slot = voters.swap_remove(self.env.draw.below(voters.len() as u64) as usize);
             self.replace(slot, Presence::Destroyed);
         }

@@ -9,7 +9,7 @@ use proto::{
 };
 use state::Membership;
 use std::collections::{BTreeMap, BTreeSet};
-use units::{Index, MemberId, Term, quorum};
+use units::{Index, MemberId, Term};
 
 /// Maximum age of the facts on which a leader acts: two election timeouts on a slow clock.
 const EVIDENCE_AGE_MAX: Micros = ELECTION * 21 / 10;
@@ -338,7 +338,8 @@ impl AutoWorld {
         let cluster = &self.clusters[&host.identity.cluster];
         let members = leader.state().members();
         let on_majority = |holds: &dyn Fn(MemberId) -> bool| {
-            members.voters().filter(|voter| holds(voter.id)).count() >= quorum(members.voters().count())
+            members.voters().filter(|voter| holds(voter.id)).count()
+                >= super::quorum(members.voters().count())
         };
         ensure(!host.lacks_auto, || format!("m{slot} changes the membership without auto"))?;
         let previous = Index(1)
