@@ -1,0 +1,58 @@
+"""The fixtures `programs`, `host` and `shared_host`."""
+
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from . import TARGET, Programs
+from .host import isolated
+
+HAS_FAILED = pytest.StashKey[bool]()
+
+
+def pytest_addoption(parser):
+    parser.addoption("--programs", type=Path, default=TARGET / "programs", help="the folder that tests/build.sh has filled")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    if report.failed:
+        for node in item.listchain():
+            node.stash[HAS_FAILED] = True
+    return report
+
+
+@pytest.fixture(scope="session")
+def programs(pytestconfig):
+    return Programs(pytestconfig.option.programs)
+
+
+def host_for(node, programs, name):
+    """Yields a host whose directory is in target/system. Its folders stay only after a failure, because data directories are large."""
+    directory = TARGET / "system" / re.sub(r"[^\w.]+", "-", name.replace("test_", "")).strip("-")
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(parents=True)
+
+    with isolated(directory) as host:
+        host.add_path(programs / "bin")
+        yield host
+
+    if not node.stash.get(HAS_FAILED, False):
+        for folder in directory.glob("*/"):
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+@pytest.fixture
+def host(request, programs):
+    """A host for one case, with the programs on its PATH."""
+    retry = "-retry" if request.node.stash.get(HAS_FAILED, False) else ""
+    yield from host_for(request.node, programs, f"{request.path.stem}-{request.node.name}{retry}")
+
+
+@pytest.fixture(scope="class")
+def shared_host(request, programs, worker_id):
+    """A host for the cases of a class, where a stage is too costly to set for each. They must not use `host` too."""
+    yield from host_for(request.node, programs, f"{request.path.stem}-{request.node.name}-{worker_id}")
