@@ -1,15 +1,16 @@
 #!/bin/bash
 # Builds the oracles (the Go programs that Quorate is compared with) into target/oracle: the etcd release that go.mod
 # pins, its tools, and the neighbouring releases. `oracles.sh common` builds only the named test suites of etcd.
-# NAME.release records the release that NAME was built from, and a program of another release is rebuilt. Without Go,
-# missing programs are skipped with a message and exit code 3. `oracles.sh --current` builds only etcd and etcdctl.
+# NAME.release records the release that NAME was built from, and a program of another release is rebuilt. It needs Go,
+# and micromamba for 3.4. `oracles.sh --current` builds only etcd and etcdctl.
 #
 #   target/oracle/{etcd,etcdctl,etcdutl,etcd-dump-db} built from the module cache, versions pinned by go.mod and go.sum
-#   target/oracle/{3.4,3.5}/{etcd,etcdctl[,etcdutl]} Debian bookworm, trixie
+#   target/oracle/{3.4,3.5}/{etcd,etcdctl[,etcdutl]} from conda-forge, and from the Go modules
 #
 #   target/oracle/{common,e2e}.test                etcd's own end-to-end tests
 #   target/oracle/{common,e2e}-proxy.test          the same through a proxy
 #   target/oracle/robustness.test                  etcd's fault injection and linearizability tests
+#   target/oracle/sources/{tests,client}           links to the sources, whose files those tests read
 #   target/oracle/etcd-gofail                      the Go member of those tests
 #   target/oracle/last-release/etcd                3.6, for mixed clusters
 #   target/oracle/next-release/etcd                3.8, for data that is downgraded
@@ -23,7 +24,6 @@ out=$(cd "$out" && pwd)
 exec 9<"$out"
 flock 9
 
-status=0
 say() { echo "oracles: $*"; }
 
 # compile NAME MODULE PACKAGE GO-COMMAND...: builds NAME from the release that MODULE/go.mod pins, unless it is up to date.
@@ -33,17 +33,11 @@ compile() {
     release=$(awk '$1 == "go.etcd.io/etcd/server/v3" { print $2 }' "$module/go.mod")
     if [ -x "$out/$name" ] && grep -qsxF "$release" "$out/$name.release"; then
         say "$name $release is there"
-    elif command -v go >/dev/null; then
+    else
         (cd "$module" && CGO_ENABLED=0 go "$@" -mod=mod -o "$out/$name.new" "$package")
         mv "$out/$name.new" "$out/$name"
         echo "$release" >"$out/$name.release"
         say "built $name $release from $package"
-    elif [ -x "$out/$name" ]; then
-        say "$out/$name was not built from $release, and there is no Go to rebuild it"
-        exit 1
-    else
-        say "SKIPPED $name $release: no Go here"
-        status=3
     fi
 }
 
@@ -53,39 +47,30 @@ build() { compile "$1" "${3:-.}" "$2" build; }
 # suite NAME PACKAGE [TAGS]: a test program.
 suite() { compile "$1" . "$2" test -c -tags "${3:-e2e}"; }
 
-# debian RELEASE VERSION DIR: unpacks etcd-server and etcd-client of a Debian release without installing them. It uses
-# the machine's Debian mirror, but a private apt directory, so that the machine's package lists stay unchanged.
-debian() {
-    local release=$1 version=$2 dir=$out/$3
-    if [ -x "$dir/etcd" ] && [ -x "$dir/etcdctl" ]; then say "Debian $version is there"; return; fi
-    local apt=$out/apt-$release mirror
-    mirror=$(apt-get --print-uris update | sed -n "s|^'\(.*/debian\)/dists/.*|\1|p" | head -1)
-    [ -n "$mirror" ] || { say "SKIPPED Debian $version: apt's sources name no Debian archive"; status=3; return; }
-    mkdir -p "$apt"/{lists/partial,cache/archives/partial,etc/preferences.d,deb}
-    : > "$apt/status"
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" > "$apt/etc/sources.list"
-    local options=(-o "Dir::Etc::sourcelist=$apt/etc/sources.list" -o Dir::Etc::sourceparts=- -o Dir::Etc::preferences=-
-        -o "Dir::Etc::preferencesparts=$apt/etc/preferences.d" -o "Dir::State::lists=$apt/lists"
-        -o "Dir::State::status=$apt/status" -o "Dir::Cache=$apt/cache" -o APT::Sandbox::User=root
-        -o APT::Update::Post-Invoke-Success::= -o Acquire::Languages=none)
-    apt-get -q "${options[@]}" update
-    (cd "$apt/deb" && apt-get -q "${options[@]}" download etcd-server etcd-client)
-    rm -rf "$apt/root"
-    for deb in "$apt"/deb/*.deb; do dpkg -x "$deb" "$apt/root"; done
-    mkdir -p "$dir"
-    cp "$apt"/root/usr/bin/etcd* "$dir/"
-    case $("$dir/etcd" --version) in
-        "etcd Version: $version"*) ;;
-        *) say "Debian $release has not $version"; return 1 ;;
-    esac
-    rm -rf "$apt"
-    say "Debian $version from $release: $(ls "$dir" | tr '\n' ' ')"
-}
+# older VERSION: the programs of 3.4 or 3.5. The tags of 3.4 are no valid versions of a Go module, so it comes from conda-forge.
+older() (
+    dir=$out/${1%.*}
+    if grep -qsxF "v$1" "$dir/etcd.release"; then say "$1 is there"; return; fi
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    cd "$work"
+    if [[ $1 = 3.4.* ]]; then
+        micromamba create -q -y --no-deps -p "$work/built" -c conda-forge "etcd=$1"
+    else
+        go mod init older
+        go mod edit -require=go.etcd.io/etcd/{server,etcdctl,etcdutl}"/v3@v$1"
+        CGO_ENABLED=0 go build -mod=mod -o built/bin/ go.etcd.io/etcd/{server,etcdctl,etcdutl}/v3
+        mv built/bin/{server,etcd}
+    fi
+    install -D -t "$dir" built/bin/etcd*
+    echo "v$1" >"$dir/etcd.release"
+    say "installed $1"
+)
 
 if [ "$*" = --current ]; then
     build etcd go.etcd.io/etcd/server/v3
     build etcdctl go.etcd.io/etcd/etcdctl/v3
-    exit $status
+    exit
 fi
 build last-release/etcd go.etcd.io/etcd/server/v3 last-release
 if [ $# != 0 ]; then
@@ -96,18 +81,17 @@ if [ $# != 0 ]; then
         esac
         [ "$name" != robustness ] || build etcd-gofail ./suites/gofail
     done
-    exit $status
+    mkdir -p "$out/sources"
+    for name in tests client/pkg; do
+        go -C "$here" mod download "go.etcd.io/etcd/$name/v3"
+        ln -sfn "$(go -C "$here" list -mod=mod -m -f '{{.Dir}}' "go.etcd.io/etcd/$name/v3")" "$out/sources/${name%/*}"
+    done
+    exit
 fi
-if command -v apt-get >/dev/null && command -v dpkg >/dev/null; then
-    debian bookworm 3.4.23 3.4
-    debian trixie 3.5.16 3.5
-else
-    say "SKIPPED Debian's 3.4.23 and 3.5.16: no apt-get here"
-    status=3
-fi
+older 3.4.16
+older 3.5.16
 build etcd go.etcd.io/etcd/server/v3
 build etcdctl go.etcd.io/etcd/etcdctl/v3
 build etcdutl go.etcd.io/etcd/etcdutl/v3
 build etcd-dump-db go.etcd.io/etcd/v3/tools/etcd-dump-db
 build next-release/etcd go.etcd.io/etcd/server/v3 next-release
-exit $status
