@@ -1,4 +1,4 @@
-"""The fixtures `programs`, `host` and `shared_host`."""
+"""The fixtures `programs`, `host` and `shared_host`, and the marker `seeds`."""
 
 import re
 import shutil
@@ -12,7 +12,23 @@ from .host import isolated
 HAS_FAILED = pytest.StashKey[bool]()
 
 
+def seed_range(text):
+    first, end = text.split("..")
+    return range(int(first), int(end))
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "seeds(count): runs with the parameter `seed` from 0, or with the seeds of --seeds")
+
+
+def pytest_generate_tests(metafunc):
+    if marker := metafunc.definition.get_closest_marker("seeds"):
+        chosen = metafunc.config.getoption("seeds")
+        metafunc.parametrize("seed", range(*marker.args) if chosen is None else chosen)
+
+
 def pytest_addoption(parser):
+    parser.addoption("--seeds", type=seed_range, help="other seeds, as a range without its end, such as 30..100")
     parser.addoption("--programs", type=Path, default=TARGET / "programs", help="the folder that tests/build.sh has filled")
 
 
