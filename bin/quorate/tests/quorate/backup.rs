@@ -1,4 +1,5 @@
-//! `quorate backup` and `quorate trial` beside a real member, and their refusals. `tests/backup` has the long drills.
+//! `quorate backup` and `quorate trial` beside a real member, and their refusals.
+//! `tests/system/backup` has the long drills.
 
 use std::{fs, path::Path, process::Stdio};
 

@@ -1,4 +1,4 @@
-//! `quorate restore` with files and directories. `tests/backup/disasters.py` has backups and whole clusters.
+//! `quorate restore` with files and directories. `tests/system/backup` has backups and whole clusters.
 
 use crate::{command, site::Site};
 use std::fs;

@@ -5,21 +5,19 @@ import os
 import socket
 import subprocess
 
+from harness import tool
 from kit import until
 
 KEY_ID = "GK" + "5a" * 12
 SECRET = "c3" * 32
-# SeaweedFS also listens on sockets in /tmp that are named after its ports, so two cases need different ones.
-PORT = int(os.environ["STORE_PORT"])
+# SeaweedFS also listens on sockets in /tmp that are named after its ports, so only one case at a time can use it.
+PORT = 3900
 
 
 class Directory:
     def __init__(self, dir):
         self.path = dir / "the backup "
-        self.url, self.variables = str(self.path), {}
-
-    def create(self):
-        pass
+        self.url = str(self.path)
 
     def go_away(self):
         self.path.rename(self.path.with_name("away"))
@@ -35,12 +33,9 @@ class Bucket:
         self.dir = dir / "store"
         self.dir.mkdir()
         self.process = None
-        self.variables = {
-            "AWS_ACCESS_KEY_ID": KEY_ID,
-            "AWS_SECRET_ACCESS_KEY": SECRET,
-            "AWS_ENDPOINT_URL": f"http://127.0.0.1:{PORT}",
-            "AWS_REGION": "us-east-1",
-        }
+        os.environ.update(AWS_ACCESS_KEY_ID=KEY_ID, AWS_SECRET_ACCESS_KEY=SECRET)
+        os.environ.update(AWS_ENDPOINT_URL=f"http://127.0.0.1:{PORT}", AWS_REGION="us-east-1")
+        self.create()
 
     def come_back(self):
         with open(self.dir / "log", "a") as log:
@@ -67,7 +62,7 @@ class Bucket:
 
 class Garage(Bucket):
     def command(self):
-        return ["garage", "-c", self.dir / "garage.toml", "server"]
+        return [tool("stores/bin/garage"), "-c", self.dir / "garage.toml", "server"]
 
     def create(self):
         (self.dir / "garage.toml").write_text(f"""
@@ -98,7 +93,8 @@ class SeaweedFs(Bucket):
     def command(self):
         addresses = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-s3.port={PORT}", "-volume.preStopSeconds=0"]
         addresses += [f"-{part}.port={PORT + offset}" for offset, part in enumerate(["master", "volume", "filer"], 1)]
-        return ["weed", "server", "-dir=.", "-s3", "-s3.config=s3.json", "-master.volumeSizeLimitMB=100", "-volume.max=50", *addresses]
+        volumes = ["-master.volumeSizeLimitMB=100", "-volume.max=50"]
+        return [tool("stores/bin/weed"), "server", "-dir=.", "-s3", "-s3.config=s3.json", *volumes, *addresses]
 
     def create(self):
         identity = {"name": "backup", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}

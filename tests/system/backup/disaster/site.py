@@ -10,13 +10,11 @@ from pathlib import Path
 from kit.cluster import Cluster, Member
 
 from .client import PASSWORD, Client
-from .ledger import Contents, Ledger, numbers, require
+from .ledger import Contents, Ledger, numbers
 
 TOKEN = "drill"
 # The store's path from any host's folder.
 STORE = "../store"
-# Seeds that run together need different values for one byte of their addresses.
-NETWORKS = 250
 
 
 class Host:
@@ -47,17 +45,14 @@ class Host:
 
 
 class Site:
-    def __init__(self, server: str, go_etcdutl: str, directory: Path, seed: int) -> None:
+    def __init__(self, server: str, directory: Path, seed: int) -> None:
         self.draw = random.Random(seed)
         self.is_plain = seed == 0
-        self.go_etcdutl = go_etcdutl
-        self.cluster = Cluster(server, directory / str(seed), seed % NETWORKS + 1)
+        self.cluster = Cluster(server, directory, 1)
         self.directory = self.cluster.directory
 
         self.ledger = Ledger()
         self.met: Counter[str] = Counter()
-        # The failed checks after which the seed can go on.
-        self.faults: list[str] = []
 
         self.is_auto = self.happens(0.5, "auto")
         self.has_secret = self.happens(0.4, "secret")
@@ -91,11 +86,6 @@ class Site:
         if is_drawn:
             self.meet(situation)
         return is_drawn
-
-    def expect(self, holds: object, otherwise: str) -> None:
-        if not holds:
-            self.faults.append(otherwise)
-            self.note(f"FAULT: {otherwise}")
 
     def note_contents(self) -> None:
         for name, contents in ({host.name: host.contents for host in self.hosts} | self.stored).items():
@@ -156,7 +146,7 @@ class Site:
     def catch_up(self, host: Host) -> None:
         """Checks that the host serves the ledger's history, and records that it has it."""
         found = self.ledger.identify(host.client.keys())
-        require(found == self.ledger.history, f"{host.name} has the writes {numbers(found)}, not {numbers(self.ledger.history)}")
+        assert found == self.ledger.history, f"{host.name} has the writes {numbers(found)}, not {numbers(self.ledger.history)}"
         host.contents = self.ledger.contents()
 
     def download(self, host: Host, file: str) -> None:

@@ -6,6 +6,7 @@ import signal
 from dataclasses import replace
 from pathlib import Path
 
+from harness import oracle
 from kit import PATIENCE, until
 
 from .ledger import Contents, keys_of
@@ -154,7 +155,7 @@ class Day:
         wrong = keys_of(host.contents.histories[0])[key]
 
         # Go rewrites the pages without our checksums, which would expose the change as damage.
-        site.cluster.must([site.go_etcdutl, "defrag", f"--data-dir={host.name}/data"])
+        site.cluster.must([str(oracle("etcdutl")), "defrag", f"--data-dir={host.name}/data"])
         database = host.folder / "data/member/snap/db"
         database.write_bytes(database.read_bytes().replace(right.encode(), wrong.encode()))
 

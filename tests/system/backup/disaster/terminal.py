@@ -74,10 +74,10 @@ def shown_losses(said: str, names: dict[str, Contents]) -> set[Write]:
     return {write for source in sources for write in source.writes}
 
 
-def check_damage_shown(site: Site, source: Contents, said: str, names: dict[str, Contents]) -> None:
+def check_damage_shown(source: Contents, said: str, names: dict[str, Contents]) -> None:
     """The ledger lists only the writes that can still be read. The loss of the others must be printed too."""
     is_shown = any(names.get(name) is source for name in DAMAGED.findall(QUESTION.split(said)[0]))
-    site.expect(is_shown or not source.is_damaged, "damaged data is given up without a word")
+    assert is_shown or not source.is_damaged, "damaged data is given up without a word"
 
 
 def record_aside(host: Host, said: str) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 from kit import until
 
+from ..gateway import encoded
 from .ledger import PREFIX, Write
 
 PASSWORD = "pw"
@@ -17,10 +18,6 @@ CLIENT_PORT = 2379
 REQUEST_SECONDS_MAX = 10
 
 Json = dict[str, Any]
-
-
-def encode(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
 
 
 def decode(text: str) -> str:
@@ -69,18 +66,18 @@ class Client:
     def write(self, write: Write) -> int:
         """Returns the write's revision."""
         if write.value is None:
-            response = self.call("kv/deleterange", key=encode(write.key))
+            response = self.call("kv/deleterange", key=encoded(write.key))
         else:
-            response = self.call("kv/put", key=encode(write.key), value=encode(write.value))
+            response = self.call("kv/put", key=encoded(write.key), value=encoded(write.value))
         return int(response["header"]["revision"])
 
     def keys(self) -> dict[str, str]:
         """The read is linearizable, so the member has all acknowledged writes afterwards."""
-        response = self.call("kv/range", key=encode(PREFIX), range_end=encode(f"{PREFIX}~"))
+        response = self.call("kv/range", key=encoded(PREFIX), range_end=encoded(f"{PREFIX}~"))
         return {decode(pair["key"]): decode(pair["value"]) for pair in response.get("kvs", [])}
 
     def header(self) -> Json:
-        return dict(self.call("kv/range", key=encode(PREFIX))["header"])
+        return dict(self.call("kv/range", key=encoded(PREFIX))["header"])
 
     def members(self) -> dict[str, bool]:
         """Tells for each peer URL whether its member votes."""

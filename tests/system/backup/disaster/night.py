@@ -6,7 +6,6 @@ from kit import until
 
 from . import terminal
 from .join import Joins
-from .ledger import require
 from .restore import NothingLeft, Restore
 from .site import STORE, TOKEN, Host, Site
 
@@ -65,7 +64,7 @@ class Night:
 
             host = site.draw.choice(site.hosts)
             said = terminal.run(site, host, f"{self.plain_line} --endpoints {asked.member.url}")
-            require(("in use" if host.is_running else "still has a quorum") in said, f"no refusal beside a quorum: {said}")
+            assert ("in use" if host.is_running else "still has a quorum") in said, f"no refusal beside a quorum: {said}"
             for host in site.draw.sample(running, len(running) - 1):
                 host.member.kill()
 

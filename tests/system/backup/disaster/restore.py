@@ -10,7 +10,7 @@ from dataclasses import replace
 from kit import Failure
 
 from . import terminal
-from .ledger import Contents, History, is_ordinary, numbers, require
+from .ledger import Contents, History, is_ordinary, numbers
 from .site import STORE, Host, Site
 
 # More commands than this mean that the refusals form a loop.
@@ -124,7 +124,7 @@ class Restore:
         if flag == "--use" and not (is_mistaken or self.has_gone_back or CHOICE.search(self.line)):
             # A member that is a whole compaction behind a snapshot cannot be told from one of another past.
             is_far_behind = re.search(r"The result lacks .*? of data", said)
-            self.site.expect(is_far_behind or not self.is_ordinary(said), "an ordinary night needs --use")
+            assert is_far_behind or not self.is_ordinary(said), "an ordinary night needs --use"
         self.line += f" {offer}"
 
     def is_ordinary(self, said: str) -> bool:
@@ -136,24 +136,24 @@ class Restore:
             self.line += " --use data"
         else:
             survivors = [contents for contents in self.survivors(said).values() if contents.histories]
-            require(len(survivors) >= 2, "one survivor counts as a majority")
+            assert len(survivors) >= 2, "one survivor counts as a majority"
 
             # Raft would mix two pasts whose members have the same IDs, if the operator started them as advised.
             # A running member shows only the end of its log, so the refusal must warn of that.
             pasts = sorted((contents.writes for contents in survivors if contents.era is not None), key=len)
             is_one_past = all(past <= pasts[-1] for past in pasts)
-            self.site.expect(is_one_past or "different pasts" in said, "survivors with different pasts count as a majority")
+            assert is_one_past or "different pasts" in said, "survivors with different pasts count as a majority"
         self.site.stop_all()
 
     def stop_occupant(self, occupant: Host, said: str) -> None:
         self.site.meet("told to stop a process")
         is_unidentified = "may run" in said or "may not be lost" in said
-        self.site.expect(not is_unidentified, f"the process on {occupant.name} is not recognized, and needs --force")
+        assert not is_unidentified, f"the process on {occupant.name} is not recognized, and needs --force"
         occupant.member.kill()
 
     def try_next_host(self, said: str) -> None:
         for name, source in (self.survivors(said) | self.stored()).items():
-            require(not source.writes, f"the restore finds no data, though {name} has some")
+            assert not source.writes, f"the restore finds no data, though {name} has some"
 
         self.untried = [host for host in self.untried if host is not self.host]
         if not self.untried:
@@ -172,7 +172,7 @@ class Restore:
         site.launch([self.host])
         result = ledger.identify(self.host.client.keys())
         site.note(f"# the result has the writes {numbers(result)}")
-        require(int(self.host.client.header()["revision"]) > 10**9, "the revision was not raised")
+        assert int(self.host.client.header()["revision"]) > 10**9, "the revision was not raised"
 
         # After a mistake, `--use data` still means the old data, unless none of that could be read.
         self.check_flags_obeyed(result, names | sources if sources["data"].histories else names)
@@ -187,7 +187,7 @@ class Restore:
             ledger.give_up({write for history in later for write in history})
         for name, source in sources.items():
             ledger.check_no_silent_loss(name, source)
-            terminal.check_damage_shown(site, source, said, names)
+            terminal.check_damage_shown(source, said, names)
         if any(source.writes - set(result) for source in sources.values()):
             site.meet("printed loss in a restore")
 
@@ -206,8 +206,8 @@ class Restore:
                 tuple(write for write in history if revisions.get(write, 0) <= int(revision[1]))
                 for history in names[STORE].histories
             ]
-            require(result in wanted, f"{revision[0]} has given the writes {numbers(result)}")
+            assert result in wanted, f"{revision[0]} has given the writes {numbers(result)}"
         elif used := re.findall(r"--use (\S+)", self.line):
-            require(result in names[used[-1]].histories, f"--use {used[-1]} has given the writes {numbers(result)}")
+            assert result in names[used[-1]].histories, f"--use {used[-1]} has given the writes {numbers(result)}"
 
-        require(self.host.client.members().get(self.host.member.peer_url), "the restored member has a wrong peer URL")
+        assert self.host.client.members().get(self.host.member.peer_url), "the restored member has a wrong peer URL"

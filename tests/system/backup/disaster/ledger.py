@@ -12,11 +12,6 @@ from kit import Failure
 PREFIX = "drill/"
 
 
-def require(holds: object, otherwise: str) -> None:
-    if not holds:
-        raise Failure(otherwise)
-
-
 @dataclass(frozen=True)
 class Write:
     number: int
@@ -119,17 +114,17 @@ class Ledger:
 
     def check_no_silent_loss(self, name: str, contents: Contents) -> None:
         lost = contents.writes - set(self.history) - self.given_up
-        require(not lost, f"silent loss: {name} had the writes {numbers(lost)}")
+        assert not lost, f"silent loss: {name} had the writes {numbers(lost)}"
 
     def check_unasked(self, result: History, sources: dict[str, Contents]) -> None:
         """Judges a result that the product has chosen by itself."""
         for name, source in sources.items():
             lost = source.writes - set(result) - self.given_up
-            require(not lost, f"unasked loss: {name} had the writes {numbers(lost)}")
+            assert not lost, f"unasked loss: {name} had the writes {numbers(lost)}"
 
             # Only a source from after the undoing can tell the product about it.
             returned = source.undone & self.undone & set(result)
-            require(not returned, f"the undone or wrong writes {numbers(returned)} have returned unasked, beside {name}")
+            assert not returned, f"the undone or wrong writes {numbers(returned)} have returned unasked, beside {name}"
 
 
 def is_ordinary(survivors: Sequence[Contents], stored: Sequence[Contents]) -> bool:

@@ -5,8 +5,8 @@ import time
 
 from kit import until
 
+from ..gateway import encoded
 from . import terminal
-from .client import encode
 from .ledger import PREFIX
 from .site import Host, Site
 
@@ -109,17 +109,17 @@ class Joins:
             time.sleep(SELF_JOIN_SECONDS)
             report = self.ask_doctor()
 
-        stale_read = host.client.try_call("kv/range", key=encode(PREFIX), serializable=True)
+        stale_read = host.client.try_call("kv/range", key=encoded(PREFIX), serializable=True)
         if self.is_listed(host):
             return False
 
         site.meet("member stays out")
         findings = "".join(re.findall(r"^(?:critical|warning).*(?:\n .*)*", report, re.MULTILINE))
         is_named = re.search(rf"\b({host.name}|{re.escape(host.member.host)})\b", findings)
-        site.expect(is_named, f"{host.name} stays out, and the doctor does not name it")
+        assert is_named, f"{host.name} stays out, and the doctor does not name it"
 
         # A host that was restored too leads a cluster of its own, which goes on serving.
-        site.expect(not stale_read or host.client.metric("etcd_server_is_leader"), f"{host.name} stays out, and serves stale reads")
+        assert not stale_read or host.client.metric("etcd_server_is_leader"), f"{host.name} stays out, and serves stale reads"
         return True
 
     def keep_restored_cluster(self, host: Host) -> bool:
@@ -153,7 +153,7 @@ class Joins:
 
         # A command that only corrects a learner's address replaces no data.
         if "Writing " in said:
-            terminal.check_damage_shown(self.site, host.contents, said, names)
+            terminal.check_damage_shown(host.contents, said, names)
             terminal.record_aside(host, said)
 
     def join_by_command(self, host: Host) -> bool:
@@ -175,7 +175,7 @@ class Joins:
                 site.meet(f"corrected {wrong_flag} in --join")
                 wrong_flag = None
             elif "repeat the restore on this host" in said and "add --force" in said and "--force" not in line:
-                site.expect(wrong_flag or host.contents.era != site.ledger.era, f"an ordinary night needs --force on {host.name}")
+                assert wrong_flag or host.contents.era != site.ledger.era, f"an ordinary night needs --force on {host.name}"
                 if self.may_repeat and site.happens(0.5, "restore repeated on a joining host"):
                     return False
                 site.meet("--join --force")
