@@ -1,7 +1,7 @@
 // Command mix runs a seeded mix of clients beside a bystander, and measures their calls and the members' memory.
 //
-// It runs under `kit up --members 3`, prints its figures, and saves them as a report. `mix judge OURS [GO]` then gives
-// the verdict on such reports.
+// It runs under `kit up --members 3`, prints its figures, and saves them as a report. The verdict on such reports
+// is in tests/system/faults/test_memory.py.
 //
 // A run has two stages, each with its own verdict. The neighbours often push Go etcd beyond the memory, and that must
 // not excuse Quorate from serving the ordinary clients within it.
@@ -27,9 +27,6 @@ func main() {
 	names := flag.String("neighbours", "", "the kinds of neighbours, separated by spaces; by default the seed selects them")
 	path := flag.String("report", os.DevNull, "the file for the report")
 	flag.Parse()
-	if flag.Arg(0) == "judge" {
-		os.Exit(judge(flag.Arg(1), flag.Arg(2)))
-	}
 
 	p := newPlan(*seed, *mib, findMembers())
 	d := drawData(p)

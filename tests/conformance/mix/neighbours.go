@@ -58,7 +58,7 @@ func selectNeighbours(p *plan, names string) (kinds []int) {
 		}
 	}
 	if len(kinds) != len(strings.Fields(names)) {
-		log.Fatalf("%q has an unknown or repeated kind of neighbour; run.sh lists the kinds", names)
+		log.Fatalf("%q has an unknown or repeated kind of neighbour; neighbours.go lists the kinds", names)
 	}
 	return kinds
 }

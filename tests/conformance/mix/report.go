@@ -64,12 +64,3 @@ func (r report) save(path string) {
 		log.Panic(err)
 	}
 }
-
-// loadReport returns no stages for a run that did not take place, or did not end.
-func loadReport(path string) (r report) {
-	text, err := os.ReadFile(path)
-	if err != nil || json.Unmarshal(text, &r) != nil {
-		return nil
-	}
-	return r
-}
