@@ -167,6 +167,7 @@ part_etcd-suites() {
 part_api-server() {
     part_go
     provide api-server build_api_server $API_SERVER $KUBERNETES
+    provide api-server-1.34 from_conda --no-deps kubernetes-{server,client}=$KUBERNETES
 }
 
 part_volumes() { distribution btrfs-progs e2fsprogs kmod xfsprogs; }

@@ -38,9 +38,10 @@ KUBECONFIG = {
 
 
 class ApiServer:
-    def __init__(self, directory: Path, etcd: Members | Sequence[str], *flags: str) -> None:
+    def __init__(self, directory: Path, etcd: Members | Sequence[str], *flags: str, folder: str = "api-server") -> None:
         """Starts in `directory`, and waits until it is ready. `etcd` is the result of `host.members`, or a list of client URLs."""
         self.directory = directory
+        self.programs = tool(f"{folder}/bin")
         self.processes: list[subprocess.Popen[bytes]] = []
         self.storage = ["--etcd-servers=" + ",".join(etcd.urls if isinstance(etcd, Members) else etcd)]
         if isinstance(etcd, Members) and etcd.ca:
@@ -72,7 +73,7 @@ class ApiServer:
 
     def spawn(self, name: str, *flags: str) -> None:
         with (self.directory / f"{name}.log").open("ab") as log:
-            command = [str(tool(f"api-server/bin/{name}")), *flags]
+            command = [str(self.programs / name), *flags]
             self.processes.append(subprocess.Popen(command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
 
     def end(self) -> None:
@@ -84,7 +85,7 @@ class ApiServer:
     def kubectl(self, *words: str, stdin: str = "") -> str:
         """Returns the standard output."""
         options = [f"--kubeconfig={self.directory}/kubeconfig", f"--cache-dir={self.directory}/kubectl"]
-        done = subprocess.run([tool("api-server/bin/kubectl"), *options, *words], input=stdin, capture_output=True, text=True,
+        done = subprocess.run([self.programs / "kubectl", *options, *words], input=stdin, capture_output=True, text=True,
                               timeout=PATIENCE, check=False)
         assert done.returncode == 0, f"kubectl {' '.join(words)}: {done.stderr.strip()}"
         return done.stdout
