@@ -1,4 +1,6 @@
-//! Go's bbolt checks our files and alternates with us in writing to them. Needs Go: `cargo test -- --ignored`.
+//! Go's bbolt checks our files and alternates with us in writing to them.
+//!
+//! The system test `test_bolt` runs this, with the program of `golden/oracle` in `BOLT_ORACLE`.
 use crate::{
     golden::{hex, parse},
     history::{BUCKETS, Model, apply, assert_consistent, content, histories},
@@ -10,21 +12,12 @@ use proptest::{
     test_runner::{Config, TestRunner},
 };
 use std::{
-    fs,
+    env, fs,
     io::Write,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::Arc,
 };
-
-fn build_oracle(dir: &Path) -> PathBuf {
-    let binary = dir.join("oracle");
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/oracle");
-    let built =
-        Command::new("go").args(["build", "-o"]).arg(&binary).arg(".").current_dir(source).status().unwrap();
-    assert!(built.success());
-    binary
-}
 
 fn oracle(binary: &Path, command: &str, file: &Path, input: &str) -> String {
     let mut child = Command::new(binary)
@@ -60,10 +53,10 @@ fn go_writes(binary: &Path, file: &Path, model: &mut Model, round: usize) {
 }
 
 #[test]
-#[ignore = "needs Go"]
+#[ignore = "needs Go's bbolt"]
 fn go_accepts_our_files_and_we_accept_its_changes() {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let binary = build_oracle(dir.path());
+    let dir = tempfile::tempdir().unwrap();
+    let binary = PathBuf::from(env::var_os("BOLT_ORACLE").expect("BOLT_ORACLE is not set"));
     let path = dir.path().join("db");
     let mut runner = TestRunner::new(Config { cases: 100, failure_persistence: None, ..Config::default() });
     let page_sizes = prop::sample::select(vec![4096usize, 1024, 16384]);
