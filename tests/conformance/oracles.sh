@@ -14,6 +14,7 @@
 #   target/oracle/etcd-gofail                      the Go member of those tests
 #   target/oracle/last-release/etcd                3.6, for mixed clusters
 #   target/oracle/next-release/etcd                3.8, for data that is downgraded
+#   target/oracle/bolt-oracle                      reads and writes database files with bbolt
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -30,7 +31,7 @@ say() { echo "oracles: $*"; }
 compile() {
     local name=$1 module=$here/$2 package=$3 release
     shift 3
-    release=$(awk '$1 == "go.etcd.io/etcd/server/v3" { print $2 }' "$module/go.mod")
+    release=$(awk '$1 == "go.etcd.io/etcd/server/v3" { print $2 } $2 == "go.etcd.io/bbolt" { print $3 }' "$module/go.mod")
     if [ -x "$out/$name" ] && grep -qsxF "$release" "$out/$name.release"; then
         say "$name $release is there"
     else
@@ -94,4 +95,5 @@ build etcd go.etcd.io/etcd/server/v3
 build etcdctl go.etcd.io/etcd/etcdctl/v3
 build etcdutl go.etcd.io/etcd/etcdutl/v3
 build etcd-dump-db go.etcd.io/etcd/v3/tools/etcd-dump-db
+build bolt-oracle . ../../core/bolt/golden/oracle
 build next-release/etcd go.etcd.io/etcd/server/v3 next-release
