@@ -88,7 +88,7 @@ pub async fn range_options(client: &mut Client) {
 pub async fn range_stream(client: &mut Client) {
     let mut stream = done(client.kv_client().get_stream("r/", Some(GetOptions::new().with_prefix()))).await;
     let mut found = Vec::new();
-let mut count = 0;
+    let mut count = 0;
     while let Some(piece) = done(stream.message()).await {
         found.extend(keys(&piece).into_iter().map(str::to_owned));
         count = piece.count();

@@ -31,7 +31,7 @@ pub async fn hashes(client: &mut Client) {
     let now = revision(client).await;
     assert_ne!(done(client.hash()).await.hash(), 0);
     let whole = done(client.hash_kv(0)).await;
-let same = done(client.hash_kv(now)).await;
+    let same = done(client.hash_kv(now)).await;
     assert_eq!((whole.hash(), whole.hash_revision(), whole.compact_version()), (same.hash(), now, -1));
     assert_ne!(done(client.hash_kv(now - 1)).await.hash(), whole.hash());
 }

@@ -68,8 +68,8 @@ pub async fn history_and_cancel(client: &mut Client) {
     done(stream.cancel(id)).await;
     let last = next(&mut stream).await;
     assert!(last.canceled(), "{last:?}");
-assert_eq!(last.watch_id(), id, "{last:?}");
-assert!(last.cancel_reason().is_empty(), "{last:?}");
+    assert_eq!(last.watch_id(), id, "{last:?}");
+    assert!(last.cancel_reason().is_empty(), "{last:?}");
 }
 
 pub async fn live_with_filters(client: &mut Client) {
@@ -104,7 +104,7 @@ pub async fn compacted(client: &mut Client) {
     let id = created(&mut stream).await;
     let message = next(&mut stream).await;
     assert!(message.canceled(), "{message:?}");
-assert_eq!(message.watch_id(), id, "{message:?}");
+    assert_eq!(message.watch_id(), id, "{message:?}");
     assert_eq!(message.compact_revision(), now);
     assert_eq!(done(client.get("w/a", None)).await.kvs().len(), 1);
 }
