@@ -1,6 +1,5 @@
 #!/bin/bash
-# Runs the searches that the models list in their first comments. It needs gcc and spin, which it installs as root on Debian.
-# Exit code 3 means that spin is missing.
+# Runs the searches that the models list in their first comments. It needs gcc and spin, which `tests/setup.sh models` installs.
 #
 #   run.sh              all searches, QUORATE_JOBS (2) at a time
 #   run.sh MODEL        those of MODEL.pml
@@ -60,12 +59,8 @@ search() {
 }
 
 if ! command -v spin >/dev/null; then
-    if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-        echo "models: SKIPPED: install spin"
-        exit 3
-    fi
-    apt-get -q update
-    apt-get -q install -y --no-install-recommends spin
+    echo "models: spin is missing; run tests/setup.sh models" >&2
+    exit 1
 fi
 
 export WORD=${2:-}

@@ -5,13 +5,12 @@
 #
 # Prints a line for each mutant: area, verdict, mutant, and the guard that has failed. With QUORATE_ONLY=FILE, it tries
 # the mutants that FILE names, one in a line, in place of a sample. A survivor may be harmless, so it is no failure.
-# Exit code 3: a program is missing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 seed=${1:-1} areas=("${@:2}") tables=$PWD/tests/mutants only=${QUORATE_ONLY:+$(realpath -e "$QUORATE_ONLY")}
 [[ $seed =~ ^[0-9]+$ ]] || { echo "mutants: '$seed' is no seed" >&2; exit 2; }
 [ ${#areas[@]} != 0 ] || mapfile -t areas < <(grep -v '^#' "$tables/areas.tsv" | cut -f 1)
-hash cargo-mutants jq patch || { echo "mutants: SKIPPED: this needs cargo-mutants, jq and patch"; exit 3; }
+hash cargo-mutants jq patch || { echo "mutants: this needs cargo-mutants, jq and patch" >&2; exit 1; }
 
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}/mutants")
 mkdir -p "$work/tree" "$work/logs"

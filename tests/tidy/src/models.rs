@@ -1,11 +1,9 @@
-//! Each model in `tests/models` names functions that exist. Their modules point back to it, and select it in CI.
+//! Each model in `tests/models` names functions that exist. Their modules point back to it.
 
 use crate::Tree;
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let text_of = |wanted: &str| tree.files().find(|(path, _)| *path == wanted).map_or("", |(_, text)| text);
-    let row = text_of(".ci/suites").lines().find(|row| row.starts_with("models ")).unwrap_or("");
-    let selectors: Vec<&str> = row.rsplit('|').take(1).flat_map(str::split_whitespace).collect();
     let mut findings = Vec::new();
     for (model, text) in tree.files().filter(|(path, _)| path.ends_with(".pml")) {
         let named = text.lines().skip_while(|line| *line != "// Stands for:").skip(1);
@@ -23,9 +21,6 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
             if !code.contains(model) {
                 findings.push(format!("{module}: does not point back to {model}"));
             }
-            if !selectors.iter().any(|selector| module.starts_with(selector.trim_end_matches('*'))) {
-                findings.push(format!(".ci/suites: {module} does not select the models"));
-            }
         }
     }
     findings
@@ -38,7 +33,6 @@ mod tests {
     #[test]
     fn planted_differences_are_found() {
         let tree = Tree::of_files(&[
-            (".ci/suites", "models | 1 | check | run.sh | core/a*"),
             (
                 "m.pml",
                 "// Stands for:\n//   core/a.rs  kept gone\n//   core/b.rs  kept\n//\n//   other words",
@@ -50,7 +44,6 @@ mod tests {
         let expected = [
             "m.pml: core/a.rs has no function gone",
             "core/b.rs: does not point back to m.pml",
-            ".ci/suites: core/b.rs does not select the models",
             "n.pml: names no function",
         ];
         assert_eq!(check(&tree), expected);
