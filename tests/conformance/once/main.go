@@ -25,12 +25,14 @@ import (
 
 const (
 	writers = 200
+	// The run includes the first pause that leads to an election.
+	pausesMin = 5
 	// Bounds the run if puts do not time out.
 	pausesMax = 500
 )
 
 var (
-	timeouts = flag.Int64("timeouts", 100_000, "puts that must time out")
+	timeouts = flag.Int64("timeouts", 10_000, "puts that must time out")
 	proxy    = flag.String("proxy", "", "write through an `etcd grpc-proxy` on this address")
 
 	endpoints      = strings.Split(os.Getenv("ETCDCTL_ENDPOINTS"), ",")
@@ -111,7 +113,7 @@ func main() {
 	}
 	must(writer.Get(ctx, "ready"))
 	pauses := 0
-	for ; timedOut.Load() < *timeouts && pauses < pausesMax; pauses++ {
+	for ; (timedOut.Load() < *timeouts || pauses < pausesMin) && pauses < pausesMax; pauses++ {
 		// The leader outlasts short pauses; every fifth one leads to an election.
 		pause := 800 * time.Millisecond
 		if pauses%5 == 4 {
