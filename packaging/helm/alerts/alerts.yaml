@@ -1,5 +1,5 @@
 # Alerting rules for Prometheus, for one cluster that is scraped as the job "etcd". docs/monitoring.md describes them, and
-# tests/conformance/alerts tests them. The `for` clauses keep short outages, such as a restart, from firing.
+# tests/system/compatibility tests them. The `for` clauses keep short outages, such as a restart, from firing.
 groups:
   - name: etcd
     rules:

@@ -1,5 +1,5 @@
 # Alerting rules for `quorate backup run` on the hosts of one cluster, which are scraped as the job "etcd-backup".
-# docs/backup.md describes them, and tests/conformance/alerts tests them. Any one host's view counts, since only one writes.
+# docs/backup.md describes them, and tests/system/compatibility tests them. Any one host's view counts, since only one writes.
 groups:
   - name: etcd-backup
     rules:

@@ -2,17 +2,14 @@
 # Compares our etcdctl with Go's. Each runs every line of a table against fresh Go servers. Differences in standard
 # output, standard error and exit code are shown, after values that vary between runs are masked.
 #
-#   run.sh <directory with Go's etcd and etcdctl> <our etcdctl> [first of ten free ports] [table ...]
+#   run.sh <directory with Go's etcd and etcdctl> <our etcdctl> <first of ten free ports> <table>
 #
 # commands.txt runs on one server, cluster.txt on three, the first of which leads. Both runs use the same addresses,
-# so that cluster and member IDs, revisions and (of one server) terms must be equal. QUORATE_CTL_SERVER names another
-# server for the second run: with Go's etcdctl as ours, that compares servers.
+# so that cluster and member IDs, revisions and (of one server) terms must be equal.
 # If NAME.diff lies beside a table NAME.txt, the two runs must differ in exactly that way.
 set -u
-oracle=${1:?directory of the Go binaries} ours=${2:?our etcdctl} port=${3:-21900}
-shift $(($# < 3 ? $# : 3))
+oracle=${1:?directory of the Go binaries} ours=${2:?our etcdctl} port=$3 table=$4
 here=$(cd "$(dirname "$0")" && pwd)
-[ $# -gt 0 ] || set -- "$here/commands.txt" "$here/cluster.txt" "$here/different.txt"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -108,23 +105,13 @@ run_side() {
             lead; learn "$members"; run_table "$@"' - "${@:2}" || exit 2
 }
 
-status=0 total=0
-for table; do
-    members=1
-    [ "$(basename "$table")" != cluster.txt ] || members=3
-    run_side "$oracle/etcd" "$oracle/etcdctl" "$table" "$work/go"
-    run_side "${QUORATE_CTL_SERVER:-$oracle/etcd}" "$ours" "$table" "$work/ours"
-    lines=$(grep -c '^\$ ' "$work/go")
-    total=$((total + lines))
-    if [ -e "${table%.txt}.diff" ]; then
-        diff --unchanged-line-format='%L' --old-line-format='go:   %L' --new-line-format='ours: %L' "$work/go" "$work/ours" |
-            diff -U 6 --label allowed --label found "${table%.txt}.diff" - || { status=1; continue; }
-        echo "$(basename "$table"): $lines command lines, only the allowed differences"
-    elif diff -U 6 --label go --label ours "$work/go" "$work/ours"; then
-        echo "$(basename "$table"): $lines command lines, no difference"
-    else
-        status=1
-    fi
-done
-[ $status = 0 ] || { echo "the two etcdctl programs differ"; exit 1; }
-echo "$total command lines, only the allowed differences"
+members=1
+[ "$(basename "$table")" != cluster.txt ] || members=3
+run_side "$oracle/etcd" "$oracle/etcdctl" "$table" "$work/go"
+run_side "$oracle/etcd" "$ours" "$table" "$work/ours"
+if [ -e "${table%.txt}.diff" ]; then
+    diff --unchanged-line-format='%L' --old-line-format='go:   %L' --new-line-format='ours: %L' "$work/go" "$work/ours" |
+        diff -U 6 --label allowed --label found "${table%.txt}.diff" -
+else
+    diff -U 6 --label go --label ours "$work/go" "$work/ours"
+fi

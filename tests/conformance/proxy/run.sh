@@ -4,7 +4,7 @@
 #   run.sh <directory with Go's etcd> <our etcd> <recorded> <first of a hundred free ports> <directory>
 #
 # First it compares exit codes and output, except help texts, for the command lines of lines.txt. Then it records the
-# responses to the scripts of tests/recorded through Go's proxy, and expects them through ours. Last, it runs owners.py.
+# responses to the scripts of tests/recorded through Go's proxy, and expects them through ours.
 set -u
 oracle=$1/etcd ours=$2 recorded=$3 port=$4 work=$5
 here=$(cd "$(dirname "$0")" && pwd)
@@ -43,8 +43,5 @@ run --rewrite >"$work/recorded.log" 2>&1 || { cat "$work/recorded.log"; exit 1; 
 QUORATE_PROXY_ETCD=$ours
 run >"$work/compared.log" || status=1
 cat "$work/compared.log"
-if command -v python3 >/dev/null; then
-    kit up --program "$oracle" --port "$port" --dir "$work/owners" -- python3 "$here/owners.py" "$1" "$ours" $((port + 2)) || status=1
-fi
 [ $status = 0 ] || { echo "the proxies differ"; exit 1; }
 echo "$lines command lines and $(awk 'END { print $(NF - 3) }' "$work/compared.log") steps of scripts, no difference"

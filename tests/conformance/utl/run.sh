@@ -4,7 +4,7 @@
 #
 #   kit up -- run.sh ORACLES OUR_ETCDUTL OUR_ETCD
 set -euo pipefail
-oracle=$(realpath "$1") ours=$(realpath "$2") our_etcd=$(realpath "$3")
+oracle=$(realpath "$1") ours=$(realpath -s "$2") our_etcd=$(realpath -s "$3")
 work=$KIT_DIR/work
 here=$(cd "$(dirname "$0")" && pwd)
 peer=http://127.0.0.1:$((${ETCDCTL_ENDPOINTS##*:} + 1))
@@ -35,7 +35,7 @@ fill() {
 prepare() {
     local files=$1
     fill "$oracle/etcd" "$files/data" "$files/saved.db"
-    if [ -x "$oracle/3.5/etcd" ]; then fill "$oracle/3.5/etcd" "$files/data35"; fi
+    fill "$oracle/3.5/etcd" "$files/data35"
     cp "$here/../../../core/state/golden/etcd-3.4.23.db" "$files/old.db"
     cp "$files/saved.db" "$files/torn.db"
     printf x | dd of="$files/torn.db" bs=1 seek=9000 conv=notrunc status=none

@@ -10,7 +10,7 @@ const EXCEPTIONS: [(&str, &str); 4] = [
     ("tests/kit/", "the kit itself"),
     ("tests/tidy/src/launches.rs", "the planted violations"),
     ("tests/packaging/", "the subject is how systemd, the packaged scripts and the image start a member"),
-    ("tests/conformance/docs/", "the examples of the documentation run as they are written"),
+    ("tests/system/compatibility/manual.py", "the manual's examples run as written"),
 ];
 
 /// The last word of an expression that names a server, such as `"$oracle/etcd"` or `options.server`.

@@ -1,5 +1,5 @@
 # Tests of the rules in docs/monitoring, with one sample a minute. "1x9" stands for ten samples of 1, and "0+2x9" for
-# 0, 2, …, 18. run.sh expects a silent case on one line, and a firing case as a block.
+# 0, 2, …, 18.
 rule_files: [../../../packaging/helm/alerts/alerts.yaml, ../../../packaging/helm/alerts/backup-alerts.yaml]
 evaluation_interval: 1m
 tests:

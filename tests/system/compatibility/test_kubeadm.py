@@ -1,24 +1,16 @@
-#!/usr/bin/env python3
-"""Starts a member from the unchanged static pod that kubeadm writes, and runs the pod's probes. Each kubeadm writes two
-pods: with its default settings, and with those of docs/managers.md.
-
-  kubeadm.py PROGRAMS DIRECTORY KUBEADM...
-
-The pods have fixed ports, so this must run in a new network namespace.
-"""
+"""Starts a member from the unchanged static pod that kubeadm writes."""
 
 import os
 import re
 import subprocess
-import sys
 import textwrap
 import urllib.request
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "kit/python"))
-from kit import PATIENCE, Exact, Failure, until
+import pytest
+from harness import ROOT, tool
+from kit import PATIENCE, Exact, until
 
-ROOT = Path(__file__).resolve().parents[3]
 ADDRESS = "192.0.2.1"
 CAP = "ETCD_QUORATE_CLUSTER_VERSION_MAX"
 CONFIGURATION = """\
@@ -42,14 +34,12 @@ def run(*command: str | Path, **variables: str) -> str:
 
 def find(pattern: str, text: str) -> str:
     found = re.search(pattern, text, re.MULTILINE)
-    if not found:
-        raise Failure(f"no {pattern} in {text}")
+    assert found, f"no {pattern} in {text}"
     return found[1]
 
 
 def write_pod(kubeadm: Path, version: str, settings: str, directory: Path) -> str:
     """Lets kubeadm make the certificates and the pod, and returns the pod's manifest."""
-    directory.mkdir(parents=True)
     config = directory / "kubeadm.yaml"
     config.write_text(CONFIGURATION.format(address=ADDRESS, directory=directory, version=version, settings=settings))
     for name in ["ca", "server", "peer", "healthcheck-client"]:
@@ -70,7 +60,7 @@ def probe_url(pod: str, kind: str) -> str:
 def get(url: str) -> str | None:
     """Returns the body of a successful response."""
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=PATIENCE) as response:
+        with urllib.request.urlopen(url, timeout=PATIENCE) as response:
             return response.read().decode()
     except OSError:
         return None
@@ -84,8 +74,7 @@ def check_member(pod: str, programs: Path, directory: Path) -> None:
         member = Exact(programs / program, flags, output, variables)
 
     def passes(kind: str) -> bool:
-        if member.exit_code() is not None:
-            raise Failure(f"the member has exited: {log.read_text()}")
+        assert member.exit_code() is None, log.read_text()
         return get(probe_url(pod, kind)) is not None
 
     try:
@@ -99,7 +88,7 @@ def check_member(pod: str, programs: Path, directory: Path) -> None:
         pki = directory / "pki/etcd"
         run(programs / "etcdctl", "--endpoints", find(r"--advertise-client-urls=(.*)", pod), "--cacert", pki / "ca.crt",
             "--cert", pki / "healthcheck-client.crt", "--key", pki / "healthcheck-client.key",
-            "--dial-timeout=60s", "--command-timeout=60s", "put", "key", "value", NO_PROXY="*", no_proxy="*")
+            "--dial-timeout=60s", "--command-timeout=60s", "put", "key", "value")
     finally:
         member.kill()
 
@@ -108,30 +97,27 @@ def check_recipe(pod: str, version: str, page: str, tag: str) -> None:
     """The pod must have the version cap and the image that the page pushes. kubeadm must read its tag as a current version."""
     find(f"name: ({CAP})$", pod)
     image = find(r"^    image: (.*)", pod)
-    if not image.endswith(f":{tag}") or f"podman push localhost/quorate:{tag} {image}\n" not in page:
-        raise Failure(f"docs/managers.md does not push {image} with the tag {tag}")
+    assert image.endswith(f":{tag}")
+    assert f"podman push localhost/quorate:{tag} {image}\n" in page
     # kubeadm 1.33 writes the old flags whatever the tag is.
-    if ("--experimental-" in pod) != version.startswith("v1.33."):
-        raise Failure(f"unexpected flags for the tag {tag}: {pod}")
+    assert ("--experimental-" in pod) == version.startswith("v1.33.")
 
 
-def main() -> None:
-    programs, directory, *kubeadms = (Path(argument).absolute() for argument in sys.argv[1:])
-    run("ip", "link", "set", "lo", "up")
+@pytest.mark.clients
+@pytest.mark.parametrize("recipe", ["default", "documented"])
+@pytest.mark.parametrize("release", ["1.33", "1.34"])
+def test_static_pod(host, programs, release, recipe):
+    """A member starts from kubeadm's static pod and passes its probes, with the default settings and with the manual's."""
     run("ip", "address", "add", f"{ADDRESS}/32", "dev", "lo")
-    tag = run(ROOT / "packaging/image/tag.sh", programs / "etcd").strip()
-    page = re.sub(r"\bVERSION\b", find(r"-quorate\.(.*)", tag), (ROOT / "docs/managers.md").read_text())
-    documented = textwrap.dedent(find(r"^   ```yaml\n(   etcd:\n(?:     .*\n)+)   ```", page))
-    recipes = {"default": "etcd:\n  local:\n", "documented": documented}
-    versions = [find(r"^(v\d+\.\d+\.\d+)", run(kubeadm, "version", "-o", "short")) for kubeadm in kubeadms]
-    for kubeadm, version in zip(kubeadms, versions):
-        for name, settings in recipes.items():
-            scratch = directory / f"{version}-{name}"
-            pod = write_pod(kubeadm, version, settings, scratch)
-            if name == "documented":
-                check_recipe(pod, version, page, tag)
-            check_member(pod, programs, scratch)
-    print(f"the default and the documented pods of {' and '.join(versions)} start, and their probes pass")
+    kubeadm = tool(f"kubeadm-{release}/bin/kubeadm")
+    version = find(r"^(v\d+\.\d+\.\d+)", run(kubeadm, "version", "-o", "short"))
 
-
-main()
+    if recipe == "documented":
+        tag = run(ROOT / "packaging/image/tag.sh", programs / "bin/etcd").strip()
+        page = re.sub(r"\bVERSION\b", find(r"-quorate\.(.*)", tag), (ROOT / "docs/managers.md").read_text())
+        settings = textwrap.dedent(find(r"^   ```yaml\n(   etcd:\n(?:     .*\n)+)   ```", page))
+        pod = write_pod(kubeadm, version, settings, host.directory)
+        check_recipe(pod, version, page, tag)
+    else:
+        pod = write_pod(kubeadm, version, "etcd:\n  local:\n", host.directory)
+    check_member(pod, programs / "bin", host.directory)

@@ -1,28 +1,21 @@
-#!/usr/bin/env python3
 """Runs the examples in docs/ and rehearsals/, and checks the links, commands, messages and metrics that the pages name.
 
-    docs.py PROGRAMS DIRECTORY [PAGE...]
-
-PROGRAMS holds etcd, etcdctl, etcdutl and quorate. The `sh` blocks of a page run in one shell, in a fresh folder of DIRECTORY that
+The `sh` blocks of a page run in one shell, in a fresh folder that
 holds only the sample configuration file. Each page has its own network and process namespace, which needs root.
-README.md beside this file has the rules for blocks. Exit code 3: skipped.
+tests/conformance/docs/README.md has the rules for blocks.
 """
 
-import concurrent.futures
 import os
 import pathlib
 import re
 import shutil
 import subprocess
-import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 FOLDERS = (ROOT / "docs", ROOT / "tests/conformance/docs/rehearsals")
 # The pages outside docs/ and the root whose links are checked.
 OTHER_PAGES = ("packaging/*.md", "bench/*.md", "core/*/*.md", "tools/*/*.md", "tests/conformance/*.md", "tests/conformance/docs/*.md")
 PAGE_SECONDS_MAX = 180
-# Pages spend most of their time waiting for elections and timeouts.
-PAGES_AT_ONCE = 3
 # `set -e` ignores the status of `! command`, so such lines are run through `must_fail`.
 PREPARE = """set -euo pipefail
 ip link set lo up
@@ -189,27 +182,3 @@ def check_prose(pages, programs):
         if path.name not in ("conformance.md", "performance.md"):
             yield from check_commands(path, helps)
     yield from check_messages()
-
-
-def main():
-    if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "ip", "curl", "openssl", "age", "zstd")):
-        print("SKIPPED: it needs root, unshare, ip, curl, openssl, age and zstd")
-        return 3
-    programs, directory = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2]).resolve()
-    names = set(sys.argv[3:])
-    pages = [page for folder in FOLDERS for page in sorted(folder.glob("*.md")) if not names or page.name in names]
-    if unknown := names - {page.name for page in pages}:
-        sys.exit(f"no such page: {', '.join(sorted(unknown))}")
-    with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
-        runs = {label(page): pool.submit(check_page, page, programs, directory / page.parent.name / page.stem) for page in pages}
-        runs["metrics"] = pool.submit(check_metrics, programs, directory / "metrics")
-        failures = list(check_prose(pages, programs))
-        for name, future in runs.items():
-            print(f"{name}: {'FAILED' if future.result() else 'ok'}", flush=True)
-            failures += future.result()
-    print("\n".join(failures) if failures else f"{len(pages)} pages passed")
-    return 1 if failures else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,0 +1,120 @@
+"""Kubernetes' API server on our members."""
+
+import json
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+from harness.api_server import ApiServer
+from kit import Members, until
+
+pytestmark = pytest.mark.clients
+
+OBJECTS = "/api/v1/namespaces/default/configmaps"
+QUOTA_BYTES = 32 << 20
+QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
+# The first part writes at most 2 MB a second, so the history that must stay takes a fifth of the quota.
+SHORT_SECONDS, SMALL_BYTES, PAUSE_SECONDS = 3, 100_000, 0.05
+# The other parts write as fast as they can, and must fill the database sooner than this.
+LONG_SECONDS, LARGE_BYTES = 40, 900_000
+RECOVERY_SECONDS_MAX = 120
+# Longer than the API server's interval between compactions.
+STUCK_SECONDS = 25
+
+
+def update(plane: ApiServer, size: int) -> bool:
+    """Replaces the content of one object. Returns false if the database is full."""
+    body = {"metadata": {"name": "churn"}, "data": {"text": str(time.time_ns()).ljust(size, "x")}}
+    try:
+        plane.open(f"{OBJECTS}/churn", "PUT", body).close()
+    except urllib.error.HTTPError as error:
+        assert "database space exceeded" in error.read().decode()
+        return False
+    return True
+
+
+def restart(members: Members, plane: ApiServer, flags: list[str]) -> None:
+    for n in range(3):
+        members.stop(n)
+        members.start(n, flags=[QUOTA_FLAG, *flags])
+        until("all members are healthy again", members.are_healthy)
+    plane.put(f"{OBJECTS}/churn", "PUT", {"metadata": {"name": "churn"}})
+
+
+def fill(members: Members, plane: ApiServer) -> None:
+    until_refused = (update(plane, LARGE_BYTES) for _ in range(10 * QUOTA_BYTES // LARGE_BYTES))
+    assert not all(until_refused), "the database does not fill"
+    until("the alarm is raised", lambda: "NOSPACE" in members.ctl("alarm", "list").stdout)
+
+
+def logs(members: Members) -> str:
+    return "".join(Path(members.directory, f"m{n}.log").read_text(encoding="utf-8") for n in range(3))
+
+
+def compactor_rounds(members: Members) -> int:
+    """Returns how often the API server's compactor has written its key."""
+    found = json.loads(members.ctl("get", "compact_rev_key", "-w", "json").stdout)
+    return sum(int(pair["version"]) for pair in found.get("kvs", []))
+
+
+def test_full_database(host, programs):
+    """When an API server keeps more history than the quota holds, `--quorate-reclaim` or a single `etcdctl compact` lets writes go on."""
+    members = host.members(programs / "bin/etcd", "--members", 3, "--tls")
+    plane = ApiServer(host.directory, members, "--etcd-compaction-interval=20s")
+    plane.put(OBJECTS, "POST", {"metadata": {"name": "churn"}})
+
+    # With a short period, three quotas of updates are written, and none is refused.
+    restart(members, plane, [f"--quorate-reclaim={SHORT_SECONDS}s"])
+    for _ in range(3 * QUOTA_BYTES // SMALL_BYTES):
+        assert update(plane, SMALL_BYTES)
+        time.sleep(PAUSE_SECONDS)
+    assert logs(members).count("compacting history") > 0
+    assert logs(members).count("raising alarm") == 0
+
+    # With a long one, the alarm lasts until the history is old enough.
+    restart(members, plane, [f"--quorate-reclaim={LONG_SECONDS}s"])
+    fill(members, plane)
+    until("writes go on", lambda: update(plane, 1), LONG_SECONDS + RECOVERY_SECONDS_MAX)
+    rounds = compactor_rounds(members)
+    until("the API server compacts again", lambda: compactor_rounds(members) > rounds)
+
+    # Without the flag, the alarm lasts until an operator compacts.
+    restart(members, plane, [])
+    fill(members, plane)
+    until("the log names the command", lambda: '"run `etcdctl compact ' in logs(members))
+    time.sleep(STUCK_SECONDS)
+    assert not update(plane, 1), "the alarm has ended although nothing was compacted"
+    members.ctl("compact", str(min(int(one["header"]["revision"]) for one in members.status())))
+    until("writes go on", lambda: update(plane, 1), RECOVERY_SECONDS_MAX)
+    plane.items(OBJECTS)
+
+
+def range_streams(members: Members, metric: str, label: str = "") -> float:
+    with urllib.request.urlopen(f"{members.urls[0]}/metrics") as response:
+        lines = response.read().decode().splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(metric) and '"RangeStream"' in line and label in line)
+
+
+def test_range_stream(host, programs):
+    """Kubernetes' API server fills its cache through RangeStream, the new call of etcd 3.7, and gets every object.
+
+    Kubernetes 1.37 enables the gate `EtcdRangeStream` by default. It falls back to Range, so only the metrics show which call it used.
+    """
+    members = host.members(programs / "bin/etcd")
+    plane = ApiServer(host.directory, members)
+    expected = {f"object-{number}": {"text": str(number).ljust(SMALL_BYTES, "x")} for number in range(100)}
+    for name, data in expected.items():
+        plane.put(OBJECTS, "POST", {"metadata": {"name": name}, "data": data})
+
+    plane.restart()
+    cached = until("the cache is filled", lambda: plane.get(f"{OBJECTS}?resourceVersion=0"))["items"]
+    assert {item["metadata"]["name"]: item["data"] for item in cached} == expected
+
+    plane.end()
+    completed = range_streams(members, "grpc_server_handled_total", 'grpc_code="OK"')
+    cancelled = range_streams(members, "grpc_server_handled_total", 'grpc_code="Canceled"')
+    assert completed > 0
+    assert range_streams(members, "grpc_server_handled_total") == completed + cancelled
+    assert range_streams(members, "grpc_server_msg_sent_total") > completed + cancelled, "no stream had several messages"

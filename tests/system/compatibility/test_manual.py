@@ -1,0 +1,27 @@
+"""The manual and its rehearsals, by the rules of tests/conformance/docs/README.md."""
+
+import pytest
+
+from . import manual
+
+pytestmark = pytest.mark.tools
+
+PAGES = [page for folder in manual.FOLDERS for page in sorted(folder.glob("*.md"))]
+
+
+@pytest.mark.parametrize("page", [page for page in PAGES if any(manual.blocks(page.read_text()))], ids=manual.label)
+def test_page(host, programs, page):
+    """The manual's examples run as they are written, and print what it shows."""
+    failures = manual.check_page(page, programs / "bin", host.directory / "page")
+    assert not failures, "\n".join(failures)
+
+
+def test_prose(programs):
+    """The links, commands, flags and error messages that the manual names exist."""
+    failures = list(manual.check_prose(PAGES, programs / "bin"))
+    assert not failures, "\n".join(failures)
+
+
+def test_metrics(host, programs):
+    """A member or a backup serves each metric of the alerts and the dashboard."""
+    assert not manual.check_metrics(programs / "bin", host.directory / "page")
