@@ -100,6 +100,13 @@ build_flux() (
     go build -mod=mod -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o "$1/helm-controller" .
 )
 
+# Before Debian 13, promtool is part of the package prometheus, whose installation would start a server.
+unpack_promtool() {
+    from_archive "$1" promtool || from_archive "$1" prometheus
+    dpkg --extract "$1"/*.deb "$1"
+    ln -s usr/bin "$1/bin"
+}
+
 link_chromium() {
     mkdir -p "$1/bin"
     if grep -qx ID=debian /etc/os-release; then
@@ -174,7 +181,7 @@ part_volumes() { distribution btrfs-progs e2fsprogs kmod xfsprogs; }
 
 part_stores() { provide stores from_conda garage seaweedfs; }
 
-part_promtool() { provide promtool from_conda prometheus; }
+part_promtool() { provide promtool unpack_promtool; }
 
 part_browser() {
     provide browser link_chromium
