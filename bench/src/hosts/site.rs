@@ -1,7 +1,7 @@
 //! The hosts, and the members, volume and links that one run of a scenario gets.
 
-use hosts::{Caps, FileSystem, Link, Volume};
-use kit::{Cluster, Layout, Member, Setup, Timing};
+use hosts::{Caps, FileSystem, Volume};
+use kit::{Cluster, Layout, Link, Member, Setup, Timing};
 use std::path::{Path, PathBuf};
 use std::sync::{Barrier, Mutex, MutexGuard, Once};
 use std::{fmt, fs, io, ops::Range, time::Duration};

@@ -9,6 +9,7 @@
 //! | elections, or etcd's own timeouts | [`Timing::Etcd`] |
 //! | a request, or a metric | [`http`], [`Member::metrics`] |
 //! | cut, lossy or slow links | [`Network`], inside the [`sandbox`] |
+//! | peers that are far apart | [`Link`] |
 //! | options of its own | the crate `arguments` |
 //!
 //! Every process is a [`Process`], which ends with its owner, and every wait has a limit. The kit blocks the calling
@@ -21,6 +22,7 @@ mod error;
 pub mod http;
 mod invocation;
 mod layout;
+mod link;
 mod member;
 mod metrics;
 pub mod network;
@@ -35,6 +37,7 @@ pub use cluster::{Addresses, Cluster, Setup};
 pub use error::{Error, Result};
 pub use invocation::{Finished, Invocation};
 pub use layout::Layout;
+pub use link::Link;
 pub use member::{Member, Timing};
 pub use metrics::{Family, Metrics};
 pub use network::Network;

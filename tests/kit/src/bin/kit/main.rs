@@ -2,6 +2,7 @@
 
 mod control;
 mod exact;
+mod link;
 mod up;
 
 use std::{
@@ -31,6 +32,9 @@ kit exact [--program ETCD] [--env NAME=VALUE]... -- ARGUMENT...
     reports that it serves. All of the program's output goes to stderr. SIGTERM stops the program; SIGINT or the death of
     the caller kills it.
 
+kit link --listen IP:PORT [--delay-ms N] IP:PORT...
+    Prints `ready`, and passes connections to the targets in turn until its input closes. It delays each direction.
+
 ETCD is a path, by default the etcd beside kit. `up` exits with the code of COMMAND, and `exact` with that of the
 program. If kit itself fails, the code is 125.
 ";
@@ -48,6 +52,7 @@ fn main() -> ExitCode {
         Some("up") => up::run(&words[1..]).map(exit_code),
         Some("exact") => exact::run(&words[1..]).map(exit_code),
         Some("start" | "stop" | "kill" | "pause" | "resume") => control::send(&words).map(|()| 0),
+        Some("link") => link::run(&words[1..]).map(|()| 0),
         Some("--help") => {
             print!("{HELP}");
             Ok(0)

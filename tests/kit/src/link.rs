@@ -1,8 +1,8 @@
-//! Delays the traffic of a member's peer port, and limits its bandwidth.
+//! Delays the traffic to a port, and limits its bandwidth.
 //!
 //! A link is a TCP relay, because not every kernel has netem. TCP's handshake and congestion control see no delay.
 
-use kit::Member;
+use crate::Member;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, mpsc};
@@ -31,19 +31,26 @@ pub struct Link {
 
 impl Link {
     /// Makes a member with plain HTTP advertise a relay that adds `delay` in each direction. Call
-    /// [`kit::Cluster::introduce`] afterwards.
+    /// [`crate::Cluster::introduce`] afterwards.
     pub fn before(member: &mut Member, delay: Duration) -> io::Result<Link> {
         let target: SocketAddr =
             member.peer_url().trim_start_matches("http://").parse().map_err(io::Error::other)?;
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let address = listener.local_addr()?;
+        let link = Link::new(TcpListener::bind("127.0.0.1:0")?, vec![target], delay)?;
         member.flags.push(format!("--listen-peer-urls=http://{target}"));
-        member.peer_urls = vec![format!("http://{address}")];
+        member.peer_urls = vec![format!("http://{}", link.address)];
+        Ok(link)
+    }
+
+    /// Passes the listener's connections to the targets in turn, and adds `delay` in each direction.
+    pub fn new(listener: TcpListener, targets: Vec<SocketAddr>, delay: Duration) -> io::Result<Link> {
+        let address = listener.local_addr()?;
         let directions =
             Arc::new([(); 2].map(|()| Arc::new(Direction { delay, bandwidth: Mutex::new(None) })));
         let shared = Arc::downgrade(&directions);
         thread::spawn(move || {
-            while let (Ok((near, _)), Some(directions)) = (listener.accept(), shared.upgrade()) {
+            for target in targets.iter().cycle() {
+                let Ok((near, _)) = listener.accept() else { break };
+                let Some(directions) = shared.upgrade() else { break };
                 // If the member is down, its peer sees the connection close.
                 _ = TcpStream::connect(target).and_then(|far| {
                     forward(near.try_clone()?, far.try_clone()?, directions[0].clone())?;
