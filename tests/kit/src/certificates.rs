@@ -1,4 +1,6 @@
-//! Generates a new CA, and one certificate that members and clients share.
+//! Makes the CAs and the certificates of tests.
+//!
+//! OpenSSL's strict mode requires the key usage of a CA, the key identifiers, and different subjects.
 
 use crate::{Result, error::About};
 use rcgen::{
@@ -10,7 +12,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The paths of three PEM files.
+pub type Authority = CertifiedIssuer<'static, KeyPair>;
+
+/// The PEM files of a CA, and of one certificate that members and clients share.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     pub authority: PathBuf,
@@ -57,30 +61,43 @@ impl Certificates {
     }
 }
 
-/// Returns the CA's certificate, the shared certificate and its key. OpenSSL's strict mode requires the key usage of
-/// the CA, the key identifiers, and different subjects.
+/// Returns the CA's certificate, the shared certificate and its key.
 fn issue(hosts: &[String], common_name: Option<&str>) -> std::result::Result<[String; 3], rcgen::Error> {
-    let subject = |organization: &str| {
-        let mut name = DistinguishedName::new();
-        name.push(DnType::OrganizationName, organization);
-        name
-    };
+    let authority = authority("ca", KeyPair::generate()?)?;
+    let loopback = ["127.0.0.1", "::1", "localhost"].map(str::to_owned);
+    let key = KeyPair::generate()?;
+    let certificate = request(&[&loopback, hosts].concat(), common_name)?.signed_by(&key, &authority)?;
+    Ok([authority.pem(), certificate.pem(), key.serialize_pem()])
+}
+
+/// Makes a CA. Two with equal names and keys accept each other's certificates.
+pub fn authority(name: &str, key: KeyPair) -> std::result::Result<Authority, rcgen::Error> {
     let mut params = CertificateParams::default();
-    params.distinguished_name = subject("test authority");
+    params.distinguished_name = subject("test authority", Some(name));
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+    CertifiedIssuer::self_signed(params, key)
+}
 
-    let loopback = ["127.0.0.1", "::1", "localhost"].map(str::to_owned);
-    let mut params = CertificateParams::new([&loopback, hosts].concat())?;
-    params.distinguished_name = subject("test cluster");
-    if let Some(name) = common_name {
-        params.distinguished_name.push(DnType::CommonName, name);
-    }
+/// Describes a certificate for servers and clients. A test may alter it before it is signed.
+pub fn request(
+    hosts: &[impl ToString],
+    common_name: Option<&str>,
+) -> std::result::Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(Vec::from_iter(hosts.iter().map(ToString::to_string)))?;
+    params.distinguished_name = subject("test cluster", common_name);
     params.is_ca = IsCa::ExplicitNoCa;
     params.use_authority_key_identifier_extension = true;
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let key = KeyPair::generate()?;
-    Ok([authority.pem(), params.signed_by(&key, &authority)?.pem(), key.serialize_pem()])
+    Ok(params)
+}
+
+fn subject(organization: &str, common_name: Option<&str>) -> DistinguishedName {
+    let mut name = DistinguishedName::new();
+    name.push(DnType::OrganizationName, organization);
+    if let Some(common_name) = common_name {
+        name.push(DnType::CommonName, common_name);
+    }
+    name
 }

@@ -15,7 +15,7 @@
 //! Every process is a [`Process`], which ends with its owner, and every wait has a limit. The kit blocks the calling
 //! thread, and imports none of the server's crates: it observes members from outside.
 
-mod certificates;
+pub mod certificates;
 mod cluster;
 mod election;
 mod error;

@@ -1,5 +1,6 @@
 //! The kit as a command, for scripts and for clients in other languages.
 
+mod certificate;
 mod control;
 mod exact;
 mod link;
@@ -35,6 +36,10 @@ kit exact [--program ETCD] [--env NAME=VALUE]... -- ARGUMENT...
 kit link --listen IP:PORT [--delay-ms N] IP:PORT...
     Prints `ready`, and passes connections to the targets in turn until its input closes. It delays each direction.
 
+kit certificate --output FILE [--authority FILE] [--common-name NAME] [--days 365] [--rsa] HOST...
+    Writes a certificate for servers and clients. Without --authority, it is its own CA. The key of each FILE has the
+    extension `key`. The keys and the authority are made only if they are missing.
+
 ETCD is a path, by default the etcd beside kit. `up` exits with the code of COMMAND, and `exact` with that of the
 program. If kit itself fails, the code is 125.
 ";
@@ -53,6 +58,7 @@ fn main() -> ExitCode {
         Some("exact") => exact::run(&words[1..]).map(exit_code),
         Some("start" | "stop" | "kill" | "pause" | "resume") => control::send(&words).map(|()| 0),
         Some("link") => link::run(&words[1..]).map(|()| 0),
+        Some("certificate") => certificate::run(&words[1..]).map(|()| 0),
         Some("--help") => {
             print!("{HELP}");
             Ok(0)

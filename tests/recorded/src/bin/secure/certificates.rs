@@ -1,16 +1,14 @@
 //! Generates CAs, valid and invalid certificates, and a revocation list. Every run uses new keys.
 
+use kit::certificates::{Authority, request};
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DistinguishedName,
-    DnType, ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams,
-    SerialNumber, date_time_ymd,
+    CertificateParams, CertificateRevocationListParams, ExtendedKeyUsagePurpose, KeyIdMethod, KeyPair,
+    RevokedCertParams, SerialNumber, date_time_ymd,
 };
 use std::{
     fs,
     path::{Path, PathBuf},
 };
-
-type Authority = CertifiedIssuer<'static, KeyPair>;
 
 /// The serial number on the revocation list.
 const REVOKED: u64 = 66;
@@ -78,10 +76,7 @@ impl Files {
         hosts: &[&str],
         change: impl FnOnce(&mut CertificateParams),
     ) -> Result<(), Box<dyn std::error::Error>> {
-        let mut params = CertificateParams::new(hosts.iter().map(ToString::to_string).collect::<Vec<_>>())?;
-        params.distinguished_name = named(common_name);
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        let mut params = request(hosts, Some(common_name))?;
         change(&mut params);
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, authority)?;
@@ -96,15 +91,5 @@ impl Files {
 }
 
 pub fn authority(name: &str) -> Result<Authority, rcgen::Error> {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = named(name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    CertifiedIssuer::self_signed(params, KeyPair::generate()?)
-}
-
-fn named(common_name: &str) -> DistinguishedName {
-    let mut name = DistinguishedName::new();
-    name.push(DnType::CommonName, common_name);
-    name
+    kit::certificates::authority(name, KeyPair::generate()?)
 }
