@@ -218,13 +218,14 @@ impl Group {
             .await?;
         }
         self.check_member_list(numbers).await?;
-        let count = self.writes.count();
+        let mut ledger = self.writes.ledger().clone();
+        let count = ledger.acknowledged();
         self.wait("a write succeeds", async || (self.writes.count() > count).then_some(())).await?;
         let mut common_revision = None;
         let mut hashes = Vec::new();
         for &number in numbers {
             let current = self.wait("a read succeeds", async || revision(number).await.ok()).await?;
-            self.writes.check(number, count).await?;
+            writer::check(number, &mut ledger).await?;
             hashes.push(hash(number, *common_revision.get_or_insert(current)).await?.hash);
         }
         if hashes.iter().any(|hash| *hash != hashes[0]) {

@@ -10,6 +10,7 @@
 //! | a request, or a metric | [`http`], [`Member::metrics`] |
 //! | cut, lossy or slow links | [`Network`], inside the [`sandbox`] |
 //! | peers that are far apart | [`Link`] |
+//! | proof that no acknowledged write is lost | [`ledger`] |
 //! | options of its own | the crate `arguments` |
 //!
 //! Every process is a [`Process`], which ends with its owner, and every wait has a limit. The kit blocks the calling
@@ -22,6 +23,7 @@ mod error;
 pub mod http;
 mod invocation;
 mod layout;
+pub mod ledger;
 mod link;
 mod member;
 mod metrics;

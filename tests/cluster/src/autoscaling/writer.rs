@@ -5,8 +5,8 @@ use crate::api::Api;
 use crate::load::CALL_TIMEOUT;
 use crate::testbed::WAIT_MAX;
 use client::method;
+use kit::ledger::{Kind, Ledger, Operation, Stored, value};
 use proto::etcdserverpb as pb;
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -17,8 +17,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub struct Writes {
     next_key: AtomicU64,
-    /// The key and revision of each acknowledged write.
-    acknowledged: Mutex<Vec<(String, i64)>>,
+    ledger: Mutex<Ledger>,
 }
 
 impl Writes {
@@ -28,41 +27,35 @@ impl Writes {
         loop {
             let key = format!("key/{}", self.next_key.fetch_add(1, Ordering::Relaxed));
             let request =
-                pb::PutRequest { key: key.clone().into(), value: key.clone().into(), ..Default::default() };
+                pb::PutRequest { key: key.clone().into(), value: value(&key).into(), ..Default::default() };
             if let Ok(response) = api.call(&method::PUT, request).await {
-                self.acknowledged().push((key, response.header.unwrap_or_default().revision));
+                let acknowledged = Some(response.header.unwrap_or_default().revision);
+                self.ledger().record(&Operation { key, kind: Kind::Put, acknowledged });
             }
             tokio::time::sleep(PAUSE).await;
         }
     }
 
-    pub fn count(&self) -> usize {
-        self.acknowledged().len()
+    pub fn count(&self) -> u64 {
+        self.ledger().acknowledged()
     }
 
-    /// Checks that host `number` has the first `count` acknowledged writes at their revisions. The host must have served
-    /// a linearizable read since those writes.
-    pub async fn check(&self, number: usize, count: usize) -> Result<(), Failure> {
-        let key = "key/".into();
-        let range_end = "key0".into();
-        let request = pb::RangeRequest { key, range_end, serializable: true, ..Default::default() };
-        let response = Api::new(number, WAIT_MAX).call(&method::RANGE, request).await?;
-        let intact = response.kvs.iter().filter(|kv| kv.key == kv.value);
-        let stored: BTreeSet<_> = intact.map(|kv| (kv.mod_revision, &kv.key[..])).collect();
-        for (key, revision) in &self.acknowledged()[..count] {
-            if !stored.contains(&(*revision, key.as_bytes())) {
-                return Err(format!("host {number} lacks {key}, acknowledged at revision {revision}"));
-            }
-        }
-        Ok(())
+    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().expect("no writer panics")
     }
+}
 
-    /// Forgets the writes at these revisions, which an operator has given up.
-    pub fn give_up(&self, revisions: std::ops::Range<i64>) {
-        self.acknowledged().retain(|(_, revision)| !revisions.contains(revision));
-    }
+/// Checks that host `number` has the ledger's writes. The host must have served a linearizable read since then.
+pub async fn check(number: usize, ledger: &mut Ledger) -> Result<(), Failure> {
+    let key = "key/".into();
+    let range_end = "key0".into();
+    let request = pb::RangeRequest { key, range_end, serializable: true, ..Default::default() };
+    let response = Api::new(number, WAIT_MAX).call(&method::RANGE, request).await?;
 
-    fn acknowledged(&self) -> MutexGuard<'_, Vec<(String, i64)>> {
-        self.acknowledged.lock().expect("no writer panics")
-    }
+    let found = response.kvs.into_iter().map(|row| {
+        let proto::mvccpb::KeyValue { key, value, create_revision, mod_revision, version, .. } = row;
+        let stored = Stored { value: value.to_vec(), create_revision, mod_revision, version };
+        (String::from_utf8_lossy(&key).into_owned(), stored)
+    });
+    ledger.verify_recorded(found.collect()).map_err(|text| format!("host {number}: {text}"))
 }

@@ -71,7 +71,7 @@ async fn restore(group: &mut Group, etcdutl: &Path) -> Result<(), Failure> {
     for number in group.numbers() {
         group.destroy(number)?;
     }
-    group.writes.give_up(revision + 1..i64::MAX);
+    group.writes.ledger().give_up(revision + 1..i64::MAX);
     for number in 7..=ADDRESSES {
         group.launch(number)?;
     }

@@ -100,7 +100,7 @@ async fn recover_by_mistake(group: &mut Group, winner: usize) -> Result<(), Fail
         let has_joined = async || (cluster_id(number).await == Some(id)).then_some(());
         group.wait(&format!("host {number} belongs to the winner"), has_joined).await?;
     }
-    group.writes.give_up(if winner == SURVIVOR { shared + 1..first } else { first..i64::MAX });
+    group.writes.ledger().give_up(if winner == SURVIVOR { shared + 1..first } else { first..i64::MAX });
     group.verify(&HOSTS).await?;
     await_rivals(group, 0).await
 }

@@ -1,7 +1,7 @@
 //! Writers that run until the server is killed, and a reader for verifying their keys.
 
-use crate::model::{Kind, Operation, Stored, value};
 use bytes::Bytes;
+use kit::ledger::{Kind, Operation, Stored, value};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use recorded::transport::{Failure, unary};

@@ -1,14 +1,13 @@
 //! Kills a server at random instants under load. After each restart it checks that every acknowledged write is present,
 //! that none was applied twice, and that the database file is intact.
 //!
-//! [`load`] makes the calls, and [`model`] tracks the expected state.
+//! [`load`] makes the calls, and a [`Ledger`] tracks the expected state.
 
 mod load;
-mod model;
 
 use arguments::Syntax;
 use kit::Member;
-use model::Model;
+use kit::ledger::Ledger;
 use recorded::session::{ready, start};
 use recorded::transport::Failure;
 use seeded::Rng;
@@ -77,27 +76,27 @@ async fn run(arguments: &Arguments) -> Result<String, Failure> {
     let flags = FLAGS.map(str::to_owned);
     let mut server = start(&arguments.server, &flags, &data, arguments.port)?;
     let mut channel = ready(&mut server).await?;
-    let mut model = Model::default();
+    let mut ledger = Ledger::default();
     let mut rng = Rng::new(arguments.seed);
     for round in 0..arguments.rounds {
         let length = Duration::from_millis(KILL_MS.start + rng.below(KILL_MS.end - KILL_MS.start));
-        load_and_kill(&mut server, channel, round, length, &mut model).await?;
+        load_and_kill(&mut server, channel, round, length, &mut ledger).await?;
         if let Some(etcdutl) = &arguments.etcdutl {
             check_file(etcdutl, &data)?;
         }
         server.start()?;
         channel = ready(&mut server).await.map_err(|text| format!("round {round}: {text}"))?;
-        model.verify(&load::read(&channel).await?).map_err(|text| format!("round {round}: {text}"))?;
+        ledger.verify(&load::read(&channel).await?).map_err(|text| format!("round {round}: {text}"))?;
     }
     let hash = load::hash(&channel).await?;
     let mut text =
-        format!("{} kills, {} acknowledged writes, all kept", arguments.rounds, model.acknowledged());
+        format!("{} kills, {} acknowledged writes, all kept", arguments.rounds, ledger.acknowledged());
     if let Some(other) = &arguments.other {
         server.kill();
         server.program = other.clone();
         server.start()?;
         channel = ready(&mut server).await?;
-        model.verify(&load::read(&channel).await?).map_err(|text| format!("the other server: {text}"))?;
+        ledger.verify(&load::read(&channel).await?).map_err(|text| format!("the other server: {text}"))?;
         let theirs = load::hash(&channel).await?;
         if theirs != hash {
             return Err(format!("the other server's hash and revision are {theirs:?}, not {hash:?}"));
@@ -112,7 +111,7 @@ async fn load_and_kill(
     channel: Channel,
     round: u32,
     length: Duration,
-    model: &mut Model,
+    ledger: &mut Ledger,
 ) -> Result<(), Failure> {
     let mut writers = JoinSet::new();
     let defragments = round.is_multiple_of(ROUNDS_PER_DEFRAGMENTATION);
@@ -123,7 +122,7 @@ async fn load_and_kill(
     server.kill();
     while let Some(operations) = writers.join_next().await {
         for operation in operations.map_err(|e| e.to_string())? {
-            model.record(&operation);
+            ledger.record(&operation);
         }
     }
     Ok(())

@@ -1,9 +1,10 @@
-//! The states that each written key may be in after a crash.
+//! Records writes, and checks that a member has kept the acknowledged ones.
 //!
 //! Each key is put once and deleted at most once. A version above 1, or a revision other than the acknowledged one,
 //! therefore means that a write was applied twice or out of order.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// One operation as its client saw it.
 #[derive(Clone, Debug)]
@@ -40,8 +41,8 @@ enum State {
     Absent,
 }
 
-#[derive(Debug, Default)]
-pub struct Model {
+#[derive(Clone, Debug, Default)]
+pub struct Ledger {
     keys: BTreeMap<String, State>,
     acknowledged: u64,
 }
@@ -51,7 +52,7 @@ pub fn value(key: &str) -> Vec<u8> {
     key.bytes().cycle().take(64 + key.len() * 7 % 200).collect()
 }
 
-impl Model {
+impl Ledger {
     /// Records an operation. The operations on each key must be recorded in order.
     pub fn record(&mut self, operation: &Operation) {
         self.acknowledged += u64::from(operation.acknowledged.is_some());
@@ -70,7 +71,20 @@ impl Model {
         self.acknowledged
     }
 
-    /// Checks the server's keys against the model, and fails at the first violation. Also records whether each
+    /// Forgets the puts at these revisions, which an operator has given up.
+    pub fn give_up(&mut self, revisions: Range<i64>) {
+        let before = self.keys.len();
+        self.keys.retain(|_, state| !matches!(state, State::Present(at) if revisions.contains(at)));
+        self.acknowledged -= (before - self.keys.len()) as u64;
+    }
+
+    /// Like [`Ledger::verify`], but ignores keys that are not recorded, so that writers can go on meanwhile.
+    pub fn verify_recorded(&mut self, mut found: BTreeMap<String, Stored>) -> Result<(), String> {
+        found.retain(|key, _| self.keys.contains_key(key));
+        self.verify(&found)
+    }
+
+    /// Checks the server's keys against the ledger, and fails at the first violation. Also records whether each
     /// unacknowledged operation took effect, so that later checks require the same outcome.
     pub fn verify(&mut self, found: &BTreeMap<String, Stored>) -> Result<(), String> {
         let mut revisions = BTreeSet::new();
@@ -117,18 +131,18 @@ mod tests {
         (key.to_owned(), stored)
     }
 
-    fn model(operations: &[(&str, Kind, Option<i64>)]) -> Model {
-        let mut model = Model::default();
+    fn ledger(operations: &[(&str, Kind, Option<i64>)]) -> Ledger {
+        let mut ledger = Ledger::default();
         for (key, kind, acknowledged) in operations {
-            model.record(&Operation { key: (*key).to_owned(), kind: *kind, acknowledged: *acknowledged });
+            ledger.record(&Operation { key: (*key).to_owned(), kind: *kind, acknowledged: *acknowledged });
         }
-        model
+        ledger
     }
 
     #[test]
     fn violations_are_seen() {
         let written =
-            || model(&[("a", Kind::Put, Some(2)), ("b", Kind::Put, None), ("c", Kind::Put, Some(3))]);
+            || ledger(&[("a", Kind::Put, Some(2)), ("b", Kind::Put, None), ("c", Kind::Put, Some(3))]);
         let all = [found("a", 2), found("b", 4), found("c", 3)];
         assert!(written().verify(&all.clone().into()).is_ok());
         assert!(written().verify(&[all[0].clone(), all[2].clone()].into()).is_ok());
@@ -146,17 +160,17 @@ mod tests {
 
     #[test]
     fn an_unacknowledged_put_is_resolved_once() {
-        let mut model = model(&[("b", Kind::Put, None)]);
-        assert!(model.verify(&BTreeMap::new()).is_ok());
-        assert!(model.verify(&[found("b", 4)].into()).is_err(), "it appeared later");
+        let mut ledger = ledger(&[("b", Kind::Put, None)]);
+        assert!(ledger.verify(&BTreeMap::new()).is_ok());
+        assert!(ledger.verify(&[found("b", 4)].into()).is_err(), "it appeared later");
     }
 
     #[test]
     fn deletions() {
-        let gone = || model(&[("a", Kind::Put, Some(2)), ("a", Kind::Delete, Some(3))]);
+        let gone = || ledger(&[("a", Kind::Put, Some(2)), ("a", Kind::Delete, Some(3))]);
         assert!(gone().verify(&BTreeMap::new()).is_ok());
         assert!(gone().verify(&[found("a", 2)].into()).is_err());
-        let open = || model(&[("a", Kind::Put, Some(2)), ("a", Kind::Delete, None)]);
+        let open = || ledger(&[("a", Kind::Put, Some(2)), ("a", Kind::Delete, None)]);
         assert!(open().verify(&BTreeMap::new()).is_ok());
         assert!(open().verify(&[found("a", 2)].into()).is_ok());
     }
