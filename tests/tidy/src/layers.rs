@@ -304,9 +304,9 @@ const LAYERS: &[Layer] = &[
         "tests/recorded",
         &["arguments", "kit", "call", "seeded", "client", "tls", "proto", "history"],
     ),
-    layer("cluster", "tests/cluster", &["arguments", "kit", "seeded", "client", "proto", "history"]),
-    layer("hostile", "tests/hostile", &["arguments", "kit", "link", "tls", "proto"]),
-    layer("hosts", "tests/hosts", &["arguments", "kit", "seeded"]),
+    layer("cluster", "tests/drills/cluster", &["arguments", "kit", "seeded", "client", "proto", "history"]),
+    layer("hostile", "tests/drills/hostile", &["arguments", "kit", "link", "tls", "proto"]),
+    layer("hosts", "tests/drills/hosts", &["arguments", "kit", "seeded"]),
     layer("bench", "bench", &["arguments", "kit", "hosts", "notation", "seeded", "link", "tls", "proto"]),
     layer("tidy", "tests/tidy", &[]),
 ];

@@ -27,14 +27,14 @@ use tokio::time::Instant;
 use unit::{Unit, host_name};
 use writer::Writes;
 
-const MEMBER_UNIT: &str = include_str!("../../../packaging/systemd/etcd-aws.service");
-const LIFECYCLE_UNIT: &str = include_str!("../../../packaging/systemd/etcd-aws-lifecycle.service");
+const MEMBER_UNIT: &str = include_str!("../../../../packaging/systemd/etcd-aws.service");
+const LIFECYCLE_UNIT: &str = include_str!("../../../../packaging/systemd/etcd-aws-lifecycle.service");
 const SCRIPTS: [(&str, &str); 4] = [
     // A released member runs on until its host is destroyed, so that the plans can check it to the end.
     ("systemctl", "#!/bin/sh\n"),
-    ("aws-peers", include_str!("../../../packaging/aws/aws-peers")),
-    ("aws-lifecycle", include_str!("../../../packaging/aws/aws-lifecycle")),
-    ("aws", include_str!("../../packaging/mock/aws")),
+    ("aws-peers", include_str!("../../../../packaging/aws/aws-peers")),
+    ("aws-lifecycle", include_str!("../../../../packaging/aws/aws-lifecycle")),
+    ("aws", include_str!("../../../packaging/mock/aws")),
 ];
 /// The fixed part of every host's `/etc/default/etcd`. Clients use no TLS, because [`Api`] has none. The log is short,
 /// so that newcomers need a snapshot.
