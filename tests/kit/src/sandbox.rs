@@ -4,7 +4,7 @@
 //! descendants and removes their networks and mounts. If the original (outer) process dies, `unshare` ends with it, as
 //! every [`Process`] does, and `--kill-child` kills the inner one.
 
-use crate::{Process, Result, error::About};
+use crate::{Error, Process, Result, error::About};
 use std::{
     env, fs,
     os::unix::fs::MetadataExt,
@@ -15,8 +15,6 @@ use std::{
 const INSIDE: &str = "QUORATE_SANDBOX";
 /// The external programs that the sandbox and its network need.
 const TOOLS: [&str; 7] = ["ip", "tc", "nft", "mount", "umount", "sh", "unshare"];
-/// The exit code of a test program that runs nothing, because of a [`missing_prerequisite`].
-pub const SKIPPED: u8 = 3;
 
 pub fn is_inside() -> bool {
     env::var_os(INSIDE).is_some()
@@ -24,6 +22,10 @@ pub fn is_inside() -> bool {
 
 /// Runs this program with the same arguments inside the sandbox, and returns its exit code.
 pub fn enter() -> Result<ExitCode> {
+    if let Some(missing) = missing_prerequisite() {
+        return Err(Error(missing));
+    }
+
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "--pid", "--fork", "--kill-child=KILL"]);
     command.args(["--mount-proc", "--propagation", "private"]);
@@ -35,7 +37,7 @@ pub fn enter() -> Result<ExitCode> {
 }
 
 /// Describes a missing prerequisite, if there is one.
-pub fn missing_prerequisite() -> Option<String> {
+fn missing_prerequisite() -> Option<String> {
     // A process's directory belongs to its effective user.
     if !fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0) {
         return Some("network namespaces need root".to_owned());

@@ -2,7 +2,7 @@
 //! so they can be Go etcd, Quorate or a mix of both.
 //!
 //! Everything runs in a [`sandbox`], which the kernel cleans up even if this program crashes. Each of the [`plans`] is
-//! a subcommand that builds a [`testbed`], runs a scenario and reports the result. This needs root; see `run.sh`.
+//! a subcommand that builds a [`testbed`], runs a scenario and reports the result. `tests/system/faults` runs them.
 
 mod api;
 mod audit;
@@ -41,8 +41,7 @@ cluster auto-life --server ETCD --etcdctl ETCDCTL --go DIR     likewise, convert
                  --etcdutl ETCDUTL
 cluster auto-rivals --server ETCD --etcdctl ETCDCTL --go DIR   likewise, with recoveries by mistake and a cloned disk
 
-[--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare;
-without them nothing is run, and the exit code is 3.
+[--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare.
 ";
 
 /// The error message of a failed test.
@@ -62,10 +61,6 @@ fn main() -> ExitCode {
         }
     };
     if !sandbox::is_inside() {
-        if let Some(reason) = sandbox::missing_prerequisite() {
-            println!("cluster: SKIPPED: {reason}");
-            return ExitCode::from(sandbox::SKIPPED);
-        }
         return sandbox::enter()
             .inspect_err(|error| println!("cluster: {error}"))
             .unwrap_or(ExitCode::FAILURE);

@@ -5,15 +5,12 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::{fs, io};
 
-/// Runs this program again in the kit's sandbox, and calls `test` there. The exit code is 1 if that fails, and
-/// [`sandbox::SKIPPED`] if this machine cannot make volumes.
+/// Runs this program again in the kit's sandbox, and calls `test` there. The exit code is 1 if that fails.
 pub fn in_sandbox(test: impl FnOnce() -> io::Result<()>) -> ExitCode {
-    let device = ["/dev/fuse", "/dev/loop-control"].into_iter().find(|path| !Path::new(path).exists());
-    if let Some(missing) = sandbox::missing_prerequisite().or(device.map(|path| format!("no {path} here"))) {
-        eprintln!("SKIPPED: {missing}");
-        return sandbox::SKIPPED.into();
-    }
-    let outcome = if sandbox::is_inside() {
+    let missing = ["/dev/fuse", "/dev/loop-control"].into_iter().find(|path| !Path::new(path).exists());
+    let outcome = if let Some(path) = missing {
+        Err(io::Error::other(format!("no {path} here")))
+    } else if sandbox::is_inside() {
         run(Command::new("ip").args(["link", "set", "lo", "up"]))
             .and_then(|_| test())
             .map(|()| ExitCode::SUCCESS)

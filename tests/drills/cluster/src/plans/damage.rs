@@ -95,8 +95,7 @@ fn stages_without_go(rounds: usize) -> Vec<Stage> {
 
 fn stages_beside_go(go: &Path, rounds: usize) -> Vec<Stage> {
     let each = rounds / EARLIER_RELEASE_ONE_IN;
-    let earlier =
-        EARLIER_RELEASES.iter().map(|release| go.join(release).join("etcd")).filter(|etcd| etcd.exists());
+    let earlier = EARLIER_RELEASES.iter().map(|release| go.join(release).join("etcd"));
     let earlier: Vec<Stage> = earlier.map(|etcd| Stage { go: vec![etcd; 2], rounds: each }).collect();
     let rest = rounds - each * earlier.len();
     let current = [(1, rest.div_ceil(2)), (2, rest / 2)];
