@@ -129,9 +129,9 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
 }
 
 fn scripts() -> Result<Vec<PathBuf>, String> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts");
+    let directory = Path::new("tests/recorded/scripts");
     let mut scripts = std::fs::read_dir(directory)
-        .map_err(|e| e.to_string())?
+        .map_err(|error| format!("{}: {error}", directory.display()))?
         .map(|entry| entry.map(|entry| entry.path()).map_err(|e| e.to_string()))
         .collect::<Result<Vec<_>, _>>()?;
     scripts.sort();

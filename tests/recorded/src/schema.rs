@@ -20,8 +20,11 @@ pub struct Schema {
     methods: BTreeMap<String, Method>,
 }
 
+/// Finds the repository from the working directory, because the program may have been built elsewhere.
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    let current = std::env::current_dir().expect("a working directory");
+    let root = current.ancestors().find(|directory| directory.join("contract").is_dir());
+    root.expect("the working directory is in the repository").to_owned()
 }
 
 impl Schema {
