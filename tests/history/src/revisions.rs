@@ -40,12 +40,19 @@ struct Reported {
 #[derive(Clone, Debug, Default)]
 pub struct Revisions {
     known: BTreeMap<i64, Reported>,
+    /// The number of revisions with changes before this history begins.
+    skipped: i64,
 }
 
 /// The first revision that can change something.
 pub(crate) const FIRST: i64 = 2;
 
 impl Revisions {
+    /// Begins a history after a revision at which the key space is empty.
+    pub fn after(revision: i64) -> Revisions {
+        Revisions { known: BTreeMap::new(), skipped: revision + 1 - FIRST }
+    }
+
     /// Records the changes that `source` (a member) reports for a revision.
     ///
     /// # Errors
@@ -67,9 +74,9 @@ impl Revisions {
         })
     }
 
-    /// The last revision known; 1 when there is none.
+    /// The last revision known, or else the one after which the history begins.
     pub fn last(&self) -> i64 {
-        self.known.last_key_value().map_or(FIRST - 1, |(revision, _)| *revision)
+        self.known.last_key_value().map_or(FIRST + self.skipped - 1, |(revision, _)| *revision)
     }
 
     /// Returns the changes of a revision, or an empty slice if it is unknown.
@@ -85,7 +92,7 @@ impl Revisions {
     /// # Errors
     /// A revision before the last one is missing.
     pub fn check_complete(&self) -> Result<(), Violation> {
-        match (FIRST..).zip(self.known.keys()).find(|(expected, known)| expected != *known) {
+        match (FIRST + self.skipped..).zip(self.known.keys()).find(|(expected, known)| expected != *known) {
             Some((revision, _)) => Err(Violation::Gap { revision }),
             None => Ok(()),
         }

@@ -24,12 +24,20 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Starts a watcher on every member.
+    /// Starts a watcher on every member of a new cluster.
     pub fn start(members: &[usize], clock: Clock) -> Audit {
+        Audit::start_after(1, members, clock)
+    }
+
+    /// Like [`Audit::start`], for a cluster that has no keys at `revision`.
+    pub fn start_after(revision: i64, members: &[usize], clock: Clock) -> Audit {
         Audit {
             clock,
-            watchers: members.iter().map(|member| (Watcher::start(*member, clock), Vec::new())).collect(),
-            revisions: Revisions::default(),
+            watchers: members
+                .iter()
+                .map(|member| (Watcher::start(*member, revision + 1, clock), Vec::new()))
+                .collect(),
+            revisions: Revisions::after(revision),
             operations: Vec::new(),
             leases: BTreeMap::new(),
             hashes: Hashes::default(),

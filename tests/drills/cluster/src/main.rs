@@ -21,6 +21,7 @@ const HELP: &str = "\
 cluster runbook  --server ETCD --etcdctl ETCDCTL    three members started as an operator does, in several orders
 cluster faults   --server ETCD...                   load, one fault a round, verification
                  [--rounds 50] [--seed S] [--fault NAME|hosts] [--etcdctl ETCDCTL]  Quorate's etcdctl adds the lost-host faults
+                 [--minutes N]                      for at least that long; member 1 never ends, and must not grow
 cluster doctor   --server ETCD... --quorate QUORATE  the same faults; `quorate doctor` must name each ill member,
                  [--rounds 100] [--seed S] [--fault NAME]  and be green afterwards
 cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd,

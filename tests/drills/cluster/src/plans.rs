@@ -28,7 +28,7 @@ use std::path::PathBuf;
 pub fn parse(plan: &str, words: impl Iterator<Item = String>) -> Result<Arguments, Failure> {
     let (options, lists): (&[&str], &[&str]) = match plan {
         "runbook" => (&["dir", "server", "etcdctl"], &[]),
-        "faults" => (&["dir", "etcdctl", "rounds", "seed", "fault"], &["server"]),
+        "faults" => (&["dir", "etcdctl", "rounds", "minutes", "seed", "fault"], &["server"]),
         "doctor" => (&["dir", "quorate", "rounds", "seed", "fault"], &["server"]),
         "corruption" => (&["dir", "server"], &[]),
         "damage" => (&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"], &[]),

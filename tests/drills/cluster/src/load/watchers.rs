@@ -22,7 +22,7 @@ pub struct Event {
     pub at: Timestamp,
 }
 
-/// Watches a member from revision 1 on, reopening the stream whenever it breaks.
+/// Watches a member from a given revision on, reopening the stream whenever it breaks.
 #[derive(Debug)]
 pub struct Watcher {
     pub member: usize,
@@ -31,9 +31,9 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    pub fn start(member: usize, clock: Clock) -> Watcher {
+    pub fn start(member: usize, first: i64, clock: Clock) -> Watcher {
         let (sender, events) = mpsc::channel(QUEUED_EVENTS_MAX);
-        Watcher { member, events, task: tokio::spawn(watch(member, clock, sender)) }
+        Watcher { member, events, task: tokio::spawn(watch(member, first, clock, sender)) }
     }
 
     /// Receives events until one at `revision` or later has arrived. `from` collects them.
@@ -62,9 +62,8 @@ impl Drop for Watcher {
     }
 }
 
-async fn watch(member: usize, clock: Clock, events: mpsc::Sender<Result<Event, Failure>>) {
+async fn watch(member: usize, mut next: i64, clock: Clock, events: mpsc::Sender<Result<Event, Failure>>) {
     let mut api = Api::new(member, CALL_TIMEOUT);
-    let mut next = 1;
     while !events.is_closed() {
         if let Ok((_sender, mut responses)) = api.watch(next).await {
             while let Ok(Some(response)) = responses.message().await {

@@ -1,11 +1,14 @@
 //! Runs rounds of load with one [`Fault`] each. After a fault has healed, the [`Audit`] verifies the history.
 
+mod ageing;
+
 use crate::Failure;
 use crate::api::Api;
 use crate::audit::Audit;
 use crate::load::{CALL_TIMEOUT, Clock, Load};
 use crate::release::Release;
 use crate::testbed::{POLL, Setup, Testbed, WAIT_MAX, status};
+use ageing::{Ageing, ELDER};
 use arguments::Arguments;
 use client::method;
 use kit::{Network, Signal};
@@ -16,8 +19,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const MEMBERS: usize = 3;
-/// The cluster is recreated after this many rounds, because its whole history is kept in memory.
-const ROUNDS_PER_CLUSTER: u64 = 25;
+/// The store is emptied after this many rounds, because an audit keeps its whole history in memory.
+const ROUNDS_PER_AUDIT: u64 = 25;
 /// The store is compacted up to the last verified revision once in this many rounds.
 const ROUNDS_PER_COMPACTION: u64 = 4;
 /// How long the load runs before a fault, in milliseconds.
@@ -124,9 +127,31 @@ const FAULTS: [Fault; 30] = [
 /// The faults that need an etcdctl with `member replace`.
 const BY_ETCDCTL: [Fault; 3] = [Fault::LoseHostOfLeader, Fault::LoseHostOfFollower, Fault::LostHostReturns];
 
+impl Fault {
+    fn stops_member(self) -> bool {
+        matches!(
+            self,
+            Fault::KillLeader
+                | Fault::KillFollower
+                | Fault::KillMajority
+                | Fault::KillAll
+                | Fault::KillCatchingUp
+                | Fault::StopLeader
+                | Fault::FillDiskOfLeader
+                | Fault::FillDiskOfFollower
+        )
+    }
+
+    /// True if the fault itself starts another process in a member's place.
+    fn replaces_member(self) -> bool {
+        matches!(self, Fault::SlowCatchingUp | Fault::ReplaceLeader | Fault::ReplaceFollower)
+            || BY_ETCDCTL.contains(&self)
+    }
+}
+
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let servers = servers(arguments)?;
-    let rounds = arguments.value_or::<u64>("rounds", 50)?;
+    let rounds = arguments.value_or("rounds", if arguments.has("minutes") { u64::MAX } else { 50 })?;
     let seed = arguments.value_or("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster faults: seed {seed}");
     let mut random = XorshiftStar::new(seed);
@@ -134,18 +159,23 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let mut testbed = Testbed::new(directory, &setup)?;
     let mut plan = Plan::new(arguments)?;
     let mut totals = Totals::default();
-    for first in (0..rounds).step_by(usize::try_from(ROUNDS_PER_CLUSTER).expect("a small number")) {
-        if first > 0 {
-            testbed.recreate(&setup)?;
+    let mut ageing = arguments.value("minutes")?.map(Ageing::new);
+    let explain = |text| format!("{text}\n(seed {seed}, logs in {})", directory.display());
+
+    testbed.boot().await?;
+    let mut done = 0;
+    while done < rounds && !ageing.as_ref().is_some_and(Ageing::is_over) {
+        let next = rounds.min(done + ROUNDS_PER_AUDIT);
+        one_audit(&mut testbed, done..next, &mut plan, &mut random, &mut totals).await.map_err(explain)?;
+        if let Some(ageing) = &mut ageing {
+            ageing.check(testbed.member(ELDER).process).map_err(explain)?;
         }
-        let last = rounds.min(first + ROUNDS_PER_CLUSTER);
-        one_cluster(&mut testbed, first..last, &mut plan, &mut random, &mut totals)
-            .await
-            .map_err(|text| format!("{text}\n(seed {seed}, logs in {})", directory.display()))?;
+        done = next;
     }
+
     testbed.remove_files();
     Ok(format!(
-        "{rounds} faults, {} successful operations, no violation; undecided searches: {}",
+        "{done} faults, {} successful operations, no violation; undecided searches: {}",
         totals.succeeded, totals.undecided
     ))
 }
@@ -193,16 +223,17 @@ pub struct Plan {
     waiting: Vec<Fault>,
     /// Empty if `--etcdctl` was not given.
     etcdctl: PathBuf,
+    /// True if no fault may end the process of the [`ELDER`].
+    spares_elder: bool,
 }
 
 impl Plan {
     pub fn new(arguments: &Arguments) -> Result<Plan, Failure> {
         let etcdctl = arguments.text("etcdctl").map(|_| arguments.file("etcdctl")).transpose()?;
-        Ok(Plan {
-            faults: selected_faults(arguments)?,
-            waiting: Vec::new(),
-            etcdctl: etcdctl.unwrap_or_default(),
-        })
+        let spares_elder = arguments.has("minutes");
+        let mut faults = selected_faults(arguments)?;
+        faults.retain(|fault| !spares_elder || *fault != Fault::KillAll);
+        Ok(Plan { faults, spares_elder, waiting: Vec::new(), etcdctl: etcdctl.unwrap_or_default() })
     }
 
     pub fn next(&mut self, random: &mut XorshiftStar) -> Fault {
@@ -220,21 +251,20 @@ struct Totals {
     undecided: usize,
 }
 
-async fn one_cluster(
+async fn one_audit(
     testbed: &mut Testbed,
     rounds: std::ops::Range<u64>,
     plan: &mut Plan,
     random: &mut XorshiftStar,
     totals: &mut Totals,
 ) -> Result<(), Failure> {
-    testbed.boot().await?;
     let clock = Clock::start();
-    let mut audit = Audit::start(&testbed.numbers(), clock);
+    let mut audit = Audit::start_after(empty_store().await?, &testbed.numbers(), clock);
     for round in rounds {
         let fault = plan.next(random);
         let began = Instant::now();
         let load = Load::start(&testbed.numbers(), round, clock, random);
-        let injected = inject(testbed, &load, fault, &plan.etcdctl, random).await;
+        let injected = inject(testbed, &load, fault, plan, random).await;
         let done = load.stop().await?;
         let checked = match injected {
             Ok(()) => audit.check(testbed, done).await,
@@ -256,6 +286,17 @@ async fn one_cluster(
     Ok(())
 }
 
+/// Deletes all leases and keys, and returns the revision after that.
+async fn empty_store() -> Result<i64, Failure> {
+    let mut api = Api::new(1, WAIT_MAX);
+    for lease in api.call(&method::LEASE_LEASES, pb::LeaseLeasesRequest {}).await?.leases {
+        let _may_have_expired =
+            api.call(&method::LEASE_REVOKE, pb::LeaseRevokeRequest { id: lease.id }).await;
+    }
+    let all = pb::DeleteRangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
+    Ok(api.call(&method::DELETE_RANGE, all).await?.header.unwrap_or_default().revision)
+}
+
 async fn compact(revision: i64, random: &mut XorshiftStar) -> Result<(), Failure> {
     let member = random.below(MEMBERS) + 1;
     let request = pb::CompactionRequest { revision, physical: false };
@@ -267,23 +308,32 @@ async fn inject(
     testbed: &mut Testbed,
     load: &Load,
     fault: Fault,
-    etcdctl: &Path,
+    plan: &Plan,
     random: &mut XorshiftStar,
 ) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_millis(BEFORE_MS)).await;
-    let leader = testbed.agreed_leader().await?;
+    let mut leader = testbed.agreed_leader().await?;
+    let avoids_elder = plan.spares_elder && (fault.stops_member() || fault.replaces_member());
+    if avoids_elder && leader == ELDER {
+        leader += 1 + random.below(MEMBERS - 1);
+        testbed.make_leader(leader).await?;
+    }
     let mut followers: Vec<usize> =
         testbed.numbers().into_iter().filter(|number| *number != leader).collect();
     random.shuffle(&mut followers);
+    if avoids_elder {
+        followers.sort_by_key(|number| *number == ELDER);
+    }
+
     let mut during_ms = DURING_MS.start + random.number() % (DURING_MS.end - DURING_MS.start);
     if random.below(LONG_ONE_IN) == 0 {
         during_ms += LONG_MS;
     }
     match fault {
-        Fault::LoseHostOfLeader => testbed.lose_host(leader, followers[0], etcdctl).await?,
-        Fault::LoseHostOfFollower => testbed.lose_host(followers[0], followers[1], etcdctl).await?,
+        Fault::LoseHostOfLeader => testbed.lose_host(leader, followers[0], &plan.etcdctl).await?,
+        Fault::LoseHostOfFollower => testbed.lose_host(followers[0], followers[1], &plan.etcdctl).await?,
         Fault::LostHostReturns => {
-            testbed.lose_host(followers[0], leader, etcdctl).await?;
+            testbed.lose_host(followers[0], leader, &plan.etcdctl).await?;
             testbed.host_returns(followers[0]).await?;
         }
         fault => begin(testbed, fault, leader, &followers, random).await?,
@@ -407,22 +457,11 @@ pub async fn until_ended(testbed: &mut Testbed, number: usize) {
 /// Ends the fault and restarts stopped members. Fails if a member has exited during a fault that should stop no member.
 pub fn heal(testbed: &mut Testbed, fault: Fault) -> Result<(), Failure> {
     testbed.network().heal()?;
-    let explained = matches!(
-        fault,
-        Fault::KillLeader
-            | Fault::KillFollower
-            | Fault::KillMajority
-            | Fault::KillAll
-            | Fault::KillCatchingUp
-            | Fault::StopLeader
-            | Fault::FillDiskOfLeader
-            | Fault::FillDiskOfFollower
-    );
     for mut member in testbed.members() {
         if member.process.is_running() {
             // Resumes a paused member, and has no effect on the others.
             member.signal(Signal::SIGCONT)?;
-        } else if explained {
+        } else if fault.stops_member() {
             member.start()?;
         } else {
             return Err(format!("member {} has ended:\n{}", member.number, member.process.tail()));
