@@ -24,16 +24,16 @@ cluster faults   --server ETCD...                   load, one fault a round, ver
                  [--minutes N]                      for at least that long; member 1 never ends, and must not grow
 cluster doctor   --server ETCD... --quorate QUORATE  the same faults; `quorate doctor` must name each ill member,
                  [--rounds 100] [--seed S] [--fault NAME]  and be green afterwards
-cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd,
-                 [--release 3.4|3.5|3.6|3.7]        3.4/etcd, 3.5/etcd and last-release/etcd
-cluster restricted --ours ETCD --go DIR [--seed S]  random transactions of restricted users while 3.4 and 3.5 are migrated
+cluster mixed    --ours ETCD --go ETCD              Go's members and ours in one cluster
+cluster restricted --ours ETCD --go DIR [--seed S]  random transactions of restricted users while 3.4 and 3.5 are migrated;
+                                                    DIR has etcd, 3.4/etcd, 3.5/etcd and last-release/etcd
 cluster corruption --server ETCD                    a value changed in one member's file is found
 cluster damage   --server ETCD --etcdctl ETCDCTL    load, one member's files damaged a round, its repair, verification;
-                 [--rounds 100] [--seed S]          with DIR as for mixed, a fifth of the rounds (or N) have Go members
+                 [--rounds 100] [--seed S]          with DIR as above, a fifth of the rounds (or N) have Go members
                  [--go DIR [--beside-go N]]
 cluster roll     --from ETCD --to ETCD              an upgrade under load, member by member, and back
-cluster failover --server ETCD... --client DRILL    failed and slow calls of Go's client while the leader is killed or
-                 [--rounds 20]                      paused, for each server; DRILL is built from tests/conformance/drill
+cluster failover --server ETCD --client DRILL       failed and slow calls of Go's client while the leader is killed or
+                 [--rounds 20]                      paused; DRILL is built from tests/conformance/drill
 cluster lagging  --server ETCD [--writes 1000000]   a member misses that many writes and catches up by snapshot
 cluster auto     --server ETCD --etcdctl ETCDCTL    hosts with the packaged units are destroyed and replaced, without
                  --go DIR [--rounds 20]             a command; DIR has Go's etcd and etcdctl

@@ -32,14 +32,14 @@ struct Cost {
 }
 
 impl Load {
-    /// Returns the figures as text, and whether they are within the limits.
-    pub fn check(&self, target: &Target) -> Result<(String, bool), String> {
+    /// Prints the figures, and fails if one exceeds its limit.
+    pub fn check(&self, target: &Target) -> Result<(), String> {
         let (leader, _) = target.leadership()?;
         let prepared = Client::connect(target, leader).and_then(|mut client| (self.prepare)(&mut client));
         prepared.map_err(|error| format!("preparing: {error}"))?;
         let small = self.measure(target, leader, self.count)?;
         let large = self.measure(target, leader, 10 * self.count)?;
-        let figures = format!(
+        println!(
             "N {:>5}: CPU {:>4} ms, stall {:>3} ms; 10 N: CPU {:>5} ms, stall {:>3} ms",
             self.count,
             small.cpu.as_millis(),
@@ -48,7 +48,8 @@ impl Load {
             large.stall.as_millis(),
         );
         let is_linear = large.cpu <= FACTOR_MAX * small.cpu.max(CPU_MIN);
-        Ok((figures, is_linear && small.stall.max(large.stall) <= WRITE_MAX))
+        let is_prompt = small.stall.max(large.stall) <= WRITE_MAX;
+        if is_linear && is_prompt { Ok(()) } else { Err("the CPU time or a stall exceeds its limit".into()) }
     }
 
     fn measure(&self, target: &Target, leader: usize, count: usize) -> Result<Cost, String> {

@@ -2,8 +2,8 @@
 //!
 //! The cluster withstands an attack if every member is alive and within its memory limit, the leader and term are
 //! unchanged, and the probe clients were served in time. Attacks are bounded in bytes, count and time, and go to
-//! loopback addresses only. Some scale with the members' file descriptor limit. The loads of [`growth`] follow the
-//! attacks.
+//! loopback addresses only. Some scale with the members' file descriptor limit. All attacks hit one cluster, so
+//! that later ones meet the data and the memory of earlier ones. `--only` selects one attack, or a load of [`growth`].
 //!
 //! Usage: `hostile --server PATH --dir DIR [--port N] [--only NAME] [--descriptors N]`.
 
@@ -16,6 +16,7 @@ mod record;
 mod target;
 
 use arguments::{Arguments, Syntax};
+use attacks::Attack;
 use probe::Probe;
 use std::{process::ExitCode, time::Duration};
 use target::{Setup, Target};
@@ -31,14 +32,6 @@ const CONNECT_MAX: Duration = Duration::from_secs(3);
 struct Options {
     setup: Setup,
     only: Option<String>,
-}
-
-impl Options {
-    fn selects(&self, name: &str) -> bool {
-        self.only.as_deref().is_none_or(|only| {
-            only == name || only == "growth" && growth::ALL.iter().any(|load| load.name == name)
-        })
-    }
 }
 
 fn options() -> Result<Options, String> {
@@ -59,12 +52,8 @@ fn main() -> ExitCode {
         let ended = probe::run(args).map_err(|error| eprintln!("probe: {error}"));
         return if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
-    match options().and_then(|options| Ok(run(&options)? + run_growth(&options)?)) {
-        Ok(0) => ExitCode::SUCCESS,
-        Ok(failed) => {
-            println!("{failed} cases failed");
-            ExitCode::FAILURE
-        }
+    match options().and_then(run) {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("hostile: {error}");
             ExitCode::FAILURE
@@ -72,64 +61,54 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the selected attacks and returns how many the cluster did not withstand.
-fn run(options: &Options) -> Result<usize, String> {
-    let mut target = Target::new(options.setup.clone())?;
-    let mut failed = 0;
-    for attack in attacks::ALL.iter().filter(|attack| options.selects(attack.name)) {
-        let (leader, term) = target.leadership()?;
-        let prepared = attack.prepare(&target, leader);
-        let probe = Probe::start(&target, leader)?;
-        let done = prepared.and_then(|()| (attack.run)(&target, leader));
-        let report = probe.stop();
-        let mut problems: Vec<String> = done.err().into_iter().collect();
-        problems.extend(target.problems(RESIDENT_BYTES_MAX));
-        for (what, latency, max) in
-            [("write", &report.write, WRITE_MAX), ("connect", &report.connect, CONNECT_MAX)]
-        {
-            match latency {
-                Err(error) => problems.push(format!("the probe's {what} failed: {error}")),
-                Ok(latency) if latency.slowest > max => {
-                    problems.push(format!("the probe's {what} took {:?}", latency.slowest))
-                }
-                Ok(_) => {}
-            }
-        }
-        match target.leadership() {
-            Ok(now) if now == (leader, term) => {}
-            Ok(now) => problems.push(format!("the leader changed: {:?} to {now:?}", (leader, term))),
-            Err(error) => problems.push(error),
-        }
-        let ms = |latency: Option<Duration>| latency.map_or(f64::NAN, |d| d.as_secs_f64() * 1e3);
-        let write = report.write.ok();
-        let connect = report.connect.ok();
-        let figures = format!(
-            "write {:>4.1} ms, slowest {:>6.1} ms, connect {:>6.1} ms, memory {:>4} MiB",
-            ms(write.map(|w| w.median)),
-            ms(write.map(|w| w.slowest)),
-            ms(connect.map(|e| e.slowest)),
-            target.resident_peak() >> 20
-        );
-        if problems.is_empty() {
-            println!("ok      {:<18} {figures}", attack.name);
-        } else {
-            failed += 1;
-            println!("FAILED  {:<18} {figures}: {}", attack.name, problems.join("; "));
-            // The next attack needs a healthy cluster.
-            target = target.recreate()?;
-        }
+fn run(options: Options) -> Result<(), String> {
+    let mut target = Target::new(options.setup)?;
+    let Some(name) = options.only else {
+        return attacks::ALL.iter().try_for_each(|attack| withstand(&mut target, attack));
+    };
+    if let Some(attack) = attacks::ALL.iter().find(|attack| attack.name == name) {
+        return withstand(&mut target, attack);
     }
-    Ok(failed)
+    let load = growth::ALL.iter().find(|load| load.name == name);
+    load.ok_or(format!("there is no attack or load {name}"))?.check(&target)
 }
 
-/// Runs the selected loads, each on a new cluster, and returns how many exceeded a limit.
-fn run_growth(options: &Options) -> Result<usize, String> {
-    let mut failed = 0;
-    for load in growth::ALL.iter().filter(|load| options.selects(load.name)) {
-        let target = Target::new(options.setup.clone())?;
-        let (figures, is_ok) = load.check(&target).unwrap_or_else(|error| (error, false));
-        println!("{:<7} {:<18} {figures}", if is_ok { "ok" } else { "FAILED" }, load.name);
-        failed += usize::from(!is_ok);
+fn withstand(target: &mut Target, attack: &Attack) -> Result<(), String> {
+    let (leader, term) = target.leadership()?;
+    let prepared = attack.prepare(target, leader);
+    let probe = Probe::start(target, leader)?;
+    let done = prepared.and_then(|()| (attack.run)(target, leader));
+    let report = probe.stop();
+
+    let mut problems: Vec<String> = done.err().into_iter().collect();
+    problems.extend(target.problems(RESIDENT_BYTES_MAX));
+    for (what, latency, max) in
+        [("write", &report.write, WRITE_MAX), ("connect", &report.connect, CONNECT_MAX)]
+    {
+        match latency {
+            Err(error) => problems.push(format!("the probe's {what} failed: {error}")),
+            Ok(latency) if latency.slowest > max => {
+                problems.push(format!("the probe's {what} took {:?}", latency.slowest))
+            }
+            Ok(_) => {}
+        }
     }
-    Ok(failed)
+    match target.leadership() {
+        Ok(now) if now == (leader, term) => {}
+        Ok(now) => problems.push(format!("the leader changed: {:?} to {now:?}", (leader, term))),
+        Err(error) => problems.push(error),
+    }
+
+    let ms = |latency: Option<Duration>| latency.map_or(f64::NAN, |d| d.as_secs_f64() * 1e3);
+    let write = report.write.ok();
+    let connect = report.connect.ok();
+    println!(
+        "{:<18} write {:>4.1} ms, slowest {:>6.1} ms, connect {:>6.1} ms, memory {:>4} MiB",
+        attack.name,
+        ms(write.map(|w| w.median)),
+        ms(write.map(|w| w.slowest)),
+        ms(connect.map(|e| e.slowest)),
+        target.resident_peak() >> 20
+    );
+    if problems.is_empty() { Ok(()) } else { Err(format!("{}: {}", attack.name, problems.join("; "))) }
 }

@@ -62,13 +62,6 @@ impl Target {
         Ok(target)
     }
 
-    /// Replaces the cluster with a new, empty one that has the same configuration.
-    pub fn recreate(self) -> Result<Target, String> {
-        let setup = self.setup.clone();
-        drop(self);
-        Target::new(setup)
-    }
-
     pub fn identity(&self) -> &Identity {
         &self.identity
     }

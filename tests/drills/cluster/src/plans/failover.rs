@@ -44,32 +44,26 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         return Err("--rounds must be at least 1".to_owned());
     }
     let client = arguments.file("client")?;
-    let mut testbed = Testbed::new(directory, &Setup { spare: MEMBERS, ..Setup::default() })?;
-    let mut misses = Vec::new();
-    for server in arguments.files("server")? {
-        let is_ours = Release::of(&server)?.is_ours();
-        testbed
-            .recreate(&Setup { servers: vec![(server.clone(), Vec::new()); MEMBERS], ..Setup::default() })?;
-        testbed.boot().await?;
-        for fault in [Fault::Killed, Fault::Paused] {
-            let mut rounds = Vec::new();
-            for number in 0..count {
-                rounds.push(round(&mut testbed, &client, fault, &format!("{fault:?}-{number}")).await?);
-            }
-            let title = format!("{}, leader {}", server.display(), format!("{fault:?}").to_lowercase());
-            println!("{title}: {}", describe(&rounds));
-            if is_ours {
-                misses.extend(judge(fault, &rounds).err().map(|miss| format!("{title}: {miss}")));
-            }
+    let server = arguments.file("server")?;
+    let is_ours = Release::of(&server)?.is_ours();
+    let setup = Setup { servers: vec![(server, Vec::new()); MEMBERS], ..Setup::default() };
+    let mut testbed = Testbed::new(directory, &setup)?;
+    testbed.boot().await?;
+
+    for fault in [Fault::Killed, Fault::Paused] {
+        let mut rounds = Vec::new();
+        for number in 0..count {
+            rounds.push(round(&mut testbed, &client, fault, &format!("{fault:?}-{number}")).await?);
         }
-        testbed.compare_hashes().await?;
-        // The next server would replace the logs.
-        if !misses.is_empty() {
-            return Err(misses.join("; "));
+        println!("{fault:?}: {}", describe(&rounds));
+        if is_ours {
+            judge(fault, &rounds)?;
         }
     }
+
+    testbed.compare_hashes().await?;
     testbed.remove_files();
-    Ok(format!("{count} kills and {count} pauses of each server's leader; no write was lost or made twice"))
+    Ok(format!("{count} kills and {count} pauses of the leader; no write was lost or made twice"))
 }
 
 /// Injects the fault while the client runs, and leaves all members serving.

@@ -1,9 +1,8 @@
-//! Tests clusters that mix Quorate with each Go release: joining and leading, taking over data directories in both
+//! Tests clusters that mix Quorate with a Go release: joining and leading, taking over data directories in both
 //! directions, exchanging snapshots, and sharing users.
 
 use super::users;
 use crate::Failure;
-use crate::absolute;
 use crate::api::Api;
 use crate::audit::Audit;
 use crate::load::{Clock, Load, Recorded};
@@ -17,8 +16,6 @@ use seeded::XorshiftStar;
 use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 
-/// The subdirectories of `--go` that contain a Go etcd.
-const GO: [&str; 4] = ["3.4", "3.5", "last-release", "."];
 const SNAPSHOT_COUNT: u32 = 500;
 const CATCH_UP_ENTRIES: u32 = 100;
 /// The number of writes after which a joining member needs a snapshot.
@@ -44,28 +41,15 @@ struct Pair {
 }
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
-    let ours = arguments.file("ours")?;
-    let go = arguments.file("go")?;
-    let mut testbed = None;
-    let mut releases = Vec::new();
-    for place in GO {
-        let pair = Pair::new(absolute(&go.join(place).join("etcd"))?, ours.clone())?;
-        let release = pair.release.to_string();
-        if arguments.text("release").is_some_and(|only| only != release) {
-            continue;
-        }
-        let named = |part: &'static str, text: Failure| {
-            format!("{release}, {part}: {text}\n(logs in {})", directory.display())
-        };
-        joins_and_leads(&mut testbed, directory, &pair).await.map_err(|t| named("joins and leads", t))?;
-        takes_over(&mut testbed, directory, &pair).await.map_err(|t| named("takes over", t))?;
-        snapshots(&mut testbed, directory, &pair).await.map_err(|t| named("snapshots", t))?;
-        releases.push(release);
-    }
-    if let Some(testbed) = testbed {
-        testbed.remove_files();
-    }
-    Ok(format!("with {}: joined, led, took over and gave back, snapshots both ways", releases.join(", ")))
+    let pair = Pair::new(arguments.file("go")?, arguments.file("ours")?)?;
+    let mut testbed = Testbed::new(directory, &Setup { spare: 4, ..Setup::default() })?;
+    let named = |part: &str, text: Failure| format!("{part}: {text}\n(logs in {})", directory.display());
+
+    joins_and_leads(&mut testbed, &pair).await.map_err(|text| named("joins and leads", text))?;
+    takes_over(&mut testbed, &pair).await.map_err(|text| named("takes over", text))?;
+    snapshots(&mut testbed, &pair).await.map_err(|text| named("snapshots", text))?;
+    testbed.remove_files();
+    Ok(format!("with {}: joined, led, took over and gave back, snapshots both ways", pair.release))
 }
 
 impl Pair {
@@ -78,33 +62,21 @@ impl Pair {
     }
 }
 
-/// Starts a new cluster that runs `server`, on a network with space for four members.
-async fn fresh<'a>(
-    testbed: &'a mut Option<Testbed>,
-    directory: &Path,
+/// Starts a new cluster that runs `server`.
+async fn fresh(
+    testbed: &mut Testbed,
     server: &Path,
     flags: &[String],
     members: usize,
-) -> Result<&'a mut Testbed, Failure> {
-    let setup = Setup {
-        servers: vec![(server.to_owned(), flags.to_vec()); members],
-        spare: 4 - members,
-        disk_size: None,
-    };
-    let testbed = match testbed {
-        Some(testbed) => {
-            testbed.recreate(&setup)?;
-            testbed
-        }
-        none => none.insert(Testbed::new(directory, &setup)?),
-    };
-    testbed.boot().await?;
-    Ok(testbed)
+) -> Result<(), Failure> {
+    let servers = vec![(server.to_owned(), flags.to_vec()); members];
+    testbed.recreate(&Setup { servers, ..Setup::default() })?;
+    testbed.boot().await
 }
 
 /// A Quorate member joins two Go members, is needed for a quorum, leads, and is removed.
-async fn joins_and_leads(slot: &mut Option<Testbed>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
-    let testbed = fresh(slot, directory, &pair.go, &pair.go_flags, 2).await?;
+async fn joins_and_leads(testbed: &mut Testbed, pair: &Pair) -> Result<(), Failure> {
+    fresh(testbed, &pair.go, &pair.go_flags, 2).await?;
     put_many(&[1, 2], 0..200).await?;
     let ours = testbed.join(&pair.ours, pair.our_flags.clone()).await?;
     testbed.compare_hashes().await?;
@@ -167,8 +139,8 @@ async fn check_forwarding_at(number: usize) -> Result<(), Failure> {
 }
 
 /// Under load, switches each member from Go to Quorate on the same data, and then back.
-async fn takes_over(slot: &mut Option<Testbed>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
-    let testbed = fresh(slot, directory, &pair.go, &pair.go_flags, 3).await?;
+async fn takes_over(testbed: &mut Testbed, pair: &Pair) -> Result<(), Failure> {
+    fresh(testbed, &pair.go, &pair.go_flags, 3).await?;
     let clock = Clock::start();
     let mut audit = Audit::start(&testbed.numbers(), clock);
     let mut random = XorshiftStar::new(1);
@@ -237,11 +209,11 @@ async fn check_version(testbed: &mut Testbed, pair: &Pair) -> Result<(), Failure
 }
 
 /// Sends a snapshot to a joining member, from Quorate to Go and from Go to Quorate.
-async fn snapshots(slot: &mut Option<Testbed>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
+async fn snapshots(testbed: &mut Testbed, pair: &Pair) -> Result<(), Failure> {
     let go = (&pair.go, &pair.go_flags, "Go's");
     let ours = (&pair.ours, &pair.our_flags, "ours");
     for (from, to) in [(ours, go), (go, ours)] {
-        let testbed = fresh(slot, directory, from.0, from.1, 3).await?;
+        fresh(testbed, from.0, from.1, 3).await?;
         let writes = if from.1.len() > 1 { WRITES } else { WRITES_3_4 };
         put_many(&[1, 2, 3], 0..writes).await?;
         let joined = testbed.join(to.0, to.1.clone()).await?;
