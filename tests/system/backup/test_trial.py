@@ -2,6 +2,7 @@
 
 import json
 import mmap
+import os
 import subprocess
 import time
 
@@ -15,7 +16,7 @@ MARKER = b"a value that the disk will change"
 
 
 def start(data):
-    flags = ["--data-dir", data, "--endpoints", ADDRESS, "--duration", "45s", "--compare-interval", "2s", "-w", "json"]
+    flags = ["--data-dir", data, "--duration", "45s", "--compare-interval", "2s", "-w", "json"]
     trial = subprocess.Popen(["quorate", "trial", *flags], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     print(trial.stderr.readline(), end="")
     return trial
@@ -32,6 +33,7 @@ def verdict(trial, code):
 @pytest.mark.parametrize("release", ["3.5", "3.7"])
 def test_trial(host, programs, release):
     """Beside Go etcd under Kubernetes' load, `quorate trial` finds no difference, and then finds a planted one."""
+    os.environ["ETCDCTL_ENDPOINTS"] = ADDRESS
     server = programs.server(release)
     if release == "3.5":
         host.members(server).ctl("put", "first", "value")
