@@ -1,4 +1,4 @@
-"""Members with exact command lines, for a script that has a network namespace of its own and changes flags between starts."""
+"""Members with exact command lines, for a test that has a network namespace of its own and changes flags between starts."""
 
 import os
 import shutil
@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from . import PATIENCE, Exact, Failure
+from . import PATIENCE, Exact, Failure, certificates
 
 
 class Member:
@@ -54,7 +54,9 @@ class Member:
 class Cluster:
     """Members at 127.0.NUMBER.1 and so on."""
 
-    def __init__(self, program: str, directory: Path, number: int) -> None:
+    common_name: str | None = "member"
+
+    def __init__(self, program: str | Path, directory: Path, number: int) -> None:
         self.program, self.directory, self.number, self.scheme = program, directory, number, "http"
         self.is_go = "Quorate" not in subprocess.check_output([program, "--version"], text=True)
         self.members: dict[str, Member] = {}
@@ -71,6 +73,26 @@ class Cluster:
         for member in self.members.values():
             member.set(f"initial-cluster={self.initial()}", *flags)
         return list(self.members.values())
+
+    def plan_tls(self, size: int, *flags: str) -> list[Member]:
+        """Members and clients share one certificate. Its name has a space, which a printed command must quote."""
+        self.scheme = "https"
+        self.certificate = self.directory / "good one.crt"
+        members = self.plan(size, *flags)
+        key = self.issue(self.certificate, 100)
+        files = [f"cert-file={self.certificate}", f"key-file={key}", f"trusted-ca-file={self.directory}/ca.crt"]
+        for member in members:
+            member.set(*files, *(f"peer-{flag}" for flag in files))
+        self.connection = [f"--cacert={self.directory}/ca.crt", f"--cert={self.certificate}", f"--key={key}"]
+        return members
+
+    def hosts(self) -> list[str]:
+        """Includes the address that connections between the members come from."""
+        return ["127.0.0.1", *(member.host for member in self.members.values())]
+
+    def issue(self, path: Path, days: int) -> Path:
+        """Writes a certificate for all members, and returns the path of its key."""
+        return certificates.issue(path, self.hosts(), authority=self.directory / "ca.crt", common_name=self.common_name, days=days)
 
     def initial(self) -> str:
         return ",".join(f"{name}={member.peer_url}" for name, member in self.members.items())

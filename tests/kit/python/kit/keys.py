@@ -15,6 +15,10 @@ SHAPES = {
 }
 
 
+def encoded(data: str | bytes) -> str:
+    return base64.b64encode(data.encode() if isinstance(data, str) else data).decode()
+
+
 def post(connection: http.client.HTTPConnection, path: str, request: dict) -> None:
     connection.request("POST", f"/v3/{path}", json.dumps(request))
     response = connection.getresponse()
@@ -26,5 +30,5 @@ def post(connection: http.client.HTTPConnection, path: str, request: dict) -> No
 def fill(address: str, prefix: str, numbers: range) -> None:
     connection = http.client.HTTPConnection(address)
     for first in range(0, len(numbers), 125):
-        keys = (base64.b64encode((prefix + SHAPES[prefix](n)).encode()).decode() for n in numbers[first : first + 125])
+        keys = (encoded(prefix + SHAPES[prefix](n)) for n in numbers[first : first + 125])
         post(connection, "kv/txn", {"success": [{"request_put": {"key": key, "value": VALUE}} for key in keys]})
