@@ -1,4 +1,4 @@
-//! `quorate console` on real members, through plain HTTP. `tests/console` drives a browser.
+//! `quorate console` on real members, through plain HTTP. `tests/system/console` drives a browser.
 
 use std::{
     io::{BufRead as _, BufReader},

@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import urlencode, urlsplit
 
-from kit import PATIENCE, Failure
+from harness import tool
+from kit import PATIENCE, until
 from playwright.sync_api import (
     Browser,
     ConsoleMessage,
@@ -20,25 +21,27 @@ from playwright.sync_api import (
     sync_playwright,
 )
 
+from .members import CONTROLS, TAGS
+
 WIDE, NARROW = {"width": 1280, "height": 900}, {"width": 400, "height": 800}
 # The passwords of the tests, etcd's simple tokens, and PEM files.
 CREDENTIALS = re.compile(r"password-of-|\b[A-Za-z]{16}\.\d+\b|-----BEGIN")
-
-
-def require(holds: object, otherwise: object) -> None:
-    if not holds:
-        raise Failure(str(otherwise))
-
-
-def require_equal(found: object, wanted: object) -> None:
-    require(found == wanted, f"found {found!r} instead of {wanted!r}")
+# A theme changes only colours, so the dark theme gets only the rules about them.
+LOOKS = (("light", WIDE, None), ("dark", WIDE, ["color-contrast", "link-in-text-block"]), ("light", NARROW, None))
+AUDIT = """async (runOnly) => {
+    const { violations } = await axe.run({ preload: false, resultTypes: ["violations"], ...(runOnly && { runOnly }) });
+    return violations.filter(({ impact }) => ["serious", "critical"].includes(impact))
+        .flatMap(({ id, nodes }) => nodes.slice(0, 3).map((node) => `${id} at ${node.target}: ${node.failureSummary}`));
+}"""
+IS_STILL = "document.getAnimations().every((it) => it.effect.getComputedTiming().endTime === Infinity)"
+OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
 
 
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
     expect.set_options(timeout=PATIENCE * 1000)
     with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path="/usr/bin/chromium", args=["--disable-gpu"])
+        yield playwright.chromium.launch(executable_path=tool("browser/bin/chromium"), args=["--disable-gpu"])
 
 
 class Console:
@@ -46,9 +49,9 @@ class Console:
         with (directory / "console.log").open("a") as log:
             self.process = subprocess.Popen(["quorate", "console", f"--work-dir={directory}", *flags],
                                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, text=True)
-        require(select.select([self.process.stdout], [], [], PATIENCE)[0], "the console prints nothing")
+        assert select.select([self.process.stdout], [], [], PATIENCE)[0], "the console prints nothing"
         self.url = self.process.stdout.readline().strip()
-        require(re.fullmatch(r"http://127\.0\.0\.1:\d+/[0-9a-f]{32}/", self.url), f"no URL: {self.url!r}; see {log.name}")
+        assert re.fullmatch(r"http://127\.0\.0\.1:\d+/[0-9a-f]{32}/", self.url), f"no URL: {self.url!r}; see {log.name}"
         self.host, self.root = urlsplit(self.url)[1:3]
         self.origin = f"http://{self.host}"
 
@@ -105,9 +108,9 @@ class Tab:
         with contextlib.suppress(Error):
             self.bodies.add(request.response().body().decode(errors="replace"))
 
-    def require_no_faults(self) -> None:
+    def all_faults(self) -> list[str]:
         leaks = [f"a response has {found[0]}" for body in self.bodies if (found := CREDENTIALS.search(body))]
-        require(not self.faults + leaks, "\n".join(self.faults + leaks))
+        return self.faults + leaks
 
     def close(self) -> None:
         self.context.close()
@@ -148,3 +151,39 @@ class Tab:
     def await_content(self) -> None:
         """Waits until every visible region has its first content."""
         expect(self.main.locator(":is([aria-busy=true], .loading, progress):visible")).to_have_count(0)
+
+    def member_card(self, name: str) -> Locator:
+        return self.main.get_by_role("article").filter(has=self.page.get_by_role("heading", level=3, name=name))
+
+    def role(self, name: str) -> Locator:
+        return self.member_card(name).locator(".badge")
+
+    def finding(self, name: str) -> Locator:
+        return self.main.get_by_role("region", name="Findings").get_by_role("article").filter(has_text=name)
+
+    def sees_only_text(self, *places: Locator) -> None:
+        """Checks that each place shows the tags, and that nothing on the page has become an element or a control character."""
+        for place in places:
+            expect(place).to_contain_text(TAGS)
+        self.await_content()
+        assert self.page.locator("marquee, body script, main img").count() == 0
+        text = self.page.locator("html").text_content()
+        assert not set(text) & set(CONTROLS), f"{self.page.url} has a control character"
+
+    def audit(self, *texts: str) -> None:
+        """Waits for the texts, and adds the page's violations to the tab's faults, so that a run reports all of them."""
+        page = self.page
+        self.sees(*texts)
+        self.await_content()
+        # The security policy stays on. It does not apply to the debugger's scripts.
+        if not page.evaluate("'axe' in window"):
+            page.evaluate(tool("axe/node_modules/axe-core/axe.min.js").read_text())
+        for theme, size, rules in LOOKS:
+            page.emulate_media(color_scheme=theme)
+            page.set_viewport_size(size)
+            until("the colours have settled", lambda: page.evaluate(IS_STILL))
+            found = page.evaluate(AUDIT, rules)
+            if (excess := page.evaluate(OVERFLOW)) > 0:
+                found.append(f"the page is {excess} px too wide")
+            self.faults += [f"{page.url.removeprefix(self.console.url)!r}, {theme}, {size['width']} px: {text}" for text in found]
+        page.set_viewport_size(WIDE)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from kit import PATIENCE, Failure, until
 from kit.cluster import Cluster, Member
+from kit.keys import encoded
 
 # A page must show this as text.
 TAGS = "<marquee><script>alert(1)"
@@ -27,8 +28,9 @@ READABLE = "/public/"
 PATIENT_FLAGS = ("heartbeat-interval=200", "election-timeout=3000", "bcrypt-cost=4")
 
 
-def encoded(data: str | bytes) -> str:
-    return base64.b64encode(data.encode() if isinstance(data, str) else data).decode()
+def kubernetes_object(kind: str, name: str, data: dict[str, str]) -> str:
+    metadata = {"name": name, "namespace": "shop", "labels": {"tier": "front"}}
+    return json.dumps({"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": data})
 
 
 def prefix_range(prefix: str) -> dict[str, str]:
@@ -38,32 +40,21 @@ def prefix_range(prefix: str) -> dict[str, str]:
 class Members(Cluster):
     """The members are known as m1 to m3 here. Their real names go on with hostile text."""
 
-    def __init__(self, program: str, directory: Path, *flags: str) -> None:
+    # The gateway refuses a certificate with a common name.
+    common_name = None
+
+    def __init__(self, program: Path, directory: Path, *flags: str) -> None:
         super().__init__(program, directory, 0)
-        self.scheme, self.tokens = "https", {}
-        certificate, key = self.issue_certificate()
-        self.connection = [f"--cacert={directory}/ca.pem", f"--cert={certificate}", f"--key={key}"]
-        self.tls = ssl.create_default_context(cafile=directory / "ca.pem")
-        self.tls.load_cert_chain(certificate, key)
-        files = [f"cert-file={certificate}", f"key-file={key}", f"trusted-ca-file={directory}/ca.pem", "client-cert-auth=true"]
-        for member in self.plan(3, *files, *(f"peer-{flag}" for flag in files), *flags):
+        self.tokens = {}
+        for member in self.plan_tls(3, "client-cert-auth=true", "peer-client-cert-auth=true", *flags):
             member.set(f"name={member.name}{HOSTILE}")
+        self.tls = ssl.create_default_context(cafile=directory / "ca.crt")
+        self.tls.load_cert_chain(self.certificate, self.certificate.with_suffix(".key"))
         self.launch()
         self.add_users()
 
     def initial(self) -> str:
         return ",".join(f"{name}{HOSTILE}={member.peer_url}" for name, member in self.members.items())
-
-    def issue_certificate(self) -> tuple[Path, Path]:
-        """The certificate has no common name, because the gateway refuses one that does."""
-        request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "365"]
-        self.must([*request, "-subj", "/O=test authority", "-keyout", "ca-key.pem", "-out", "ca.pem",
-                   "-addext", "keyUsage=keyCertSign"])
-        self.must([*request, "-subj", "/O=test cluster", "-keyout", "key.pem", "-out", "cert.pem", "-CA", "ca.pem",
-                   "-CAkey", "ca-key.pem", "-addext", "basicConstraints=CA:FALSE",
-                   "-addext", "extendedKeyUsage=serverAuth,clientAuth",
-                   "-addext", "subjectAltName=IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3"])
-        return self.directory / "cert.pem", self.directory / "key.pem"
 
     def add_users(self) -> None:
         for user, role in ((ROOT, "root"), (READER, "reader")):

@@ -1,16 +1,18 @@
 """Scenarios in which members, or the console itself, die under open pages. No page is reloaded."""
 
-from accessibility import audit
-from browser import require_equal
+import pytest
 from kit import until
-from markup import sees_only_text
 from playwright.sync_api import expect
-from stage import Stage
-from summaries import finding, role
+
+from .members import Members
+from .stage import Stage
+
+pytestmark = pytest.mark.console
 
 
-def members_die(stage: Stage) -> None:
-    members, key = stage.members, "/outage/key"
+def test_members_die(stage: Stage, members: Members) -> None:
+    """Open pages report the loss of the leader, the quorum and all members, and recover without a reload."""
+    key = "/outage/key"
     members.put(key, "before the outage")
     leader = members.leader()
     # The console knows only the endpoint that dies first.
@@ -24,18 +26,18 @@ def members_die(stage: Stage) -> None:
     folder.sees("Waiting for a change")
 
     leader.kill()
-    expect(role(overview, leader.name)).to_have_text("down")
-    until("the new leader has its role", lambda: role(overview, members.leader().name).inner_text() == "leader")
+    expect(overview.role(leader.name)).to_have_text("down")
+    until("the new leader has its role", lambda: overview.role(members.leader().name).inner_text() == "leader")
     overview.sees("2 of 3 members answer", "One more failure stops the cluster", "has stopped answering", "has become the leader")
-    sees_only_text(overview, finding(overview, "member-down"))
+    overview.sees_only_text(overview.finding("member-down"))
     members.put(key, "under the new leader")
     keys.sees("under the new leader")
 
     members.leader().kill()
     expect(overview.heading("The quorum is lost").first).to_be_visible()
     overview.sees("1 of 3 members answers", "No write succeeds")
-    expect(finding(overview, "quorum-lost").get_by_role("listitem").first).to_be_visible()
-    audit(overview)
+    expect(overview.finding("quorum-lost").get_by_role("listitem").first).to_be_visible()
+    overview.audit()
     keys.sees("The cluster has no leader", "may be out of date", "under the new leader")
     keys.sees("The quorum is lost", within=keys.page.get_by_role("banner"))
     late = stage.tab(console)
@@ -53,7 +55,7 @@ def members_die(stage: Stage) -> None:
 
     members.revive()
     overview.sees("3 of 3 members answer", "survives the loss of 1 voter")
-    require_equal(members.get(key), b"under the new leader")
+    assert members.get(key) == b"under the new leader"
     # The folder's new watch begins at an unknown time, and misses the puts before it.
     until("the folder follows again", lambda: members.put("/outage/recovered", "1") and "recovered" in folder.selection.inner_text())
     members.put(key, "after the recovery")
@@ -61,13 +63,11 @@ def members_die(stage: Stage) -> None:
     expect(keys.main).not_to_contain_text("may be out of date")
 
 
-def console_dies(stage: Stage) -> None:
-    tab = stage.tab(stage.console(*stage.members.login()))
+def test_console_dies(stage: Stage, members: Members) -> None:
+    """A page says that it is out of date when the console has died."""
+    tab = stage.tab(stage.console(*members.login()))
     tab.open()
     tab.sees("3 of 3 members answer")
     tab.expected_error = "net::ERR_"
     tab.console.process.kill()
     expect(tab.page.get_by_role("alert")).to_contain_text("this page is out of date")
-
-
-SCENARIOS = [console_dies, members_die]

@@ -1,4 +1,4 @@
-"""The members, the browser and the consoles that the scenarios of `views.py` share."""
+"""The members, the browser and the consoles that the scenarios of a file share."""
 
 import contextlib
 import functools
@@ -6,18 +6,17 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from browser import Console, Tab
 from kit import until
-from members import Members
 from playwright.sync_api import Browser
+
+from .browser import Console, Tab
+from .members import Members
 
 # A write does not try again, so it needs a long time limit on a busy machine.
 PATIENT = "--command-timeout=60s"
 
 
 class Stage:
-    """Each scenario writes under a prefix of its own, and so can run alone."""
-
     def __init__(self, members: Members, browser: Browser, directory: Path) -> None:
         self.members, self.browser, self.directory = members, browser, directory
         self.read_only = Console(directory, [*members.login(), PATIENT])
@@ -29,8 +28,8 @@ class Stage:
     def console(self, *flags: str) -> Console:
         return self.cleanup.enter_context(contextlib.closing(Console(self.directory, flags)))
 
-    def tab(self, console: Console | None = None) -> Tab:
-        self.tabs.append(self.cleanup.enter_context(contextlib.closing(Tab(self.browser, console or self.read_only))))
+    def tab(self, console: Console) -> Tab:
+        self.tabs.append(self.cleanup.enter_context(contextlib.closing(Tab(self.browser, console))))
         return self.tabs[-1]
 
     @functools.cached_property

@@ -1,27 +1,25 @@
-"""million.py SERVER DIRECTORY: measures each view of the console, and its memory, on a million keys."""
+"""The console on a large database, for bench/README.md. It needs an idle machine."""
 
 import contextlib
 import http.client
-import os
 import re
-import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from browser import Console, Tab, chromium, require
-from kit import Members
-from kit.keys import SHAPES, fill, post
-from members import encoded
+import pytest
+from kit.keys import SHAPES, encoded, fill, post
 
-SCALE = float(os.environ.get("QUORATE_SCALE", "1"))
-NESTED, FLAT = int(1_000_000 * SCALE), int(100_000 * SCALE)
+from .browser import Console, Tab, chromium
+
+NESTED = 1_000_000
+FLAT = 100_000
 # The limit of the console's resident memory, in bytes.
 MEMORY_MAX = 150_000_000
 # The sizes of a huge key's name and of a huge value, in bytes. Each just fits into a request of etcd's default limit.
 NAME_BYTES, VALUE_BYTES = 1_000_000, 1_500_000
 # The number of each. All together exceed the limit of memory.
-HUGE_KEYS = max(int(110 * SCALE), 2)
+HUGE_KEYS = 110
 # The longest wait for a view. The usage of Go etcd takes a snapshot.
 VIEW_SECONDS_MAX = 600
 
@@ -47,7 +45,7 @@ def measure(tab: Tab, view: str, path: str, *wanted: Sequence[str], button: str 
     if button:
         tab.button(button).click()
     loaded = tab.page.evaluate(AWAIT_TEXTS, [[list(pair) for pair in wanted], VIEW_SECONDS_MAX * 1000])
-    require(loaded, f"{view} lacks one of {wanted}: {tab.main.inner_text()[:2000]}")
+    assert loaded, f"{view} lacks one of {wanted}: {tab.main.inner_text()[:2000]}"
     painted = tab.page.evaluate(FIRST_PAINT)
     print(f"{view:26} appears after {painted / 1000:5.2f} s, has its content after {max(painted, loaded) / 1000:6.2f} s;",
           f"peak {peak_memory(tab.console) / 1e6:3.0f} MB")
@@ -85,29 +83,27 @@ def measure_huge_keys(tab: Tab, address: str) -> None:
     measure(tab, "usage of huge values", "usage?prefix=/values/", ("main", "Old versions"))
 
 
-def main() -> None:
-    server, directory = sys.argv[1:]
-    if "KIT_DIR" not in os.environ:
-        os.execvp("kit", ["kit", "up", "--program", server, "--dir", f"{directory}/kit", "--flag", "--quota-backend-bytes=8000000000",
-                          "--", *sys.orig_argv])
-    address, begun, deep = Members().addresses[0], time.monotonic(), SHAPES["/flat/"](FLAT * 9 // 10)
+@pytest.mark.measurement
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("server", ["ours", "go"])
+def test_views(host, programs, server) -> None:
+    """Measures each view of the console on a million keys. Its memory stays within 150 MB."""
+    address = host.members(programs.server(server), "--flag=--quota-backend-bytes=8000000000").addresses[0]
+    deep = SHAPES["/flat/"](FLAT * 9 // 10)
+    begun = time.monotonic()
     fill(address, "/nested/", range(NESTED))
     fill(address, "/flat/", range(FLAT))
     for edition in range(5):
         put(address, f"/flat/{deep}", f"edition {edition}")
     print(f"== {NESTED:,} keys in folders and {FLAT:,} under one parent, written in {time.monotonic() - begun:.0f} s")
-    with chromium() as browser, contextlib.closing(Console(Path(directory), [])) as console:
+    with chromium() as browser, contextlib.closing(Console(host.directory, [])) as console:
         tab = Tab(browser, console, reads_responses=False)
         # The first page also pays for the start of the browser's processes.
         tab.open("backups")
         measure_many_keys(tab, deep)
         print(f"== {HUGE_KEYS} names of {NAME_BYTES:,} bytes, and as many values of {VALUE_BYTES:,}")
         measure_huge_keys(tab, address)
-        tab.require_no_faults()
+        assert tab.all_faults() == []
         peak = peak_memory(console)
-    require(peak <= MEMORY_MAX, f"the console has taken {peak / 1e6:.0f} MB")
+    assert peak <= MEMORY_MAX, f"the console has taken {peak / 1e6:.0f} MB"
     print(f"the console's peak is {peak / 1e6:.0f} MB")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,16 +1,16 @@
-"""cost.py SERVER DIRECTORY: measures the CPU time of three idle members with TLS, with and without an open console."""
+"""The cost of an open console, for bench/README.md. It needs an idle machine."""
 
 import contextlib
 import ctypes
 import os
-import sys
 import time
-from pathlib import Path
 
-from browser import Console, Tab, chromium
-from members import Members
+import pytest
 
-SECONDS = 60 * float(os.environ.get("QUORATE_SCALE", "1"))
+from .browser import Console, Tab, chromium
+from .members import Members
+
+SECONDS = 60
 KEY = "/cost/key"
 PAGES = (("overview", "", "Hashes and certificates were last read"), ("a key", f"keys?key={KEY}", "idle value"),
          ("a folder", "keys?prefix=/cost/", "Waiting for a change"), ("usage", "usage", "Old versions"))
@@ -34,24 +34,22 @@ def measure(members: Members, label: str) -> float:
     return sum(shares)
 
 
-def main() -> None:
-    server, directory = sys.argv[1], Path(sys.argv[2])
-    with contextlib.closing(Members(server, directory / "members")) as members, chromium() as browser:
+@pytest.mark.measurement
+@pytest.mark.parametrize("server", ["ours", "go"])
+def test_open_console(host, programs, server) -> None:
+    """Measures the CPU time of three idle members with TLS, with and without an open console."""
+    with contextlib.closing(Members(programs.server(server), host.directory / "members")) as members, chromium() as browser:
         members.put(KEY, "idle value")
-        print(f"== three members, {SECONDS:.0f} s each")
+        print(f"== three members, {SECONDS} s each")
         before, shares = measure(members, "no console"), {}
-        with contextlib.closing(Console(directory, members.login())) as console:
+        with contextlib.closing(Console(host.directory, members.login())) as console:
             tab = Tab(browser, console, reads_responses=False)
             for label, path, text in PAGES:
                 tab.open(path)
                 tab.sees(text)
                 shares[label] = measure(members, label)
                 tab.sees(text)
-            tab.require_no_faults()
+            assert tab.all_faults() == []
             tab.close()
         idle = (before + measure(members, "no console again")) / 2
     print("added, in % of a core:", ", ".join(f"{label} {share - idle:.2f}" for label, share in shares.items()))
-
-
-if __name__ == "__main__":
-    main()

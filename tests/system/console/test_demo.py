@@ -1,4 +1,4 @@
-"""demo.py SERVER DIRECTORY: plays `quorate demo` on a terminal and in a browser, and checks its reports with a client of its own."""
+"""Plays `quorate demo` on a terminal and in a browser, and checks its reports with a second client."""
 
 import base64
 import contextlib
@@ -11,7 +11,6 @@ import select
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -21,10 +20,14 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 
-from accessibility import audit
-from browser import Console, Tab, chromium, require, require_equal
+import pytest
 from kit import PATIENCE, until
+from kit.keys import encoded
 from playwright.sync_api import expect
+
+from .browser import Console, Tab, chromium
+
+pytestmark = pytest.mark.console
 
 NOBODY = 65534
 # gRPC's FailedPrecondition.
@@ -48,9 +51,9 @@ class Terminal:
 
     def read(self, pattern):
         while not (found := re.search(pattern, self.unread)):
-            require(select.select([self.master], [], [], PATIENCE)[0], f"no {pattern!r} in: {self.unread}")
+            assert select.select([self.master], [], [], PATIENCE)[0], f"no {pattern!r} in: {self.unread}"
             self.unread += os.read(self.master, 4096).decode()
-            require("Error: " not in self.unread, self.unread)
+            assert "Error: " not in self.unread, self.unread
         self.unread = self.unread[found.end():]
         return found
 
@@ -68,7 +71,7 @@ class Demo(Terminal):
         self.dir = Path(self.read(r"Files: +(.+)\r")[1])
 
     def call(self, n, path, **fields):
-        body = json.dumps({name: base64.b64encode(value.encode()).decode() for name, value in fields.items()})
+        body = json.dumps({name: encoded(value) for name, value in fields.items()})
         with urllib.request.urlopen(f"{self.endpoints[n]}/v3/{path}", body.encode(), timeout=10) as response:
             return json.load(response)
 
@@ -123,75 +126,29 @@ def played(demo, tab, label, name):
         yield
         tab.sees("Nothing is lost.", f"/demo/{name}/")
     shown = tuple(tab.fact(fact).inner_text() for fact in ("Acknowledged writes", "Failed calls", "Slowest call"))
-    require_equal(demo.read(r"writes: (\S+)\. Failed calls: (\S+)\. Slowest call: (\S+ ms)").groups(), shown)
+    assert demo.read(r"writes: (\S+)\. Failed calls: (\S+)\. Slowest call: (\S+ ms)").groups() == shown
     acknowledged, failed, slowest = (int(re.sub(r"\D", "", text)) for text in shown)
     own_failed, own_slowest = sum(not call[2] for call in calls), max(call[1] for call in calls)
     print(f"{name}: the demo has {shown}; the test has {len(calls)} calls, {own_failed} failed, the slowest {own_slowest:.0f} ms")
     for n in range(3):
         # The demo numbers its calls, and a failed one may have been applied.
         stored = demo.keys(f"/demo/{name}", n)
-        require_equal(int(max(stored).rpartition("/")[2]) + 1, acknowledged + failed)
-        require(len(stored) >= acknowledged > 0, "the demo has counted a write that is not there")
-        require({call[0] for call in calls if call[2]} <= set(demo.keys(f"/own/{name}", n)), "a write is lost")
+        assert int(max(stored).rpartition("/")[2]) + 1 == acknowledged + failed
+        assert len(stored) >= acknowledged > 0, "the demo has counted a write that is not there"
+        assert {call[0] for call in calls if call[2]} <= set(demo.keys(f"/own/{name}", n)), "a write is lost"
     # Only this test's client connects for each call, and so waits at a restarted member that listens before it serves.
     met_by_both = own_slowest if name.endswith("pause") else min(max(call[1] for call in calls if call[3] == n) for n in range(3))
-    require(met_by_both - TOLERANCE_MS < slowest < own_slowest + TOLERANCE_MS, "the slowest calls differ")
-    require(abs(failed - own_failed) <= OPEN_CALLS_MAX, "the failed calls differ")
-
-
-def actions(demo, tab, directory):
-    tab.open()
-    audit(tab, "Break something", "3 of 3 members answer")
-    leader, members, shop = demo.leader(), demo.members(), demo.keys("/shop")
-    with played(demo, tab, "Kill the leader", "1-kill"):
-        tab.sees(f"Killed the leader {leader}", "2 of 3 members answer")
-    require(demo.leader() != leader, "the leader is the same")
-    with played(demo, tab, "Pause a member", "2-pause"):
-        expect(tab.button("Lose a host")).to_be_disabled()
-        until("a paused process", lambda: "T" in states())
-        # A second tab may still offer the button. If this action ran, the next would not be the third, and the members would differ.
-        require(tab.page.evaluate("fetch('demo', {method: 'POST', body: new URLSearchParams({position: 3})}).then(reply => reply.ok)"), "no reply")
-    with played(demo, tab, "Damage a disk", "3-damage"):
-        tab.sees("repaired itself")
-    require_equal([b"garbage!" in file.read_bytes() for file in demo.dir.glob("m*/member/snap/damaged/db")], [True])
-    require_equal(demo.members(), members)
-    with played(demo, tab, "Lose a host", "4-lose"):
-        tab.sees("by m4")
-    require_equal([name for number, name in demo.members().items() if number not in members], ["m4"])
-    with played(demo, tab, "Delete a folder by mistake", "5-delete"):
-        until("the folder is gone", lambda: not demo.keys("/shop"))
-        tab.sees("It stays away for")
-    require(shop and demo.keys("/shop") == shop, "the folder is not back")
-    audit(tab, "3 of 3 members answer")
-    tab.page.screenshot(path=directory / "demo.png")
-
-    def has_followed():
-        output = directory / "restored.db"
-        output.unlink(missing_ok=True)
-        restore = ["quorate", "backup", "restore", f"--from={demo.dir}/backup", f"--output={output}"]
-        subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE)
-        return b"/demo/4-lose/" in output.read_bytes()
-    # If the lost host was the writer, another takes over within a minute.
-    until("the backup has followed", has_followed, seconds=60)
-    listing = subprocess.check_output(["quorate", "backup", "list", f"--from={demo.dir}/backup", "-w=json"], timeout=PATIENCE)
-    # A takeover leaves a real gap. The start of three writers must leave none.
-    lengths = [datetime.fromisoformat(gap["until"]) - datetime.fromisoformat(gap["from"]) for gap in json.loads(listing)["gaps"]]
-    require(all(length.total_seconds() > 1 for length in lengths), f"the backup has an empty gap: {listing}")
-
-    demo.type("nonsense\ndelete\n")
-    demo.read("Type one of these words")
-    demo.call(0, "kv/deleterange", key=min(until("a write", lambda: demo.keys("/demo/6-delete"))))
-    demo.read(r"This went wrong: m\d lacks 1 of")
-    tab.sees("This went wrong:", "lacks 1 of")
-    tab.require_no_faults()
+    assert met_by_both - TOLERANCE_MS < slowest < own_slowest + TOLERANCE_MS, "the slowest calls differ"
+    assert abs(failed - own_failed) <= OPEN_CALLS_MAX, "the failed calls differ"
 
 
 def states():
-    """Returns the state of each living process of the user. The test has its own process namespace."""
+    """Returns the state of each living process of the user in the case's network namespace."""
     found = []
     for path in Path("/proc").glob("[0-9]*/status"):
         with contextlib.suppress(OSError):
-            found += re.findall(rf"(?s)State:\t([^Z]).*Uid:\t{NOBODY}\t", path.read_text())
+            if (path.parent / "ns/net").samefile("/proc/thread-self/ns/net"):
+                found += re.findall(rf"(?s)State:\t([^Z]).*Uid:\t{NOBODY}\t", path.read_text())
     return found
 
 
@@ -200,49 +157,115 @@ def ends(demo, end, keeps_files=False):
     demo.type("pause\n")
     until("a paused process", lambda: "T" in states())
     end(demo)
-    require_equal(demo.process.wait(PATIENCE), -signal.SIGKILL if keeps_files else 0)
+    assert demo.process.wait(PATIENCE) == (-signal.SIGKILL if keeps_files else 0)
     until("no process is left", lambda: not states())
-    require_equal(demo.dir.exists(), keeps_files)
+    assert demo.dir.exists() == keeps_files
 
 
-def troubles(home):
-    demo = Demo(home)
+@pytest.fixture
+def home(host, programs):
+    """A folder that the user can reach, with a space in its name."""
+    path = Path(host.cleanup.enter_context(tempfile.TemporaryDirectory(suffix=" ")))
+    shutil.copy(programs / "bin/quorate", path)
+    os.chown(path, NOBODY, NOBODY)
+    return path
+
+
+@pytest.fixture
+def demo(home):
+    started = Demo(home)
+    yield started
+    started.process.kill()
+    until("no process is left", lambda: not states())
+
+
+def test_actions(host, demo):
+    """Each action of the demo reports what a second client sees. It reports a lost write, and leaves no member when killed."""
+    tab = Tab(host.cleanup.enter_context(chromium()), demo, reads_responses=False)
+    tab.open()
+    tab.audit("Break something", "3 of 3 members answer")
+    leader, members, shop = demo.leader(), demo.members(), demo.keys("/shop")
+    with played(demo, tab, "Kill the leader", "1-kill"):
+        tab.sees(f"Killed the leader {leader}", "2 of 3 members answer")
+    assert demo.leader() != leader, "the leader is the same"
+    with played(demo, tab, "Pause a member", "2-pause"):
+        expect(tab.button("Lose a host")).to_be_disabled()
+        until("a paused process", lambda: "T" in states())
+        # A second tab may still offer the button. If this action ran, the next would not be the third, and the members would differ.
+        assert tab.page.evaluate("fetch('demo', {method: 'POST', body: new URLSearchParams({position: 3})}).then(reply => reply.ok)"), "no reply"
+    with played(demo, tab, "Damage a disk", "3-damage"):
+        tab.sees("repaired itself")
+    assert [b"garbage!" in file.read_bytes() for file in demo.dir.glob("m*/member/snap/damaged/db")] == [True]
+    assert demo.members() == members
+    with played(demo, tab, "Lose a host", "4-lose"):
+        tab.sees("by m4")
+    assert [name for number, name in demo.members().items() if number not in members] == ["m4"]
+    with played(demo, tab, "Delete a folder by mistake", "5-delete"):
+        until("the folder is gone", lambda: not demo.keys("/shop"))
+        tab.sees("It stays away for")
+    assert shop and demo.keys("/shop") == shop, "the folder is not back"
+    tab.audit("3 of 3 members answer")
+    tab.page.screenshot(path=host.directory / "demo.png")
+
+    def has_followed():
+        output = host.directory / "restored.db"
+        output.unlink(missing_ok=True)
+        host.run("quorate", "backup", "restore", f"--from={demo.dir}/backup", f"--output={output}")
+        return b"/demo/4-lose/" in output.read_bytes()
+    # If the lost host was the writer, another takes over within a minute.
+    until("the backup has followed", has_followed, seconds=60)
+    listing = subprocess.check_output(["quorate", "backup", "list", f"--from={demo.dir}/backup", "-w=json"], timeout=PATIENCE)
+    # A takeover leaves a real gap. The start of three writers must leave none.
+    lengths = [datetime.fromisoformat(gap["until"]) - datetime.fromisoformat(gap["from"]) for gap in json.loads(listing)["gaps"]]
+    assert all(length.total_seconds() > 1 for length in lengths), f"the backup has an empty gap: {listing}"
+
+    demo.type("nonsense\ndelete\n")
+    demo.read("Type one of these words")
+    demo.call(0, "kv/deleterange", key=min(until("a write", lambda: demo.keys("/demo/6-delete"))))
+    demo.read(r"This went wrong: m\d lacks 1 of")
+    tab.sees("This went wrong:", "lacks 1 of")
+    assert tab.all_faults() == []
+
+    # The member that has repaired itself is another program in the same process.
+    demo.type("damage\n")
+    demo.read("Nothing is lost")
+    ends(demo, lambda demo: demo.process.kill(), keeps_files=True)
+
+
+@pytest.mark.parametrize("text", ["\x03", "\x04", "quit\n", None], ids=["ctrl_c", "ctrl_d", "quit", "hangup"])
+def test_end(demo, text):
+    """The demo leaves neither a member nor a file when it ends."""
+    ends(demo, lambda demo: demo.type(text) if text else os.close(demo.master))
+
+
+def test_plain_console(host, demo):
+    """Another console on the demo's members has none of its actions."""
+    plain = Console(host.directory, ["--write", f"--endpoints={demo.endpoints[0]}"])
+    assert plain.request("demo", {"position": 0})[0] == 404
+    assert plain.request("demo.part")[0] == 404
+
+
+def test_with_users(host, demo):
+    """The demo explains that it cannot log in after somebody has enabled authentication."""
     for command in ("user add root:x", "auth enable"):
-        subprocess.run(["etcdctl", f"--endpoints={demo.endpoints[0]}", *command.split()], check=True, capture_output=True, timeout=PATIENCE)
+        host.run("etcdctl", f"--endpoints={demo.endpoints[0]}", *command.split())
     demo.type("kill\n")
     demo.read("cannot log in.*auth disable")
     demo.type("quit\n")
-    require_equal(demo.process.wait(PATIENCE), 1)
-    script = 'mount -t tmpfs -o size=32k none "$0" && TMPDIR=$0 quorate demo'
-    done = subprocess.run(["unshare", "--mount", "sh", "-c", script, home], check=False, capture_output=True, text=True, timeout=PATIENCE)
-    require(done.returncode == 1 and "the disk is full" in done.stderr, done)
+    assert demo.process.wait(PATIENCE) == 1
 
 
-def main():
-    directory = Path(sys.argv[2])
-    with tempfile.TemporaryDirectory(suffix=" ") as name:
-        home = Path(name)
-        shutil.copy(shutil.which("quorate"), home)
-        os.chown(home, NOBODY, NOBODY)
-        bare = Terminal(home)
-        bare.read(r'^Starting a member.*"quorate demo".*"quorate help"')
-        bare.process.wait(PATIENCE)
-
-        demo = Demo(home)
-        with chromium() as browser:
-            actions(demo, Tab(browser, demo, reads_responses=False), directory)
-        with contextlib.closing(Console(directory, ["--write", f"--endpoints={demo.endpoints[0]}"])) as plain:
-            require_equal([plain.request("demo", {"position": 0})[0], plain.request("demo.part")[0]], [404, 404])
-        # The member that has repaired itself is another program in the same process.
-        demo.type("damage\n")
-        demo.read("Nothing is lost")
-        ends(demo, lambda demo: demo.process.kill(), keeps_files=True)
-        ends(Demo(home), lambda demo: demo.type("\x03"))
-        ends(Demo(home), lambda demo: os.close(demo.master))
-        ends(Demo(home), lambda demo: demo.type("quit\n"))
-        ends(Demo(home), lambda demo: demo.type("\x04"))
-        troubles(home)
-    print("5 actions, 5 ends, 2 troubles")
+def test_full_disk(host):
+    """The demo says that the disk is full."""
+    disk = host.directory / "disk"
+    host.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=32k", "none", disk)
+    done = host.run("quorate", "demo", env={"TMPDIR": disk}, check=False)
+    assert done.returncode == 1
+    assert "the disk is full" in done.stdout
 
 
-main()
+def test_hint(home):
+    """Without arguments on a terminal, `quorate` points to the demo and the help."""
+    bare = Terminal(home)
+    bare.read(r'^Starting a member.*"quorate demo".*"quorate help"')
+    bare.process.wait(PATIENCE)

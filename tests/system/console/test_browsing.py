@@ -1,19 +1,18 @@
 """Scenarios that read keys."""
 
-import json
 import re
 from pathlib import Path
 
-from browser import Tab, require, require_equal
+import pytest
 from kit import until
-from members import READABLE, READER, encoded
+from kit.keys import encoded
 from playwright.sync_api import expect
-from stage import Stage
 
+from .browser import Tab
+from .members import READABLE, READER, Members, kubernetes_object
+from .stage import Stage
 
-def kubernetes_object(kind: str, name: str, data: dict[str, str]) -> str:
-    metadata = {"name": name, "namespace": "shop", "labels": {"tier": "front"}}
-    return json.dumps({"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": data})
+pytestmark = pytest.mark.console
 
 
 def choose_format(tab: Tab, name: str) -> None:
@@ -22,16 +21,16 @@ def choose_format(tab: Tab, name: str) -> None:
     expect(link).to_have_attribute("aria-current", "page")
 
 
-def levels(stage: Stage) -> None:
-    tab = stage.tab()
-    stage.members.put_all({"/levels/fruit/apple": "red", "/levels/fruit/lime": "green", "/levels/nuts/pecan": "brown"})
+def test_levels(members: Members, tab: Tab) -> None:
+    """The tree reads only open folders, and the selection survives the back button and a reload."""
+    members.put_all({"/levels/fruit/apple": "red", "/levels/fruit/lime": "green", "/levels/nuts/pecan": "brown"})
     tab.open()
     tab.link("Keys", tab.page.get_by_role("navigation", name="Views")).click()
     for name in ("/levels/", "fruit/"):
         tab.folder(name).click()
     tab.sees("/levels/fruit/", "2 keys", within=tab.selection)
     expect(tab.folder("/levels/")).to_contain_text("3")
-    require(not any("nuts" in url for url in tab.urls), "a closed folder is listed")
+    assert not any("nuts" in url for url in tab.urls), "a closed folder is listed"
     tab.link("apple", tab.tree).click()
     tab.sees("red", within=tab.selection.locator("pre"))
     tab.link("lime", tab.tree).click()
@@ -49,9 +48,9 @@ def levels(stage: Stage) -> None:
     tab.sees("3 keys", within=tab.selection)
 
 
-def long_level(stage: Stage) -> None:
-    tab = stage.tab()
-    stage.members.put_all({f"/long/item-{n:03}": f"value {n}" for n in range(250)})
+def test_long_level(members: Members, tab: Tab) -> None:
+    """A long folder comes in pages, and a URL opens it at any key."""
+    members.put_all({f"/long/item-{n:03}": f"value {n}" for n in range(250)})
     items = tab.link(re.compile(r"^item-\d+$"), tab.tree)
     tab.open("keys", prefix="/long/")
     for left in (150, 50):
@@ -66,9 +65,9 @@ def long_level(stage: Stage) -> None:
     expect(items.first).to_have_text("item-000")
 
 
-def search(stage: Stage) -> None:
-    tab = stage.tab()
-    stage.members.put_all({"/search/cart": "wheels", "/search/carton/lid": "flat", "/search/dog": "tail"})
+def test_search(members: Members, tab: Tab) -> None:
+    """The search finds keys by a prefix or by words."""
+    members.put_all({"/search/cart": "wheels", "/search/carton/lid": "flat", "/search/dog": "tail"})
     tab.open("keys")
     box = tab.main.get_by_role("searchbox", name="Search by prefix")
     tab.page.keyboard.press("/")
@@ -89,9 +88,9 @@ def search(stage: Stage) -> None:
     tab.sees("No key has this prefix", within=tab.tree)
 
 
-def keyboard(stage: Stage) -> None:
-    tab = stage.tab()
-    stage.members.put_all({"/keyboard/left/one": "first value", "/keyboard/left/two": "second value", "/keyboard/right": "last"})
+def test_keyboard(members: Members, tab: Tab) -> None:
+    """The tree works with the keyboard alone."""
+    members.put_all({"/keyboard/left/one": "first value", "/keyboard/left/two": "second value", "/keyboard/right": "last"})
     tab.open("keys", search="/keyboard/")
     folder, last = tab.folder("/keyboard/left/"), tab.link("/keyboard/right", tab.tree)
     one, two = tab.link("one", tab.tree), tab.link("two", tab.tree)
@@ -109,9 +108,10 @@ def keyboard(stage: Stage) -> None:
     press(("ArrowDown", last))
 
 
-def formats(stage: Stage) -> None:
-    tab, binary = stage.tab(), b"\x00\xff\xfeAB"
-    stage.members.put_all({"/formats/json": '{"size":[1,2]}', "/formats/config.yaml": "colour: red\n", "/formats/binary": binary,
+def test_formats(members: Members, tab: Tab) -> None:
+    """A value is shown in each format that fits it, and is copied and downloaded exactly."""
+    binary = b"\x00\xff\xfeAB"
+    members.put_all({"/formats/json": '{"size":[1,2]}', "/formats/config.yaml": "colour: red\n", "/formats/binary": binary,
                            "/formats/object": kubernetes_object("ConfigMap", "prices", {"apple": "cheap"}), "/formats/empty": ""})
     value = tab.selection.locator("pre")
     tab.open("keys", key="/formats/json")
@@ -134,16 +134,16 @@ def formats(stage: Stage) -> None:
             tab.sees("tier=front")
     with tab.page.expect_download() as download:
         tab.link("Download").click()
-    require_equal(Path(download.value.path()).read_bytes(), binary)
+    assert Path(download.value.path()).read_bytes() == binary
     tab.link("empty", tab.tree).click()
     tab.sees("The value is empty")
-    stage.members.put("/formats/numbers", "[1.10,123456789012345678901234567890]")
+    members.put("/formats/numbers", "[1.10,123456789012345678901234567890]")
     tab.open("keys", key="/formats/numbers", **{"as": "yaml"})
     tab.sees("1.10", "123456789012345678901234567890")
 
 
-def lease(stage: Stage) -> None:
-    members, tab = stage.members, stage.tab()
+def test_lease(members: Members, tab: Tab) -> None:
+    """A key links to its lease, and disappears with it."""
     members.call("lease/grant", {"ID": 0xABC123, "TTL": 3600})
     members.put("/lease/lock", "held", 0xABC123)
     tab.open("keys", key="/lease/lock")
@@ -155,8 +155,9 @@ def lease(stage: Stage) -> None:
     tab.sees("This key does not exist")
 
 
-def history(stage: Stage) -> None:
-    members, tab, key = stage.members, stage.tab(), "/history/page"
+def test_history(members: Members, tab: Tab) -> None:
+    """A key's history shows each change, also from before a deletion."""
+    key = "/history/page"
     members.put(key, "an earlier life\n")
     members.delete(key)
     revisions = [members.put(key, f"title\ndraft {n}\n") for n in range(1, 13)]
@@ -176,8 +177,8 @@ def history(stage: Stage) -> None:
     expect(tab.selection.locator("pre")).to_have_text("title draft 2")
 
 
-def past(stage: Stage) -> None:
-    members, tab = stage.members, stage.tab()
+def test_past(members: Members, tab: Tab) -> None:
+    """The keys can be browsed at an earlier revision, and an unavailable revision is explained."""
     then = members.put_all({"/past/kept": "old value", "/past/removed": "gone since"})
     members.put_all({"/past/kept": "new value", "/past/added": "young"})
     members.delete("/past/removed")
@@ -204,8 +205,9 @@ def past(stage: Stage) -> None:
         tab.sees(words)
 
 
-def following(stage: Stage) -> None:
-    members, tab, key = stage.members, stage.tab(), "/following/signal"
+def test_following(members: Members, tab: Tab) -> None:
+    """An open key or folder shows changes as they happen."""
+    key = "/following/signal"
     members.put(key, "amber light")
     tab.open("keys", key=key)
     tab.sees("amber light")
@@ -225,8 +227,9 @@ def following(stage: Stage) -> None:
     tab.sees_difference(["green light"], ["red light"], tab.selection.get_by_role("listitem").first)
 
 
-def secret(stage: Stage) -> None:
-    members, tab, key = stage.members, stage.tab(stage.writing), "/registry/secrets/shop/database"
+def test_secret(members: Members, editor: Tab) -> None:
+    """No response has the values of a Kubernetes Secret until the user asks for them."""
+    key = "/registry/secrets/shop/database"
     values = ["first-hidden-words", "later-hidden-words"]
     first, _ = (members.put(key, kubernetes_object("Secret", "database", {"word": encoded(value)})) for value in values)
     forms = [form for value in values for form in (value, encoded(value))]
@@ -238,38 +241,38 @@ def secret(stage: Stage) -> None:
         ("delete", {"secrets": "show"}, "The values of Secrets are hidden"), ("value.bin", {}, "This is a Secret"),
         ("undo", {"to": first, "secrets": "show"}, "Show the Secret's values"), ("keys", {}, "its values are hidden"),
     ):
-        tab.open(path, key=key, **parameters)
-        tab.sees(words)
-    tab.link("History").click()
-    tab.sees("version 1")
-    tab.link("Value").click()
-    expect(tab.link("Kubernetes")).to_be_visible()
+        editor.open(path, key=key, **parameters)
+        editor.sees(words)
+    editor.link("History").click()
+    editor.sees("version 1")
+    editor.link("Value").click()
+    expect(editor.link("Kubernetes")).to_be_visible()
     # The browser may have dropped a body, so each URL is also read again.
-    for body in [*tab.bodies, *(tab.console.request(url)[2] for url in list(tab.urls))]:
-        require(not revealed.search(body), f"a response has the Secret before the click: {body}")
+    for body in [*editor.bodies, *(editor.console.request(url)[2] for url in list(editor.urls))]:
+        assert not revealed.search(body), f"a response has the Secret before the click: {body}"
 
-    tab.button("Show the values").click()
-    tab.sees(revealed)
-    choose_format(tab, "JSON")
-    tab.sees(revealed)
-    tab.button("Hide the values").click()
-    expect(tab.main).not_to_contain_text(revealed)
-    tab.button("Show the values").click()
-    tab.sees(revealed)
-    tab.page.reload()
-    tab.sees("its values are hidden")
-    expect(tab.main).not_to_contain_text(revealed)
+    editor.button("Show the values").click()
+    editor.sees(revealed)
+    choose_format(editor, "JSON")
+    editor.sees(revealed)
+    editor.button("Hide the values").click()
+    expect(editor.main).not_to_contain_text(revealed)
+    editor.button("Show the values").click()
+    editor.sees(revealed)
+    editor.page.reload()
+    editor.sees("its values are hidden")
+    expect(editor.main).not_to_contain_text(revealed)
 
     members.delete(key)
-    tab.button("Look for its history").click()
-    tab.sees("version 2")
-    expect(tab.main).not_to_contain_text(revealed)
-    tab.button("Show the Secret's values").click()
-    tab.sees(revealed)
+    editor.button("Look for its history").click()
+    editor.sees("version 2")
+    expect(editor.main).not_to_contain_text(revealed)
+    editor.button("Show the Secret's values").click()
+    editor.sees(revealed)
 
 
-def restricted_user(stage: Stage) -> None:
-    members = stage.members
+def test_restricted_user(stage: Stage, members: Members) -> None:
+    """A restricted user is led to the readable keys, and can neither read others nor write."""
     members.put_all({f"{READABLE}notice": "for everybody", "/private/diary": "for root alone"})
     tab = stage.tab(stage.console(*members.login(READER), "--write", "--command-timeout=60s"))
     tab.open()
@@ -283,19 +286,17 @@ def restricted_user(stage: Stage) -> None:
     tab.link("Delete").click()
     tab.button("Delete the key").click()
     tab.sees("Nothing was written", "Permission denied")
-    require_equal(members.get(f"{READABLE}notice"), b"for everybody")
+    assert members.get(f"{READABLE}notice") == b"for everybody"
     tab.open("usage")
     tab.sees("Permission denied")
     tab.open("usage", prefix=READABLE)
     tab.sees("notice", "The history is unknown")
-    require(not any("for root alone" in body for body in tab.bodies), "the reader gets a forbidden value")
+    assert not any("for root alone" in body for body in tab.bodies), "the reader gets a forbidden value"
 
 
-def wrong_password(stage: Stage) -> None:
-    tab = stage.tab(stage.console(*stage.members.login(password="password-of-nobody")))
+def test_wrong_password(stage: Stage, members: Members) -> None:
+    """The views explain a refused login."""
+    tab = stage.tab(stage.console(*members.login(password="password-of-nobody")))
     for path in ("", "keys", "usage"):
         tab.open(path)
         tab.sees("The login is refused", "other credentials")
-
-
-SCENARIOS = [levels, long_level, search, keyboard, formats, lease, history, past, following, secret, restricted_user, wrong_password]

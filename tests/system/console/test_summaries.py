@@ -2,34 +2,26 @@
 
 import re
 
-from browser import Tab, require
+import pytest
 from kit import until
-from members import TAGS
-from playwright.sync_api import Locator, expect
-from stage import Stage
+from playwright.sync_api import expect
+
+from .browser import Tab
+from .members import TAGS, Members
+from .stage import Stage
+
+pytestmark = pytest.mark.console
 
 
-def member_card(tab: Tab, name: str) -> Locator:
-    return tab.main.get_by_role("article").filter(has=tab.page.get_by_role("heading", level=3, name=name))
-
-
-def role(tab: Tab, name: str) -> Locator:
-    return member_card(tab, name).locator(".badge")
-
-
-def finding(tab: Tab, name: str) -> Locator:
-    return tab.main.get_by_role("region", name="Findings").get_by_role("article").filter(has_text=name)
-
-
-def overview(stage: Stage) -> None:
-    members, tab = stage.members, stage.tab()
+def test_overview(members: Members, tab: Tab) -> None:
+    """The overview shows each member's role and version, and draws the load."""
     with members.under_load():
         tab.open()
         tab.sees("3 of 3 members answer", "survives the loss of 1 voter")
-        until("the leader has its role", lambda: role(tab, members.leader().name).inner_text() == "leader")
+        until("the leader has its role", lambda: tab.role(members.leader().name).inner_text() == "leader")
         expect(tab.main.get_by_role("article").get_by_text("follower", exact=True)).to_have_count(2)
         for name, member in members.members.items():
-            tab.sees(member.url, "Go etcd 3." if members.is_go else ", as 3.", "Lag", "Database", within=member_card(tab, name))
+            tab.sees(member.url, "Go etcd 3." if members.is_go else ", as 3.", "Lag", "Database", within=tab.member_card(name))
         for title in ("Calls a second", "Latency", "Sync time of the log", "Database"):
             # The first point of a line stands twice.
             line = tab.main.get_by_role("img", name=f"{title} over time").locator("path.first")
@@ -41,25 +33,25 @@ def overview(stage: Stage) -> None:
     tab.sees("Hashes and certificates were last read")
 
 
-def findings(stage: Stage) -> None:
-    members, tab = stage.members, stage.tab()
+def test_findings(members: Members, tab: Tab) -> None:
+    """An alarm appears as a finding with a command to copy, and goes when it is disarmed."""
     alarm = {"memberID": members.call("maintenance/status", {})["header"]["member_id"], "alarm": "NOSPACE"}
     tab.open()
     members.call("maintenance/alarm", {"action": "ACTIVATE", **alarm})
     try:
         tab.sees("Writes are refused", "The alarm NOSPACE is raised")
-        command = finding(tab, "alarm-nospace").get_by_role("listitem").filter(has_text="alarm disarm")
+        command = tab.finding("alarm-nospace").get_by_role("listitem").filter(has_text="alarm disarm")
         tab.sees("etcdctl", "--cacert", within=command)
         tab.sees("Writes are refused", within=tab.page.get_by_role("banner"))
         tab.button("Copy the command", command).click()
         until("the command is copied", lambda: tab.page.evaluate("navigator.clipboard.readText()") == command.inner_text().strip())
     finally:
         members.call("maintenance/alarm", {"action": "DEACTIVATE", **alarm})
-    expect(finding(tab, "alarm-nospace")).to_have_count(0)
+    expect(tab.finding("alarm-nospace")).to_have_count(0)
 
 
-def usage(stage: Stage) -> None:
-    members, tab = stage.members, stage.tab()
+def test_usage(members: Members, tab: Tab) -> None:
+    """The usage view gives the sizes of folders and their old versions, and leads to a key."""
     members.put_all({f"/usage/large/{n}": "v" * 20_000 for n in range(10)} | {"/usage/small/key": "v"})
     for _ in range(3):
         members.put("/usage/rewritten/key", "v" * 10_000)
@@ -80,38 +72,35 @@ def usage(stage: Stage) -> None:
     expect(tab.fact("Size")).to_have_text("20 kB")
 
 
-def callers(stage: Stage) -> None:
-    tab = stage.tab()
-    if stage.members.is_go:
+def test_callers(members: Members, tab: Tab) -> None:
+    """The usage view names the busiest clients, prefixes and methods, or says that Go etcd does not count them."""
+    if members.is_go:
         tab.open("usage")
         tab.sees("Go etcd does not count its callers")
         return
-    with stage.members.under_load():
+    with members.under_load():
         tab.open("usage")
         for column, text in (("Client", "root"), ("Client", TAGS), ("Prefix", "/load/"), ("Method", "Put")):
             tab.sees(text, within=tab.main.get_by_role("table").filter(has=tab.page.locator(f"th:text-is('{column}')")))
 
 
-def backups(stage: Stage) -> None:
-    tab = stage.tab()
+def test_backups(stage: Stage, members: Members, tab: Tab) -> None:
+    """The backups view shows chains, gaps and the last verification, and its command restores."""
     tab.open("backups")
     tab.sees("The console knows of no backup", "--backup")
 
     empty = stage.directory / "no-backup"
     empty.mkdir()
-    tab = stage.tab(stage.console(*stage.members.login(), f"--backup={empty}"))
+    tab = stage.tab(stage.console(*members.login(), f"--backup={empty}"))
     tab.open("backups")
     tab.sees("The store holds no backup")
 
-    tab = stage.tab(stage.console(*stage.members.login(), f"--backup={stage.backup}"))
+    tab = stage.tab(stage.console(*members.login(), f"--backup={stage.backup}"))
     tab.open("backups")
     expect(tab.main.get_by_role("img", name=re.compile("2 spans since .* with 1 gap"))).to_be_visible()
     expect(tab.fact("Gaps")).to_have_text("1")
     expect(tab.fact("Last verification")).to_contain_text("ago")
     expect(tab.main.get_by_role("cell", name="restorable")).to_have_count(2)
     tab.sees(re.compile(r"Between [\d,]+ and [\d,]+"))
-    stage.members.must(["sh", "-c", tab.main.get_by_text("quorate backup restore --from").inner_text()])
-    require((stage.members.directory / "restored.db").exists(), "the page's command restores nothing")
-
-
-SCENARIOS = [overview, findings, usage, callers, backups]
+    members.must(["sh", "-c", tab.main.get_by_text("quorate backup restore --from").inner_text()])
+    assert (members.directory / "restored.db").exists(), "the page's command restores nothing"

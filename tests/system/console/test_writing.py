@@ -1,0 +1,181 @@
+"""Scenarios that change keys. Each checks in the cluster what was written, and that a review writes nothing."""
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from .browser import Tab
+from .members import Members
+
+pytestmark = pytest.mark.console
+
+
+def review(tab: Tab, value: str) -> None:
+    tab.field("Value").fill(value)
+    tab.button("Review the change").click()
+
+
+def test_read_only(members: Members, tab: Tab) -> None:
+    """Without `--write`, the console offers no change, and refuses each form."""
+    key = "/read-only/key"
+    first, last = members.put(key, "first"), members.put(key, "second")
+    form = {"key": key, "base": last, "format": "text", "value": "third", "to": first, "since": last}
+    for path in ("edit", "review", "write", "undo"):
+        for fields in (form, {**form, "delete": "yes"}):
+            status, _, body = tab.console.request(path, fields)
+            assert status == 403 and "This console is read-only" in body, f"{path}: {status} {body}"
+    for path in ("plan.part", "step.part"):
+        assert tab.console.request(f"{path}?key={key}&to={first}")[0] == 404
+
+    tab.open("keys", key=key, tab="history")
+    tab.sees_difference(["first"], ["second", "first"])
+    tab.sees("Read-only", within=tab.page.get_by_role("banner"))
+    expect(tab.link(re.compile("Edit|Delete|New key|Undo"))).to_have_count(0)
+    tab.expected_error = "status of 403"
+    for path in ("edit", "delete", "undo"):
+        tab.open(path, key=key, to=first)
+        tab.sees("This console is read-only", "--write")
+    assert members.revision() == last
+
+
+def test_create_edit_delete(members: Members, editor: Tab) -> None:
+    """A key is created, changed and deleted, each time only after a review."""
+    key = "/editing/poem"
+    editor.open("keys", prefix="/editing/")
+    editor.link("New key").click()
+    expect(editor.field("Key")).to_have_value("/editing/")
+    editor.field("Key").fill(key)
+    review(editor, "\nroses\nare red\n")
+    editor.sees("Nothing is written yet", "are red")
+    assert members.get(key) is None
+    editor.button("Create the key").click()
+    editor.sees("are red", within=editor.selection)
+    assert members.get(key) == b"\nroses\nare red\n"
+
+    editor.link("Edit").click()
+    expect(editor.field("Value")).to_have_value("\nroses\nare red\n")
+    review(editor, "\nroses\nare blue\n")
+    editor.button("Back to the editor").click()
+    expect(editor.field("Value")).to_have_value("\nroses\nare blue\n")
+    editor.button("Convert to hexadecimal").click()
+    expect(editor.field("Value")).to_have_value(re.compile("^0a 72 6f"))
+    editor.button("Convert to text").click()
+    expect(editor.field("Value")).to_have_value("\nroses\nare blue\n")
+    editor.button("Review the change").click()
+    editor.sees_difference(["are red"], ["are blue"])
+    assert members.get(key) == b"\nroses\nare red\n"
+    editor.button("Change the key").click()
+    editor.sees("are blue", within=editor.selection)
+    assert members.get(key) == b"\nroses\nare blue\n"
+
+    editor.link("Delete").click()
+    editor.sees("Nothing is written yet", "are blue")
+    assert members.get(key), "the review deletes the key"
+    editor.button("Delete the key").click()
+    editor.sees("This key does not exist", within=editor.selection)
+    assert members.get(key) is None
+
+
+def test_back_button(members: Members, editor: Tab) -> None:
+    """The back button returns to a review and to its draft."""
+    key = "/back/config"
+    members.put(key, '{"ttl":30}')
+    editor.open("edit", key=key)
+    review(editor, '{"ttl":60,}\n')
+    editor.sees("was JSON", "a final newline")
+    editor.link("Cancel").click()
+    editor.sees("Changed at revision")
+    editor.page.go_back()
+    editor.sees("Nothing is written yet", "was JSON")
+    editor.page.go_back()
+    expect(editor.field("Value")).to_have_value('{"ttl":60,}\n')
+
+
+def test_take_back(members: Members, editor: Tab) -> None:
+    """Taking back one revision keeps the keys that were written again later."""
+    members.put_all({"/take/a": "old", "/take/b": "old"})
+    members.put_all({"/take/a": "wrong", "/take/b": "wrong"})
+    members.put("/take/b", "later")
+    editor.open("keys", prefix="/take/")
+    editor.button("Show past changes").click()
+    editor.link("Take back").nth(1).click()
+    editor.sees("Keep 1 key, written again later")
+    editor.button("Write 1 key").click()
+    editor.sees("Wrote 1 key")
+    assert [members.get("/take/a"), members.get("/take/b")] == [b"old", b"later"]
+
+
+def test_conflicts(members: Members, editor: Tab) -> None:
+    """An edit, a deletion or a creation writes nothing if the key has changed meanwhile."""
+    key = "/conflicts/key"
+    members.put(key, "original")
+    editor.open("edit", key=key)
+    members.put(key, "before the review")
+    review(editor, "my draft")
+    editor.sees("The key has changed meanwhile", "Nothing was written")
+    editor.sees_difference(["before the review"], ["my draft"])
+    editor.button("Continue with my text").click()
+    editor.button("Review the change").click()
+    editor.sees("Nothing is written yet")
+    members.put(key, "before the write")
+    editor.button("Change the key").click()
+    editor.sees("The key has changed meanwhile", "Nothing was written")
+    assert members.get(key) == b"before the write"
+    for name in ("Continue with my text", "Review the change", "Change the key"):
+        editor.button(name).click()
+    editor.sees("my draft", within=editor.selection)
+    assert members.get(key) == b"my draft"
+
+    editor.open("delete", key=key)
+    members.put(key, "before the deletion")
+    editor.button("Delete the key").click()
+    editor.sees("The key has changed meanwhile")
+    editor.open("edit", **{"in": key})
+    review(editor, "a second creation")
+    editor.sees("The key exists already")
+    assert members.get(key) == b"before the deletion"
+
+
+def test_undo_key(members: Members, editor: Tab) -> None:
+    """An undo returns one key to an earlier value, also after its deletion."""
+    key = "/undo-key/key"
+    members.put(key, "right")
+    members.put_all({key: "wrong", f"{key}-neighbour": "stays"})
+    editor.open("keys", key=key, tab="history")
+    editor.link("Undo from here").first.click()
+    editor.sees("Change back 1 key")
+    editor.sees_difference(["wrong"], ["right"])
+    assert members.get(key) == b"wrong"
+    editor.button("Write 1 key").click()
+    editor.sees("Wrote 1 key")
+    assert [members.get(key), members.get(f"{key}-neighbour")] == [b"right", b"stays"]
+
+    members.delete(key)
+    editor.link("Back to the keys").click()
+    editor.button("Look for its history").click()
+    editor.link("Bring it back").click()
+    editor.sees("Restore 1 key")
+    editor.button("Write 1 key").click()
+    editor.sees("Wrote 1 key")
+    assert members.get(key) == b"right"
+
+
+def test_undo_prefix(members: Members, editor: Tab) -> None:
+    """An undo of a folder follows its plan, and skips a key that has changed meanwhile."""
+    changed, deleted, contested, created, outside = keys = ["/undo/changed", "/undo/deleted", "/undo/contested", "/undo/created", "/undone"]
+    then = members.put_all(dict.fromkeys([changed, deleted, contested, outside], "old"))
+    members.put_all(dict.fromkeys([changed, contested, created, outside], "new"))
+    members.delete(deleted)
+    editor.open("keys", prefix="/undo/")
+    editor.link("Undo…").click()
+    editor.field("Return to revision").fill(str(then))
+    editor.button("Show the plan").click()
+    editor.sees("Restore 1 key", "Change back 2 keys", "Keep 1 key")
+    editor.main.get_by_role("checkbox", name="Also delete newer keys").check()
+    editor.button("Show the plan").click()
+    editor.sees("Delete 1 key")
+    members.put(contested, "newest")
+    editor.button("Write 4 keys").click()
+    editor.sees("Wrote 3 keys", "Skipped 1 key", f"{contested}: it has changed meanwhile")
+    assert [members.get(key) for key in keys] == [b"old", b"old", b"newest", None, b"new"]
