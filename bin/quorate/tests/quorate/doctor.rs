@@ -1,4 +1,4 @@
-//! `quorate doctor` with real members. `tests/tools/troubles.py` stages more troubles, also on Go etcd.
+//! `quorate doctor` with real members. `tests/system/tools` stages more troubles, also on Go etcd.
 
 use crate::{command, site::Site};
 use kit::wait;

@@ -1,4 +1,4 @@
-//! `quorate ls`, `show`, `history` and `undo` on a real member. `tests/tools` runs them on Kubernetes and on Go etcd.
+//! `quorate ls`, `show`, `history` and `undo` on a real member. `tests/system/tools` runs them on Kubernetes and on Go etcd.
 
 mod fixture;
 mod harm;

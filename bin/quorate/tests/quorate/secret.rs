@@ -1,4 +1,4 @@
-//! `quorate secret`, and a member with a secret and a root password. `tests/tools/secret.py` has the clusters.
+//! `quorate secret`, and a member with a secret and a root password. `tests/system/tools` has the clusters.
 
 use super::{command, site::Site};
 use std::{fs, os::unix::fs::PermissionsExt};

@@ -1,16 +1,18 @@
-"""Cases of `troubles.py`: members whose data differs, seems to differ, or can come to differ."""
+"""The doctor on members whose data differs, seems to differ, or can come to differ."""
 
 import json
-import os
 import re
 import shutil
 from itertools import takewhile
-from pathlib import Path
 
+import pytest
+from harness import oracle
 from kit import until
-from patient import PASSWORD, Diagnosis, Patient, command
 
-GO = Path(os.environ["oracle"], "etcd")
+from .patient import PASSWORD, Diagnosis, Patient, command
+
+pytestmark = pytest.mark.tools
+
 # The members must leave the comparison to the doctor.
 NO_COMPARISON = {"ETCD_QUORATE_HASH_CHECK_INTERVAL": "0"}
 
@@ -27,7 +29,7 @@ def diverge(cluster: Patient, majority: list[str], minority: list[str]) -> None:
         names = ["name", "data-dir", "initial-cluster", "initial-advertise-peer-urls"]
         cluster.must(["etcdutl", "snapshot", "restore", file, *(f"--{name}={member.flags[name]}" for name in names)])
         # Quorate checks restored data until the log has a later snapshot, so Go etcd makes one.
-        member.program, member.variables = cluster.program if cluster.is_go else GO, NO_COMPARISON
+        member.program, member.variables = cluster.program if cluster.is_go else oracle("etcd"), NO_COMPARISON
         member.set("snapshot-count=1")
     cluster.launch()
     until("each log has a snapshot", lambda: cluster.try_ctl("alarm", "list") and all(
@@ -84,7 +86,8 @@ def values(cluster: Patient, key: str) -> set[str]:
     return {cluster.must(["etcdctl", *cluster.flags(name), "get", key, "--print-value-only"]).strip() for name in cluster.members}
 
 
-def majority_is_right(cluster: Patient) -> None:
+def test_majority_is_right(cluster: Patient) -> None:
+    """The doctor names the key that differs between members, and its steps keep the majority's data."""
     same = [f"put a{number} same" for number in range(20)]
     diverge(cluster, [*same, "put key value-1"], [*same, "put key value-2"])
     found = cluster.await_finding("hash-mismatch", 2, "--compare")
@@ -94,7 +97,8 @@ def majority_is_right(cluster: Patient) -> None:
     assert values(cluster, "key") == {"value-1"}
 
 
-def minority_is_right(cluster: Patient) -> None:
+def test_minority_is_right(cluster: Patient) -> None:
+    """The doctor names the keys that the majority lacks, and its steps keep the minority's data."""
     diverge(cluster, ["put a same"], ["put a same", "put lost\x1b kept"])
     cluster.ctl("put", "later", "same")
     found = cluster.await_finding("revision-mismatch", 2, "--hash-bytes-max=1")
@@ -106,20 +110,23 @@ def minority_is_right(cluster: Patient) -> None:
     assert values(cluster, "lost\x1b") == {"kept"}
 
 
-def history_differs(cluster: Patient) -> None:
+def test_history_differs(cluster: Patient) -> None:
+    """The doctor says so when members differ only in their history."""
     diverge(cluster, ["put key 1", "put key 3"], ["put key 2", "put key 3"])
     assert "the current keys are equal" in cluster.await_finding("hash-mismatch", 2, "--compare").text
 
 
 def plan_mixed(cluster: Patient, *flags: str) -> None:
-    for member, program in zip(cluster.plan(3, *flags), [GO, GO, shutil.which("etcd")]):
+    for member, program in zip(cluster.plan(3, *flags), [oracle("etcd"), oracle("etcd"), cluster.program]):
         member.program, member.variables = program, NO_COMPARISON
 
 
-def quiet_after_compaction(cluster: Patient) -> None:
-    """Above 64 MiB, only the Go members remember the hash of a compaction."""
+@pytest.mark.parametrize("server", ["ours"])
+def test_quiet_after_compaction(cluster: Patient) -> None:
+    """After a compaction in a large mixed cluster, the doctor reports a real difference, and no false one."""
     plan_mixed(cluster)
     cluster.launch()
+    # Above 64 MiB, only the Go members remember the hash of a compaction.
     for number in [*range(51), 0]:
         until("a put", lambda number=number: cluster.try_ctl("put", f"big{number}", text="x" * 1_400_000))
     revision = json.loads(cluster.ctl("put", "key", "value-1", "-w=json"))["header"]["revision"]
@@ -135,7 +142,9 @@ def quiet_after_compaction(cluster: Patient) -> None:
     assert "key key (value differs)" in found.text and "To keep the data of m1, m3:" in found.text, found
 
 
-def role_differs(cluster: Patient) -> None:
+@pytest.mark.parametrize("server", ["ours"])
+def test_role_differs(cluster: Patient) -> None:
+    """The doctor names a role that Go etcd and Quorate can read differently, and its fix makes them agree."""
     def create(role: str, grants: list[str]) -> None:
         for line in [f"role add {role}", *(f"role grant-permission {role} {it}" for it in grants), f"user grant-role app {role}"]:
             cluster.ctl(*line.split())
@@ -163,7 +172,3 @@ def role_differs(cluster: Patient) -> None:
             cluster.must([*put, key, "v"])
             assert "permission denied" in cluster.run([*put, f"{key}/x", "v"]).stderr
     cluster.await_health("--migrate", "--compare")
-
-
-TROUBLES = [minority_is_right, majority_is_right, role_differs]
-COMPARISONS = [quiet_after_compaction, history_differs]

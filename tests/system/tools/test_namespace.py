@@ -1,17 +1,16 @@
-"""namespace.py SERVER DIRECTORY: a deleted namespace and a deleted definition come back by the printed commands alone, and stay.
-
-All of Kubernetes' controllers run throughout.
-"""
+"""`quorate undo` beside all of Kubernetes' controllers, the garbage collector among them."""
 
 import json
 import re
 import subprocess
-import sys
 import time
 
-from apiserver import ApiServer, running
+import pytest
+from harness.api_server import ApiServer
+from harness.host import Host
 from kit import PATIENCE, until
-from undo import quorate, require
+
+pytestmark = pytest.mark.tools
 
 DEPLOYMENTS, REPLICAS, MAPS, WIDGETS = 50, 4, 1200, 100
 KINDS = "deployments,replicasets,pods,configmaps,services,serviceaccounts"
@@ -53,38 +52,26 @@ def fill(api: ApiServer) -> None:
     create(api, "default", [{"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": f"w{n}"}} for n in range(WIDGETS)])
 
 
-def shell(line: str) -> str:
-    done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, timeout=PATIENCE, check=False)
-    print(line, done.stdout, done.stderr, sep="\n", flush=True)
-    require(done.returncode == 0, f"exit code {done.returncode}")
-    return done.stdout
-
-
-def bring_back(key: str) -> None:
-    lines = re.findall(r"^To bring [^:]*: (.*)", quorate("history", key), re.MULTILINE)
-    require(lines, f"the history of {key} has no command")
+def bring_back(host: Host, key: str) -> None:
+    lines = re.findall(r"^To bring [^:]*: (.*)", host.run("quorate", "history", key).stdout, re.MULTILINE)
+    assert lines, f"the history of {key} has no command"
     for line in lines:
-        shell(line + shell(line).rpartition("To write this plan, add")[2])
+        plan = subprocess.check_output(["sh", "-c", line], text=True, timeout=PATIENCE)
+        host.run("sh", "-c", line + plan.rpartition("To write this plan, add")[2])
 
 
-def main() -> None:
-    server, directory = sys.argv[1:]
-    with running(server, directory) as api:
-        api.start_controllers()
-        fill(api)
-        before = uids(api, "shop", KINDS) | uids(api, "default", DEFINITION)
-        require(len(before) >= 1500 + WIDGETS, f"only {len(before)} objects")
-        api.kubectl("delete", "namespace", "shop")
-        api.kubectl("delete", "crd", DEFINITION)
-        require(not uids(api, "shop", KINDS), "objects are left")
-        bring_back("/registry/namespaces/shop")
-        bring_back(f"/registry/apiextensions.k8s.io/customresourcedefinitions/{DEFINITION}")
-        time.sleep(STAY_SECONDS)
-        after = uids(api, "shop", KINDS) | uids(api, "default", DEFINITION)
-        require(after == before, f"lost: {[before[it] for it in before.keys() - after]}; new: {[after[it] for it in after.keys() - before]}")
-        api.kubectl("create", "configmap", "later", "-n", "shop")
-    print(f"{len(before)} objects came back with their UIDs, and were there {STAY_SECONDS} s later")
-
-
-if __name__ == "__main__":
-    main()
+def test_namespace(host: Host, api: ApiServer) -> None:
+    """A deleted namespace and a deleted definition come back with their 1,600 objects by the printed commands alone, and stay."""
+    api.start_controllers()
+    fill(api)
+    before = uids(api, "shop", KINDS) | uids(api, "default", DEFINITION)
+    assert len(before) >= 1500 + WIDGETS, f"only {len(before)} objects"
+    api.kubectl("delete", "namespace", "shop")
+    api.kubectl("delete", "crd", DEFINITION)
+    assert not uids(api, "shop", KINDS), "objects are left"
+    bring_back(host, "/registry/namespaces/shop")
+    bring_back(host, f"/registry/apiextensions.k8s.io/customresourcedefinitions/{DEFINITION}")
+    time.sleep(STAY_SECONDS)
+    after = uids(api, "shop", KINDS) | uids(api, "default", DEFINITION)
+    assert after == before, f"lost: {[before[it] for it in before.keys() - after]}; new: {[after[it] for it in after.keys() - before]}"
+    api.kubectl("create", "configmap", "later", "-n", "shop")

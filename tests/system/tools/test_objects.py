@@ -1,19 +1,18 @@
-"""Compares `quorate show` with kubectl, for every object that a kube-apiserver with all its APIs stores.
-
-  objects.py SERVER DIRECTORY
-"""
+"""Compares `quorate show` with kubectl, for every object that a kube-apiserver with all its APIs stores."""
 
 import base64
 import json
 import string
 import subprocess
-import sys
 import time
 from pathlib import Path
 
-import apiserver
+import pytest
 import yaml
-from kit import PATIENCE, Failure, until
+from harness.api_server import ApiServer
+from kit import PATIENCE, until
+
+pytestmark = pytest.mark.tools
 
 # The API server computes the first on each request, and stores the second as core events.
 NOT_STORED = {"componentstatuses", "events.events.k8s.io"}
@@ -30,8 +29,7 @@ STRINGS = [
 
 def output(*command, stdin=b""):
     done = subprocess.run(command, input=stdin, capture_output=True, timeout=PATIENCE, check=False)
-    if done.returncode != 0:
-        raise Failure(f"{command}: {done.stderr.decode()}")
+    assert done.returncode == 0, f"{command}: {done.stderr.decode()}"
     return done.stdout
 
 
@@ -55,7 +53,7 @@ def fixtures(api):
     }
     authority = output("openssl", "req", "-x509", "-key", key, "-subj", "/CN=a").decode()
     values = {name: base64.b64encode(value).decode() for name, value in binary.items()}
-    template = string.Template(Path(__file__).with_suffix(".yaml").read_text())
+    template = string.Template(Path(__file__).with_name("objects.yaml").read_text())
     now = time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime())
     return yaml.safe_load(template.substitute(values, NOW=now, POD="uid", AUTHORITY=json.dumps(authority)))
 
@@ -86,8 +84,7 @@ def create(api):
 
 def show(key, *options):
     text = output("quorate", "show", key, "--show-managed-fields", *options).decode()
-    if not text.replace("\n", "").isprintable():
-        raise Failure(f"{key} is shown with unprintable characters")
+    assert text.replace("\n", "").isprintable(), f"{key} is shown with unprintable characters"
     return text
 
 
@@ -105,8 +102,7 @@ def served(api, resources):
     listed = api.kubectl("get", ",".join(resources), "--all-namespaces", "--show-managed-fields", "-o", "json")
     objects = json.loads(listed)["items"]
     kinds = {(one["apiVersion"], one["kind"]) for one in objects}
-    if len(kinds) != len(resources):
-        raise Failure(f"objects.yaml needs an object of each of {resources}, but has only {sorted(kinds)}")
+    assert len(kinds) == len(resources), f"objects.yaml needs an object of each of {resources}, but has only {sorted(kinds)}"
     return {one["metadata"]["uid"]: one for one in objects}
 
 
@@ -136,9 +132,10 @@ def change_as_on_reading(stored):
 
 def compare(api):
     resources = sorted(set(api.kubectl("api-resources", "--verbs=list", "-o", "name").split()) - NOT_STORED)
-    listing = json.loads(api.members.ctl("get", "/registry/", "--prefix", "--keys-only", "-w", "json").stdout)
+    listing = json.loads(output("etcdctl", "get", "/registry/", "--prefix", "--keys-only", "-w", "json"))
     keys = [base64.b64decode(one["key"]).decode() for one in listing["kvs"]]
-    theirs, found, count = served(api, resources), [], 0
+    theirs = served(api, resources)
+    found = []
     for key in keys:
         if key == ENCRYPTED:
             continue
@@ -147,8 +144,7 @@ def compare(api):
             continue
         # The API server renews its own objects, so each is read again at the revision that kubectl saw.
         other = theirs.pop(ours["metadata"]["uid"], None)
-        if other is None:
-            raise Failure(f"kubectl does not list {key}")
+        assert other, f"kubectl does not list {key}"
         revision = other["metadata"]["resourceVersion"]
         if ours["metadata"]["resourceVersion"] != revision:
             ours = yaml.load(show(key, "--show-secrets", f"--rev={revision}"), yaml.CSafeLoader)
@@ -156,37 +152,31 @@ def compare(api):
         if ours["apiVersion"] != other["apiVersion"]:
             other = served_as(api, other, ours["apiVersion"])
         found += [f"{key} {one}" for one in differences(ours, other)]
-        count += 1
     for one in theirs.values():
         if one["kind"] != "Diary" and int(one["metadata"]["resourceVersion"]) <= listing["header"]["revision"]:
             found.append(f"no key has the {one['kind']} {one['metadata']['name']}")
-    if found:
-        raise Failure("\n".join(found))
-    return f"{count} objects of {len(resources)} resources read as with kubectl"
+    assert not found, "\n".join(found)
 
 
 def check_formats():
     for name, start in [("json", b"{"), ("cbor", b"\xd9\xd9\xf7")]:
-        if not output("etcdctl", "get", f"/registry/a.example/books/default/{name}", "--print-value-only").startswith(start):
-            raise Failure(f"no custom resource is stored as {name}")
+        assert output("etcdctl", "get", f"/registry/a.example/books/default/{name}", "--print-value-only").startswith(start), f"no custom resource is stored as {name}"
     text = show(ENCRYPTED, "--show-secrets")
-    if not all(word in text.lower() for word in ["encrypted", "aescbc", "first-key"]):
-        raise Failure(f"the encrypted object is shown as {text}")
+    assert all(word in text.lower() for word in ["encrypted", "aescbc", "first-key"]), f"the encrypted object is shown as {text}"
     text = show("/registry/secrets/default/a")
-    if "swordfish" in text or base64.b64encode(b"swordfish").decode() in text or "password: (hidden, 9 bytes)" not in text:
-        raise Failure(f"the Secret is shown as {text}")
+    assert "swordfish" not in text
+    assert base64.b64encode(b"swordfish").decode() not in text
+    assert "password: (hidden, 9 bytes)" in text
 
 
-def main():
-    server, directory = sys.argv[1:]
-    with apiserver.running(server, directory, flags(directory, has_cbor=False)) as api:
-        create(api)
-        api.restart(flags(directory, has_cbor=True))
-        create_custom(api, "books", "Book", "cbor")
-        until("the custom resources are discovered", lambda: "books" in api.kubectl("api-resources", "-o", "name"))
-        check_formats()
-        print(compare(api))
-
-
-if __name__ == "__main__":
-    main()
+def test_show(host, programs):
+    """`quorate show` prints every kind of object of Kubernetes 1.34 as kubectl does, and hides the values of Secrets."""
+    # objects.yaml has exactly the resources of this release, with its alpha APIs.
+    api = ApiServer(host.directory, host.members(programs.server("ours"), "--tls"), *flags(host.directory, has_cbor=False),
+                    folder="api-server-1.34")
+    create(api)
+    api.restart(*flags(host.directory, has_cbor=True))
+    create_custom(api, "books", "Book", "cbor")
+    until("the custom resources are discovered", lambda: "books" in api.kubectl("api-resources", "-o", "name"))
+    check_formats()
+    compare(api)

@@ -1,18 +1,20 @@
-"""Cases of `troubles.py`: causes that the doctor must name in place of their symptom, and the ways that lead to a cluster."""
+"""Causes that the doctor must name in place of their symptom, and the ways that lead to a cluster."""
 
 import contextlib
 import os
 import resource
-import shutil
 import signal
 import socket
 import time
 
-from certificates import issue, plan_tls
-from kit import until
+import pytest
+from kit import certificates, until
 from kit.cluster import Member
-from patient import Diagnosis, Patient
-from relay import relay
+from kit.link import link
+
+from .patient import Diagnosis, Patient
+
+pytestmark = pytest.mark.tools
 
 
 def blames(cluster: Patient, finding: str, part: str) -> Diagnosis:
@@ -21,34 +23,36 @@ def blames(cluster: Patient, finding: str, part: str) -> Diagnosis:
     return found
 
 
-def foreign_certificates(cluster: Patient) -> None:
-    member, own = plan_tls(cluster, 3)[2], cluster.directory / "own.crt"
-    issue(cluster, own, 100)
+def test_foreign_certificates(cluster: Patient) -> None:
+    """The doctor names a peer's certificate from another CA, or for another host."""
+    member, own = cluster.plan_tls(3)[2], cluster.directory / "own.crt"
+    cluster.issue(own, 100)
     member.set(f"peer-cert-file={own}", f"peer-key-file={own.with_suffix('.key')}")
     cluster.launch()
-    for signer, host, parts in [([], member.host, ["unknown authority", "another CA"]),
-                                (["-CA", "ca.crt", "-CAkey", "ca.key"], "192.0.2.1", ["192.0.2.1", "another host"])]:
+    for signer, host, parts in [(None, member.host, ["unknown authority", "another CA"]),
+                                (cluster.directory / "ca.crt", "192.0.2.1", ["192.0.2.1", "another host"])]:
         member.kill()
-        cluster.must(["openssl", "req", "-x509", "-key", "own.key", "-out", "own.crt", "-subj", "/CN=other", "-days", "100",
-                      "-addext", f"subjectAltName=IP:{host}", *signer])
+        certificates.issue(own, [host], authority=signer, common_name="other")
         member.start()
         until("the doctor names the flaw", lambda parts=parts: parts[cluster.is_go] in cluster.doctor().text)
         blames(cluster, "peer-certificate", "m3")
-        issue(cluster, own, 100)
+        cluster.issue(own, 100)
         cluster.await_health()
 
 
-def all_expired(cluster: Patient) -> None:
-    plan_tls(cluster, 3)
+def test_all_expired(cluster: Patient) -> None:
+    """When all certificates have expired, the doctor says to fix that first."""
+    cluster.plan_tls(3)
     cluster.launch()
-    issue(cluster, cluster.directory / "good one.crt", 0)
+    cluster.issue(cluster.certificate, 0)
     time.sleep(2)
     assert "Fix certificate-expiry first" in blames(cluster, "certificate-expiry", "has expired").text
-    issue(cluster, cluster.directory / "good one.crt", 100)
+    cluster.issue(cluster.certificate, 100)
     cluster.await_health()
 
 
-def other_cluster(cluster: Patient) -> None:
+def test_other_cluster(cluster: Patient) -> None:
+    """The doctor notices that another cluster answers at a member's address."""
     cluster.start(3)
     member = cluster["m3"]
     member.set(f"data-dir={member.data}.empty", f"initial-cluster=m3={member.peer_url}")
@@ -58,11 +62,11 @@ def other_cluster(cluster: Patient) -> None:
         until("m3 knows it too", lambda: cluster.doctor(at="m3").findings() == ["other-cluster"])
     member.set(f"data-dir={member.data}")
     member.restart()
-    shutil.rmtree(f"{member.data}.empty")
     cluster.await_health()
 
 
-def moved_member(cluster: Patient) -> None:
+def test_moved_member(cluster: Patient) -> None:
+    """The doctor notices a changed peer URL, and its fix works."""
     cluster.start(3)
     member, url = cluster["m3"], f"http://{cluster['m3'].host}:2390"
     member.set(f"listen-peer-urls={url}", f"initial-advertise-peer-urls={url}")
@@ -70,7 +74,8 @@ def moved_member(cluster: Patient) -> None:
     cluster.cure("stale-peer-url", 2)
 
 
-def voter_never_started(cluster: Patient) -> None:
+def test_voter_never_started(cluster: Patient) -> None:
+    """The doctor names an added voter that has never started as the cause of a lost quorum."""
     cluster.start(1)
     added = cluster.members["m2"] = Member(cluster, 2)
     cluster.ctl("member", "add", "m2", f"--peer-urls={added.peer_url}")
@@ -80,7 +85,8 @@ def voter_never_started(cluster: Patient) -> None:
     cluster.await_health("--accept=even-voters")
 
 
-def hung_disk(cluster: Patient) -> None:
+def test_hung_disk(cluster: Patient) -> None:
+    """The doctor names the member whose disk hangs."""
     cluster.start(3)
     hang = cluster.spawn(f"exec strace -f -o /dev/null -e trace=fdatasync -e inject=fdatasync:delay_enter=100s -p {cluster['m3'].pid()}",
                          cluster.directory / "strace.log")
@@ -89,7 +95,8 @@ def hung_disk(cluster: Patient) -> None:
     cluster.await_health()
 
 
-def few_descriptors(cluster: Patient) -> None:
+def test_few_descriptors(cluster: Patient) -> None:
+    """The doctor notices that a member runs out of file descriptors."""
     cluster.start(1)
     resource.prlimit(cluster["m1"].pid(), resource.RLIMIT_NOFILE, (300, 300))
     with contextlib.ExitStack() as clients:
@@ -114,7 +121,8 @@ def sees_death(cluster: Patient, endpoints: str, answering: int, may_not_know: b
     return green
 
 
-def two_ports(cluster: Patient) -> None:
+def test_two_ports(cluster: Patient) -> None:
+    """The doctor sees a member die when gRPC and HTTP have separate ports."""
     for member in cluster.plan(3):
         member.set(f"listen-client-http-urls=http://{member.host}:2382")
     cluster.launch()
@@ -122,20 +130,16 @@ def two_ports(cluster: Patient) -> None:
     assert "metrics (m2, m3)" in sees_death(cluster, f"{cluster['m1'].url},{cluster['m1'].host}:2382", 3)
 
 
-def one_door(cluster: Patient) -> None:
-    """No advertised URL can be reached: there is only a forwarded port, a balancer, or a proxy."""
+def test_one_door(cluster: Patient) -> None:
+    """The doctor sees a member die through a forwarded port, a balancer or a proxy, when no advertised URL is reachable."""
     members, host = cluster.plan(3), cluster["m1"].host
     for member in members:
         member.set(f"advertise-client-urls=http://{member.host}:9")
     cluster.launch()
     sees_death(cluster, cluster["m1"].url, 1)
-    relay((host, 4000), [(it.host, 2379) for it in members])
-    assert "m1, m2, m3 have the same keys" in sees_death(cluster, f"{host}:4000", 3)
+    with link(f"{host}:4000", [f"{it.host}:2379" for it in members]):
+        assert "m1, m2, m3 have the same keys" in sees_death(cluster, f"{host}:4000", 3)
     cluster.spawn(f"exec {cluster.program} grpc-proxy start --listen-addr={host}:4001 --endpoints={','.join(it.url for it in members)}",
                   cluster.directory / "proxy.log")
     # A proxy serves the metrics of one member, which may be the dead one.
     sees_death(cluster, f"{host}:4001", 3, may_not_know=True)
-
-
-TROUBLES = [foreign_certificates, all_expired, other_cluster, moved_member, voter_never_started, hung_disk, few_descriptors]
-ROUTES = [two_ports, one_door]

@@ -1,14 +1,17 @@
-"""undo.py SERVER DIRECTORY: `quorate undo` brings back ConfigMaps that were deleted through a real kube-apiserver."""
+"""`quorate undo` brings back ConfigMaps that were deleted through a real kube-apiserver."""
 
 import json
 import signal
 import subprocess
-import sys
 from datetime import datetime, timezone
 from pathlib import Path
 
-from apiserver import ApiServer, running
-from kit import PATIENCE, Failure, until
+import pytest
+from harness.api_server import ApiServer
+from harness.host import Host
+from kit import PATIENCE, until
+
+pytestmark = pytest.mark.tools
 
 COUNT = 500
 NAMESPACE = "shop"
@@ -20,13 +23,8 @@ def quorate(*words: str, code: int = 0) -> str:
     """Returns both outputs."""
     command = ["quorate", *words]
     done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
-    require(done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}: {done.stdout}{done.stderr}")
+    assert done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}: {done.stdout}{done.stderr}"
     return done.stdout + done.stderr
-
-
-def require(holds: bool, otherwise: object) -> None:
-    if not holds:
-        raise Failure(str(otherwise))
 
 
 def listed(api: ApiServer) -> dict[str, tuple[str, dict]]:
@@ -44,7 +42,7 @@ def create(api: ApiServer) -> None:
 
 def delete(api: ApiServer) -> None:
     api.kubectl("delete", "--raw", URL)
-    require(listed(api) == {}, "ConfigMaps are left")
+    assert listed(api) == {}, "ConfigMaps are left"
 
 
 def revision() -> int:
@@ -53,15 +51,15 @@ def revision() -> int:
 
 def undo(api: ApiServer, expected: dict, *flags: str) -> None:
     plan = quorate("undo", PREFIX, "--diff", *flags)
-    require(f"Restore {COUNT} keys" in plan and "+   colour: shade-0\n" in plan and "Warning" not in plan, plan)
-    require(listed(api) == {}, "the plan has written")
+    assert f"Restore {COUNT} keys" in plan and "+   colour: shade-0\n" in plan and "Warning" not in plan, plan
+    assert listed(api) == {}, "the plan has written"
     report = json.loads(quorate("undo", PREFIX, "--apply", "-w", "json", *flags))
-    require(report["applied"]["written"] == COUNT, report)
-    require(listed(api) == expected, "kubectl lists other ConfigMaps than before")
+    assert report["applied"]["written"] == COUNT, report
+    assert listed(api) == expected, "kubectl lists other ConfigMaps than before"
     # This list comes from the API server's cache, which only its watch can have filled.
     until("the cache has the ConfigMaps", lambda: len(json.loads(api.kubectl("get", "--raw", f"{URL}?resourceVersion=0"))["items"]) == COUNT)
     check_reconnect(api)
-    require("nothing to write" in quorate("undo", PREFIX, *flags), "a second run would write")
+    assert "nothing to write" in quorate("undo", PREFIX, *flags), "a second run would write"
 
 
 def check_reconnect(api: ApiServer) -> None:
@@ -69,38 +67,36 @@ def check_reconnect(api: ApiServer) -> None:
     seen, *later = [item["metadata"] for item in json.loads(api.kubectl("get", "--raw", URL))["items"][-10:]]
     events = api.kubectl("get", "--raw", f"{URL}?watch=1&timeoutSeconds=5&resourceVersion={seen['resourceVersion']}")
     names = [json.loads(line)["object"]["metadata"].get("name") for line in events.splitlines()]
-    require(names == [it["name"] for it in later], f"after {seen['name']}, a watcher gets {names}")
+    assert names == [it["name"] for it in later], f"after {seen['name']}, a watcher gets {names}"
 
 
 def from_history(api: ApiServer) -> None:
     expected, before = listed(api), revision()
-    require(len(expected) == COUNT, f"{len(expected)} ConfigMaps were created")
-    require(f"{COUNT}  {PREFIX}\n" in quorate("ls", "/registry/configmaps"), "ls does not count the ConfigMaps")
+    assert len(expected) == COUNT, f"{len(expected)} ConfigMaps were created"
+    assert f"{COUNT}  {PREFIX}\n" in quorate("ls", "/registry/configmaps"), "ls does not count the ConfigMaps"
     delete(api)
     changes = json.loads(quorate("history", f"{PREFIX}map-007", "-w", "json"))["changes"]
-    require([change["kind"] for change in changes] == ["created", "deleted"], changes)
+    assert [change["kind"] for change in changes] == ["created", "deleted"], changes
     undo(api, expected, f"--to-revision={before}")
 
 
-def from_backup(api: ApiServer, store: Path) -> None:
-    writer = subprocess.Popen(["quorate", "backup", "run", f"--data-dir={api.members.directory}/m0", f"--to={store}", "--write-only"])
-    try:
-        listing = ["quorate", "backup", "list", f"--from={store}"]
-        until("a chain", lambda: "restorable" in subprocess.run(listing, capture_output=True, text=True, check=False).stdout)
-        # This change is only in the backup's log. It also shows that the API server can update a restored object.
-        api.kubectl("patch", "configmap", "map-007", "-n", NAMESPACE, "-p", '{"data": {"colour": "red"}}')
-        history = quorate("history", f"{PREFIX}map-007")
-        require("-   colour: shade-7\n    +   colour: red\n" in history, history)
-        expected, before = listed(api), revision()
-        moment = until("the backup has the change", lambda: moment_with(store, before))
-        delete(api)
-    finally:
-        writer.send_signal(signal.SIGTERM)
-        writer.wait(PATIENCE)
+def from_backup(host: Host, api: ApiServer, store: Path) -> None:
+    writer = subprocess.Popen(["quorate", "backup", "run", f"--data-dir={api.directory}/members/m0", f"--to={store}", "--write-only"])
+    listing = ["quorate", "backup", "list", f"--from={store}"]
+    until("a chain", lambda: "restorable" in subprocess.run(listing, capture_output=True, text=True, check=False).stdout)
+    # This change is only in the backup's log. It also shows that the API server can update a restored object.
+    api.kubectl("patch", "configmap", "map-007", "-n", NAMESPACE, "-p", '{"data": {"colour": "red"}}')
+    history = quorate("history", f"{PREFIX}map-007")
+    assert "-   colour: shade-7\n    +   colour: red\n" in history, history
+    expected, before = listed(api), revision()
+    moment = until("the backup has the change", lambda: moment_with(store, before))
+    delete(api)
+    writer.send_signal(signal.SIGTERM)
+    writer.wait(PATIENCE)
     compaction = revision()
-    api.members.ctl("compaction", str(compaction), "--physical")
-    require("--from" in quorate("undo", PREFIX, f"--to-revision={before}", code=1), "the error does not point to a backup")
-    require(f"before revision {compaction} has been compacted" in quorate("history", f"{PREFIX}map-007"), "history names no compaction")
+    host.run("etcdctl", "compaction", str(compaction), "--physical")
+    assert "--from" in quorate("undo", PREFIX, f"--to-revision={before}", code=1), "the error does not point to a backup"
+    assert f"before revision {compaction} has been compacted" in quorate("history", f"{PREFIX}map-007"), "history names no compaction"
     undo(api, expected, f"--from={store}", f"--to-time={moment}")
 
 
@@ -110,14 +106,8 @@ def moment_with(store: Path, wanted: int) -> str | None:
     return datetime.now(timezone.utc).isoformat() if plan.returncode == 0 else None
 
 
-def main() -> None:
-    server, directory = sys.argv[1:]
-    with running(server, directory) as api:
-        create(api)
-        from_history(api)
-        from_backup(api, Path(directory, "store"))
-    print(f"{COUNT} ConfigMaps came back from the history, and from a backup after a compaction")
-
-
-if __name__ == "__main__":
-    main()
+def test_config_maps(host: Host, api: ApiServer) -> None:
+    """500 deleted ConfigMaps come back from the history, and from a backup after a compaction. Kubernetes' watchers see them."""
+    create(api)
+    from_history(api)
+    from_backup(host, api, host.directory / "store")

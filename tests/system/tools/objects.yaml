@@ -1,4 +1,4 @@
-# The objects that objects.py creates, besides those that the API server creates itself. It also writes each `status`.
+# The objects that test_objects.py creates, besides those that the API server creates itself. It also writes each `status`.
 - {apiVersion: v1, kind: ServiceAccount, metadata: {name: default}, secrets: [{name: a}], automountServiceAccountToken: false}
 - apiVersion: v1
   kind: ConfigMap

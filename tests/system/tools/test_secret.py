@@ -1,4 +1,4 @@
-"""Clusters with a secret and a root password: `secret.py SERVER DIRECTORY`. QUORATE_SCENARIOS selects some by name."""
+"""Clusters with a secret and a root password."""
 
 import contextlib
 import hashlib
@@ -10,19 +10,27 @@ import shutil
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
-from types import SimpleNamespace
 
-from apiserver import ApiServer
-from kit import PATIENCE, Exact, until
-from kit.cluster import Cluster, Member
+import pytest
+from harness import ROOT, oracle
+from harness.api_server import ApiServer
+from kit import PATIENCE, Exact, certificates, until
+from kit.cluster import Member
 
-ORACLE = Path(os.environ["QUORATE_ORACLE"])
+pytestmark = pytest.mark.tools
+
 DAY = 86_400
 PASSWORD = "open sesame:$é"
+# libfaketime cannot be loaded into the shipped programs, because they are static.
+with_fake_clock = pytest.mark.parametrize("server", ["checked"])
+
+
+@pytest.fixture
+def server():
+    return "ours"
 
 
 def new_secret(cluster, name):
@@ -102,7 +110,7 @@ def fake_clock(cluster):
                  "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_DISABLE_SHM": "1", "NO_FAKE_STAT": "1"}
     for member in cluster.members.values():
         member.variables = variables
-    return ["env", *(f"{name}={value}" for name, value in variables.items())]
+    return ["env", f"PATH={cluster.program.parent}:{os.environ['PATH']}", *(f"{name}={value}" for name, value in variables.items())]
 
 
 def shift(cluster, days):
@@ -112,7 +120,7 @@ def shift(cluster, days):
 @contextlib.contextmanager
 def load(cluster, directory):
     """Each member has three of Go's clients, which cannot go to another. No call of theirs may fail."""
-    lines = [[ORACLE / "drill", "-tls", directory, "-endpoints", member.url, "-round", f"{name}-{n}"]
+    lines = [["drill", "-tls", directory, "-endpoints", member.url, "-round", f"{name}-{n}"]
              for name, member in cluster.members.items() for n in range(3)]
     clients = [subprocess.Popen(line, cwd=cluster.directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for line in lines]
     assert all(client.stdout.readline() == "ready\n" for client in clients)
@@ -122,8 +130,9 @@ def load(cluster, directory):
         assert (failed, lost, twice) == ("0", "0", "0"), (failed, lost, twice)
 
 
-def vectors(cluster):
-    lines = (Path(__file__).parents[2] / "net/tls/golden/secret.txt").read_text().splitlines()
+def test_vectors(cluster):
+    """OpenSSL derives the same keys from a secret, and accepts the certificates in its strict mode."""
+    lines = (ROOT / "net/tls/golden/secret.txt").read_text().splitlines()
     known = dict(line.split() for line in lines[1:])
     body, checksum = known["secret"].rsplit("-", 1)
 
@@ -148,8 +157,8 @@ def vectors(cluster):
         openssl(f"verify -x509_strict -purpose sslserver -verify_hostname a.example -CAfile a/{authority}.crt b/{leaf}.crt")
 
 
-def one_flag(cluster):
-    """The default URLs become https, also for a member that has run without the secret."""
+def test_one_flag(cluster):
+    """With a secret, the default URLs become https, also for a member that has run without one."""
     secret = new_secret(cluster, "secret")
     for flags, line in [([], "put key kept"), (["--quorate-secret-file=secret"], "--secret-file=secret get key"),
                         (["--quorate-secret-file=secret", "--name=fresh"], "--secret-file=secret endpoint health --cluster")]:
@@ -162,7 +171,8 @@ def one_flag(cluster):
         assert not member.is_ready(PATIENCE) and member.exit_code() == 1
 
 
-def founding(cluster):
+def test_founding(cluster):
+    """Members with a secret found a cluster and replace a lost host, but admit no host with another secret."""
     peers = cluster.directory / "peers"
     secret = plan(cluster)
     cluster.members["m4"] = Member(cluster, 4)
@@ -193,12 +203,13 @@ def founding(cluster):
     assert "m3" not in cluster.ctl("member", "list") and not findings(cluster)
 
 
-def go_and_kubernetes(cluster):
+def test_go_and_kubernetes(cluster):
+    """Go etcd, its etcdctl, curl and Kubernetes work with the certificates of a secret."""
     write(cluster.directory / "password", PASSWORD)
     plan(cluster, "quorate-secret-hosts=balancer.example")
     go = cluster["m3"]
     del go.flags["quorate-secret-file"], go.flags["quorate-secret-hosts"]
-    go.program, files = str(ORACLE / "etcd"), cluster.directory / "go"
+    go.program, files = str(oracle("etcd")), cluster.directory / "go"
     issue(cluster, "go", "--member", go.host)
     for side, pair in [("", "tls"), ("peer-", "peer")]:
         go.set(f"{side}trusted-ca-file={files}/{side}ca.crt", f"{side}cert-file={files}/{pair}.crt", f"{side}key-file={files}/{pair}.key",
@@ -209,27 +220,25 @@ def go_and_kubernetes(cluster):
     root, nameless = issue(cluster, "root", "--user", "root"), issue(cluster, "nameless")
     login = json.dumps({"name": "root", "password": PASSWORD})
     for member in cluster.members.values():
-        cluster.must([str(ORACLE / "etcdctl"), "--endpoints", member.url, *root, "put", "key", member.name])
+        cluster.must([str(oracle("etcdctl")), "--endpoints", member.url, *root, "put", "key", member.name])
         assert "token" in cluster.must(["curl", "-sSf", *nameless, f"{member.url}/v3/auth/authenticate", "-d", login])
     cluster.must(["curl", "-sSf", *nameless, "--resolve", f"balancer.example:2379:{cluster['m1'].host}", "https://balancer.example:2379/health"])
 
-    members = SimpleNamespace(directory=str(cluster.directory), urls=[member.url for member in cluster.members.values()],
-                              ca=f"{files}/ca.crt", certificate=f"{files}/tls.crt", key=f"{files}/tls.key")
-    api = ApiServer(members, ["--etcd-cafile=root/ca.crt", "--etcd-certfile=root/tls.crt", "--etcd-keyfile=root/tls.key"])
-    try:
-        api.start(members)
-        api.kubectl("create", "namespace", "books")
-    finally:
-        api.end()
+    api = ApiServer(cluster.directory, [member.url for member in cluster.members.values()],
+                    "--etcd-cafile=root/ca.crt", "--etcd-certfile=root/tls.crt", "--etcd-keyfile=root/tls.key")
+    api.kubectl("create", "namespace", "books")
+    api.end()
     assert "books" in cluster.ctl("get", "/registry/namespaces/books", "--keys-only")
 
     lurker = connect(cluster, "m1", 2379)
     assert answers(lurker)
-    cluster.must([str(ORACLE / "etcdctl"), "--endpoints", cluster["m1"].url, *root[:2], "--user", f"root:{PASSWORD}", "auth", "disable"])
+    cluster.must([str(oracle("etcdctl")), "--endpoints", cluster["m1"].url, *root[:2], "--user", f"root:{PASSWORD}", "auth", "disable"])
     assert not answers(lurker), "an open connection outlives the need for a password"
 
 
-def rotation(cluster):
+@with_fake_clock
+def test_rotation(cluster):
+    """A secret is rotated under load without a failed call, and the old certificates lose their access."""
     old, new = plan(cluster), new_secret(cluster, "new")
     fake_clock(cluster)
     shift(cluster, -0.5)
@@ -274,7 +283,9 @@ def rotation(cluster):
         assert old[9:30] not in text and new[9:30] not in text
 
 
-def years(cluster):
+@with_fake_clock
+def test_years(cluster):
+    """A cluster with a secret serves through three years, and after two more years without power."""
     plan(cluster)
     shifted = fake_clock(cluster)
     shift(cluster, 0)
@@ -302,8 +313,10 @@ def years(cluster):
     check(0)
 
 
-def convert(cluster, scheme, state):
-    """Follows docs/secret.md. After each restart, every member must take a write."""
+@pytest.mark.parametrize("state", ["new", "auto"])
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_convert(cluster, scheme, state):
+    """A cluster without TLS or with automatic TLS moves to a secret as the manual says, and takes writes after each restart."""
     cluster.scheme = scheme
     cluster.start(3, f"initial-cluster-state={state}", *(["auto-tls=true", "peer-auto-tls=true"] if scheme == "https" else []))
     secret = new_secret(cluster, "secret")
@@ -337,13 +350,18 @@ def convert(cluster, scheme, state):
     assert ids() == before and not any(answers(connect(cluster, name, port)) for name in cluster.members for port in (2379, 2380))
 
 
-def killed_midway(cluster):
-    """Kills members after each of the entries, while clients without a password keep trying."""
-    statuses, done, chance = set(), threading.Event(), random.Random(1)
+@pytest.mark.parametrize("victims", [3, 2])
+@pytest.mark.parametrize("line", ["published local member", "added a user", "created a role", "granted a role", "enabled authentication"],
+                         ids=lambda line: line.split()[0])
+def test_killed_midway(host, cluster, line, victims):
+    """No client gets in without the root password, even if members are killed while they set it up."""
+    statuses = set()
+    done = threading.Event()
+    host.cleanup.callback(done.set)
 
-    def knock(host):
+    def knock(address):
         while not done.wait(0.005):
-            with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(http.client.HTTPConnection(host, 2379, timeout=5)) as door:
+            with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(http.client.HTTPConnection(address, 2379, timeout=5)) as door:
                 door.request("POST", "/v3/kv/range", '{"key": "YQ==", "serializable": true}')
                 statuses.add(door.getresponse().status)
 
@@ -351,27 +369,19 @@ def killed_midway(cluster):
     for member in members:
         member.variables = {"ETCD_ROOT_PASSWORD": PASSWORD, "ETCD_ROOT_PASWORD": PASSWORD}
         threading.Thread(target=knock, args=[member.host], daemon=True).start()
+        member.start()
     cluster.connection = ["--user", f"root:{PASSWORD}"]
-    for line in ["published local member", "added a user", "created a role", "granted a role", "enabled authentication"]:
-        for victims in [members, chance.sample(members, 2)]:
-            for member in members:
-                member.kill()
-                shutil.rmtree(member.data, ignore_errors=True)
-                member.log.write_text("")
-            for member in members:
-                member.start()
-            assert any(line in members[0].log.read_text() or time.sleep(0.01) for _ in range(100 * PATIENCE)), line
-            for member in victims:
-                member.kill()
-            cluster.launch(*(member.name for member in victims))
-            await_health(cluster)
-            assert all("sesame" not in member.log.read_text() for member in members)
-    done.set()
-    assert statuses == {400}, statuses
+    assert any(line in members[0].log.read_text() or time.sleep(0.01) for _ in range(100 * PATIENCE)), line
+    for member in random.Random(line).sample(members, victims):
+        member.kill()
+    cluster.launch(*(member.name for member in members if not member.running))
+    await_health(cluster)
+    assert all("sesame" not in member.log.read_text() for member in members)
+    assert until("a client has got a response", statuses.copy) == {400}
 
 
-def another_password(cluster):
-    """The member is alive, but neither ready nor open."""
+def test_another_password(cluster):
+    """A member whose root has another password is alive, but neither ready nor open."""
     cluster.start(1)
     cluster.ctl("user", "add", "root:theirs")
     member = cluster["m1"]
@@ -385,7 +395,7 @@ def another_password(cluster):
     assert not cluster.try_ctl("--command-timeout=1s", "get", "key")
 
 
-def beside_a_file(cluster):
+def test_beside_a_file(cluster):
     """Our flags and variables count beside a configuration file, and a misplaced key stops only a new member."""
     new_secret(cluster, "secret")
     write(cluster.directory / "password", f"{PASSWORD} ")
@@ -404,7 +414,7 @@ def beside_a_file(cluster):
         assert part in Path(cluster.log.name).read_text(), part
 
 
-def growing(cluster):
+def test_growing(cluster):
     """Changes of members and reservations work at a follower, for a user who is known by a certificate."""
     write(cluster.directory / "password", PASSWORD)
     secret = plan(cluster, f"quorate-root-password-file={cluster.directory}/password", "strict-reconfig-check=false")
@@ -423,7 +433,9 @@ def growing(cluster):
     until("the learner votes", lambda: "promoted" in cluster.run(["etcdctl", *follower, "member", "promote", added]).stdout)
 
 
-def doctor_on_access(cluster):
+@with_fake_clock
+def test_doctor_on_access(cluster):
+    """The doctor tells a client's expired certificate from a member's wrong clock, and counts clients during a rotation."""
     write(cluster.directory / "password", PASSWORD)
     secret = plan(cluster, f"quorate-root-password-file={cluster.directory}/password")
     shifted = fake_clock(cluster)
@@ -456,12 +468,11 @@ def doctor_on_access(cluster):
         assert answers(client) and ", 1 without a certificate" in findings(cluster)["secret-rotation"]
 
 
-def from_own_ca(cluster):
-    """Follows docs/secret.md. After each restart, every member must take a write from the application."""
+def test_from_own_ca(cluster):
+    """A cluster with its own CA moves to a secret as the manual says, and takes writes after each restart."""
     cluster.scheme, here = "https", cluster.directory
     members = cluster.plan(3)
-    cluster.must(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=own", "-keyout", "own.key", "-out", "own.crt",
-                  "-addext", "subjectAltName=IP:127.0.0.1," + ",".join(f"IP:{member.host}" for member in members)])
+    certificates.issue(here / "own.crt", cluster.hosts(), common_name="own", rsa=True)
     for side in ["", "peer-"]:
         shutil.copy(here / "own.crt", here / f"{side}ca.crt")
         for member in members:
@@ -488,17 +499,3 @@ def from_own_ca(cluster):
         give(member, secret)
         restart(member)
     assert not any(answers(connect(cluster, name, port, "own")) for name in cluster.members for port in (2379, 2380))
-
-
-SCENARIOS = {one.__name__: one for one in [vectors, one_flag, founding, go_and_kubernetes, rotation, years, killed_midway, another_password,
-                                          beside_a_file, growing, doctor_on_access, from_own_ca]} | {
-    f"from_{scheme}_{state}": lambda cluster, scheme=scheme, state=state: convert(cluster, scheme, state)
-    for scheme in ["http", "https"] for state in ["new", "auto"]}
-
-if __name__ == "__main__":
-    names = os.environ.get("QUORATE_SCENARIOS", "").split() or SCENARIOS
-    for number, scenario in enumerate(names, 1):
-        with contextlib.closing(Cluster(sys.argv[1], Path(sys.argv[2], scenario), number)) as site:
-            SCENARIOS[scenario](site)
-        print(f"{time.strftime('%T')} {scenario}: ok", flush=True)
-    print(f"{len(names)} scenarios")

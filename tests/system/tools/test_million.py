@@ -1,18 +1,16 @@
-"""Measures `quorate ls` and `quorate usage` on a million keys, and on a tenth of that, for docs/performance.md.
-
-    million.py SERVER DIRECTORY
-"""
+"""The tools for keys on a large database, for bench/README.md. They need an idle machine."""
 
 import http.client
 import json
 import multiprocessing
 import os
 import subprocess
-import sys
 import time
 
-from kit import Failure, Members
+import pytest
 from kit.keys import fill, post
+
+pytestmark = pytest.mark.measurement
 
 
 def probe(address, ends, worst):
@@ -38,8 +36,7 @@ def measure(address, *command):
     seconds = time.monotonic() - begun
     ends.set()
     prober.join()
-    if status != 0:
-        raise Failure(f"{command} has failed")
+    assert status == 0, f"{command} has failed"
     print(f"{' '.join(command):44} {seconds:6.2f} s {resources.ru_maxrss / 1000:5.0f} MB; slowest other read {worst.value * 1000:5.1f} ms", flush=True)
     return json.loads(output or "null")
 
@@ -52,29 +49,20 @@ def listed_sums(prefix):
     return len(lengths) // 2, sum(lengths)
 
 
-def main():
-    server, directory = sys.argv[1:]
-    if "KIT_DIR" not in os.environ:
-        os.execvp("kit", ["kit", "up", "--program", server, "--dir", f"{directory}/kit", "--flag", "--quota-backend-bytes=8000000000",
-                          "--", sys.executable, *sys.argv])
-    address, answers = Members().addresses[0], []
+def test_ls_and_usage(host, programs, server):
+    """Measures `quorate ls` and `quorate usage` on up to three million keys. The sums equal those of a full listing."""
+    address = host.members(programs.server(server), "--flag=--quota-backend-bytes=8000000000").addresses[0]
     for numbers in (range(100_000), range(100_000, 1_000_000)):
         fill(address, "/nested/", numbers)
         print(f"== {numbers.stop} keys")
         measure(address, "sleep", "2")
-        answers.append((numbers.stop, measure(address, "quorate", "usage", "/nested/", "-wjson")))
+        total = measure(address, "quorate", "usage", "/nested/", "-wjson")["total"]
+        assert total["keys"] == numbers.stop
         measure(address, "quorate", "usage", "/nested/", "-wjson", "--live-only")
         measure(address, "quorate", "ls", "/nested/", "-wjson")
-    total = answers[-1][1]["total"]
-    if (total["keys"], total["live_bytes"]) != listed_sums("/nested/") or any(count != usage["total"]["keys"] for count, usage in answers):
-        raise Failure(f"the sums differ from a listing's: {total}")
+    assert (total["keys"], total["live_bytes"]) == listed_sums("/nested/")
     for prefix in ("/flat/", "/wide/"):
         fill(address, prefix, range(1_000_000))
         print(f"== a million more in {prefix}")
         measure(address, "quorate", "ls", prefix, "-wjson")
         measure(address, "quorate", "usage", prefix, "-wjson")
-    print("usage equals a full listing's sums")
-
-
-if __name__ == "__main__":
-    main()
