@@ -10,7 +10,7 @@
 #   target/oracle/{common,e2e}.test                etcd's own end-to-end tests
 #   target/oracle/{common,e2e}-proxy.test          the same through a proxy
 #   target/oracle/robustness.test                  etcd's fault injection and linearizability tests
-#   target/oracle/sources/{tests,client}           links to the sources, whose files those tests read
+#   target/oracle/sources/tests                    a link to the sources, whose files those tests read
 #   target/oracle/etcd-gofail                      the Go member of those tests
 #   target/oracle/last-release/etcd                3.6, for mixed clusters
 #   target/oracle/next-release/etcd                3.8, for data that is downgraded
@@ -48,24 +48,26 @@ build() { compile "$1" "${3:-.}" "$2" build; }
 # suite NAME PACKAGE [TAGS]: a test program.
 suite() { compile "$1" . "$2" test -c -tags "${3:-e2e}"; }
 
-# older VERSION: the programs of 3.4 or 3.5. The tags of 3.4 are no valid versions of a Go module, so it comes from conda-forge.
-older() (
-    dir=$out/${1%.*}
-    if grep -qsxF "v$1" "$dir/etcd.release"; then say "$1 is there"; return; fi
+# neighbour FOLDER VERSION [TOOL...]: etcd and these tools of another release. Its own go.mod fixes the dependencies, and Go's
+# checksum database verifies them. The tags of 3.4 are no valid versions of a Go module, so that release comes from conda-forge.
+neighbour() (
+    dir=$out/$1
+    if [ -x "$dir/etcd" ] && grep -qsxF "v$2" "$dir/etcd.release"; then say "$2 is there"; return; fi
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT
     cd "$work"
-    if [[ $1 = 3.4.* ]]; then
-        micromamba create -q -y --no-deps -p "$work/built" -c conda-forge "etcd=$1"
+    if [[ $2 = 3.4.* ]]; then
+        micromamba create -q -y --no-deps -p "$work/built" -c conda-forge "etcd=$2"
     else
-        go mod init older
-        go mod edit -require=go.etcd.io/etcd/{server,etcdctl,etcdutl}"/v3@v$1"
-        CGO_ENABLED=0 go build -mod=mod -o built/bin/ go.etcd.io/etcd/{server,etcdctl,etcdutl}/v3
-        mv built/bin/{server,etcd}
+        go mod init neighbour
+        for name in server "${@:3}"; do
+            go mod edit "-require=go.etcd.io/etcd/$name/v3@v$2"
+            CGO_ENABLED=0 go build -mod=mod -o "built/bin/${name/server/etcd}" "go.etcd.io/etcd/$name/v3"
+        done
     fi
     install -D -t "$dir" built/bin/etcd*
-    echo "v$1" >"$dir/etcd.release"
-    say "installed $1"
+    echo "v$2" >"$dir/etcd.release"
+    say "installed $2"
 )
 
 if [ "$*" = --current ]; then
@@ -73,7 +75,7 @@ if [ "$*" = --current ]; then
     build etcdctl go.etcd.io/etcd/etcdctl/v3
     exit
 fi
-build last-release/etcd go.etcd.io/etcd/server/v3 last-release
+neighbour last-release 3.6.17
 if [ $# != 0 ]; then
     for name in "$@"; do
         case $name in
@@ -83,17 +85,15 @@ if [ $# != 0 ]; then
         [ "$name" != robustness ] || build etcd-gofail ./suites/gofail
     done
     mkdir -p "$out/sources"
-    for name in tests client/pkg; do
-        go -C "$here" mod download "go.etcd.io/etcd/$name/v3"
-        ln -sfn "$(go -C "$here" list -mod=mod -m -f '{{.Dir}}' "go.etcd.io/etcd/$name/v3")" "$out/sources/${name%/*}"
-    done
+    go -C "$here" mod download go.etcd.io/etcd/tests/v3
+    ln -sfn "$(go -C "$here" list -mod=mod -m -f '{{.Dir}}' go.etcd.io/etcd/tests/v3)" "$out/sources/tests"
     exit
 fi
-older 3.4.16
-older 3.5.16
 build etcd go.etcd.io/etcd/server/v3
 build etcdctl go.etcd.io/etcd/etcdctl/v3
 build etcdutl go.etcd.io/etcd/etcdutl/v3
 build etcd-dump-db go.etcd.io/etcd/v3/tools/etcd-dump-db
 build bolt-oracle . ../../core/bolt/golden/oracle
-build next-release/etcd go.etcd.io/etcd/server/v3 next-release
+neighbour next-release 3.8.0-alpha.0
+neighbour 3.5 3.5.16 etcdctl etcdutl
+neighbour 3.4 3.4.16
