@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds the release artifacts for amd64 and arm64: the static programs, tarballs, Debian packages with manuals and completions, SBOMs,
 # one OCI image, the Helm chart and checksums. No base image is pulled. README.md lists the tools that it needs.
-# With the same tools, one commit always gives the same bytes (tests/packaging/reproducible.sh).
+# With the same tools, one commit always gives the same bytes (.ci/reproducible.sh).
 #
 #   build.sh [--native] [DIRECTORY]
 #

@@ -50,7 +50,7 @@ class Joins:
         if not host.contents.histories:
             return True
 
-        # Two old members would elect a leader, which tests/cluster covers.
+        # Two old members would elect a leader, which tests/drills/cluster covers.
         is_alone = all(other in self.site.serving for other in self.site.running())
         return may_old_data_start and is_alone and self.site.happens(0.5, "lost host returns")
 
