@@ -81,6 +81,8 @@ part_packages() {
     if [ ! -f "$out/packages.commit" ] || [ "$(.ci/product "$(<"$out/packages.commit")")" != "$(.ci/product HEAD)" ]; then
         commit=$(git rev-parse HEAD)
         rm -f "$out"/{packages.,}commit
+        # Cargo would keep mimalloc with the date of an earlier commit, and a second build would differ.
+        rm -rf "$target"/*-linux-gnu/dist/{build,.fingerprint}/libmimalloc-sys-*
         PATH=$target/tools/rust/bin:$PATH packaging/build.sh "$out/packages"
         echo "$commit" >"$out/packages.commit"
     fi
