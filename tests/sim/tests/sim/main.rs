@@ -15,7 +15,7 @@ use std::thread;
 
 /// A sample plays this many times fewer seeds than the full size.
 const SAMPLE_DIVISOR: u64 = 40;
-/// The seeds at full size. `.ci/suites` has `tests/sim/run.sh` go on from this number and the next.
+/// The seeds at full size. `tests/system/faults/test_search.py` goes on from this number and the next.
 const SEEDS: u64 = 400;
 /// The seeds at full size with lying disks, and with faults that stay. These runs are longer.
 const LONG_SEEDS: u64 = 150;
