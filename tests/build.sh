@@ -7,7 +7,7 @@
 #   clients    bin/ gets the drills that are written in Go, the Rust client, and bolt's comparison with Go.
 #   fuzzers    bin/ gets `fuzz`.
 #   previous   previous/ gets the packages of the last release.
-#   packages   packages/ gets those of this commit, which the file `commit` names. Their programs replace the four in bin/.
+#   packages   packages/ gets those of this commit, which packages.commit names. Their programs replace the four in bin/.
 #   kit        bin/ gets only `kit` and `recorded`, for a folder that comes from a machine of the other architecture.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -24,11 +24,10 @@ fail() {
 }
 
 # A program that is running cannot be overwritten, but it can be replaced.
-put() { cp --no-dereference --remove-destination "$@"; }
+put() { cp --remove-destination "$@"; }
 
 part_checked() {
     cargo build --workspace --bins --locked --profile ci --features etcd/failpoints
-    rm -f "$out/commit"
     put "$target"/ci/{etcd,etcdctl,etcdutl,quorate} "$out/checked"
     put --link "$out"/checked/* "$out/bin"
     put "$target"/ci/{bench,beside,cluster,crash,hostile,kit,power,recorded,secure,sim} "$out/bin"
@@ -76,22 +75,25 @@ part_previous() {
 # A mended test must meet the same packages, so they are built again only for other product code.
 part_packages() {
     local commit
-    git diff --quiet HEAD -- ':!.ci/results' || fail "the packages must name their commit; commit your changes first"
+    [ -z "$(git status --porcelain -- ':!.ci/results' ':!docs/conformance.md')" ] ||
+        fail "the packages must name their commit; commit your changes first"
     [ -x "$target/tools/rust/bin/cargo" ] || fail "the compiler of the release is missing; run tests/setup.sh packages"
     if [ ! -f "$out/packages.commit" ] || [ "$(.ci/product "$(<"$out/packages.commit")")" != "$(.ci/product HEAD)" ]; then
         commit=$(git rev-parse HEAD)
-        rm -f "$out"/{packages.,}commit
+        rm -f "$out/packages.commit"
         # Cargo would keep mimalloc with the date of an earlier commit, and a second build would differ.
         rm -rf "$target"/*-linux-gnu/dist/{build,.fingerprint}/libmimalloc-sys-*
         PATH=$target/tools/rust/bin:$PATH packaging/build.sh "$out/packages"
         echo "$commit" >"$out/packages.commit"
     fi
-    put "$out"/packages/bin/* "$out/bin"
-    put "$out"/{packages.,}commit
+    # The drills resolve symbolic links, and the program would lose its name.
+    put --link --dereference "$out"/packages/bin/* "$out/bin"
 }
 
 for part; do
     declare -F "part_$part" >/dev/null || fail "there is no part '$part'; the top of tests/build.sh lists them"
 done
 mkdir -p "$out"/{bin,checked}
+# With this file, `.ci/run build` vouches that all parts have the same product code.
+[ "$*" = kit ] || rm -f "$out/commit"
 for part in "${@:-checked}"; do "part_$part"; done

@@ -3,6 +3,7 @@
 import json
 import os
 import platform
+import signal
 import subprocess
 import sys
 import time
@@ -49,7 +50,10 @@ def run(group: Group) -> bool:
     begun = time.monotonic()
     try:
         # The variable could leave cases out.
-        result.has_passed = subprocess.call(command, cwd=ROOT, env=os.environ | {"PYTEST_ADDOPTS": ""}) == 0
+        code = subprocess.call(command, cwd=ROOT, env=os.environ | {"PYTEST_ADDOPTS": ""})
+        if built_commit() != result.commit or clean_commit() != result.tests_commit:
+            raise Refusal(f"the programs or the checkout changed while {group.name} ran")
+        result.has_passed = code == 0
     finally:
         result.seconds = round(time.monotonic() - begun)
         if outcomes.exists():
@@ -70,6 +74,10 @@ def release(names: list[str]) -> None:
 
 
 def main() -> None:
+    # An interrupted run must still record its failures.
+    for number in (signal.SIGHUP, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
+
     match sys.argv[1:]:
         case ["release", *names]:
             release(names)
