@@ -17,13 +17,13 @@ fail() {
     exit 1
 }
 
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
+
 has_fresh_lists=false
 apt_get() {
-    local command=(env DEBIAN_FRONTEND=noninteractive apt-get -q)
-    [ "$(id -u)" = 0 ] || command=(sudo "${command[@]}")
-    $has_fresh_lists || "${command[@]}" update
+    $has_fresh_lists || as_root apt-get -q update
     has_fresh_lists=true
-    "${command[@]}" "$@"
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get -q "$@"
 }
 
 distribution() {
@@ -206,7 +206,8 @@ part_machine() {
 
 part_nodes() {
     part_go
-    distribution busybox containernetworking-plugins iptables python3-yaml
+    distribution busybox containernetworking-plugins iptables kmod python3-yaml
+    [ -d /proc/sys/net/bridge ] || as_root modprobe br_netfilter
     command -v containerd >/dev/null || distribution containerd
     provide nodes from_conda kubernetes-{server,node,client}=$KUBERNETES kubernetes-helm=4.2 coredns
     provide helm3 from_conda kubernetes-helm=3.19

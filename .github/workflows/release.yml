@@ -55,11 +55,22 @@ jobs:
       - run: tar -xf "$RUNNER_TEMP/programs.tar"
       - if: runner.arch == 'ARM64'
         run: tests/build.sh kit
+      # A repeated job must list the cases that failed before.
+      - if: github.run_attempt != 1
+        uses: actions/download-artifact@v5
+        with:
+          pattern: result-${{ matrix.group }}
+          merge-multiple: true
+          path: .ci/results
+      # Some cases run programs of the checkout as another user.
+      - run: chmod o+x "$HOME"
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run release "$GROUP"
         env:
           GROUP: ${{ matrix.group }}
-      - uses: actions/upload-artifact@v4
+      - if: always()
+        uses: actions/upload-artifact@v4
         with:
+          overwrite: true
           name: result-${{ matrix.group }}
           path: .ci/results/${{ matrix.group }}.json
           include-hidden-files: true
