@@ -1,4 +1,4 @@
-"""The fixtures `programs`, `host` and `shared_host`, and the marker `seeds`."""
+"""The fixtures `programs` and `host`, and the marker `seeds`."""
 
 import re
 import shutil
@@ -66,9 +66,3 @@ def host(request, programs):
     """A host for one case, with the programs on its PATH."""
     retry = "-retry" if request.node.stash.get(HAS_FAILED, False) else ""
     yield from host_for(request.node, programs, f"{request.path.stem}-{request.node.name}{retry}")
-
-
-@pytest.fixture(scope="class")
-def shared_host(request, programs, worker_id):
-    """A host for the cases of a class, where a stage is too costly to set for each. They must not use `host` too."""
-    yield from host_for(request.node, programs, f"{request.path.stem}-{request.node.name}-{worker_id}")
