@@ -25,8 +25,8 @@ import (
 
 const (
 	writers = 200
-	// The run includes the first pause that leads to an election.
-	pausesMin = 5
+	// The run includes seven pauses that lead to an election.
+	pausesMin = 14
 	// Bounds the run if puts do not time out.
 	pausesMax = 500
 )
@@ -114,9 +114,9 @@ func main() {
 	must(writer.Get(ctx, "ready"))
 	pauses := 0
 	for ; (timedOut.Load() < *timeouts || pauses < pausesMin) && pauses < pausesMax; pauses++ {
-		// The leader outlasts short pauses; every fifth one leads to an election.
+		// The leader outlasts short pauses; every second one leads to an election.
 		pause := 800 * time.Millisecond
-		if pauses%5 == 4 {
+		if pauses%2 == 1 {
 			pause *= 3
 		}
 		paused := leader(ctx, direct)

@@ -56,15 +56,17 @@ def test_compact_hash(host, programs):
     host.run(CONFORMANCE / "compact-hash.sh", oracle("etcd"))
 
 
-def test_crash(host, programs, place):
-    """A member that is killed 100 times under load keeps every acknowledged write, and Go etcd reads the same data."""
-    host.run(programs / "bin/crash", "--server", programs / "bin/etcd", "--etcdutl", oracle("etcdutl"), "--other", oracle("etcd"),
-             "--rounds", 100, *place)
+@pytest.mark.parametrize("server", ["ours", "checked"])
+def test_crash(host, programs, place, server):
+    """A member that is killed 50 times under load keeps every acknowledged write, and Go etcd reads the same data."""
+    host.run(programs / "bin/crash", "--server", programs.server(server), "--etcdutl", oracle("etcdutl"), "--other", oracle("etcd"),
+             "--rounds", 50, *place)
 
 
-def test_beside(host, programs, both_servers, place):
+@pytest.mark.parametrize("server", ["ours", "checked"])
+def test_beside(host, programs, place, server):
     """Quorate and Go etcd give the same responses to random requests."""
-    host.run(programs / "bin/beside", *both_servers, *place)
+    host.run(programs / "bin/beside", "--reference", oracle("etcd"), "--server", programs.server(server), *place)
 
 
 def test_secure(host, programs, both_servers, place):

@@ -43,7 +43,8 @@ def test_corruption(plan, programs, server):
 
 
 @pytest.mark.cluster
-@pytest.mark.parametrize(("server", "release"), [("checked", "3.4"), ("ours", "3.5"), ("checked", "3.6"), ("ours", "3.7")])
+@pytest.mark.parametrize("release", ["3.4", "3.5", "3.6", "3.7"])
+@pytest.mark.parametrize("server", ["ours", "checked"])
 def test_mixed(plan, programs, server, release):
     """A member joins and leads Go members, and exchanges data directories and snapshots with them."""
     plan("mixed", "--ours", programs.server(server), "--go", programs.server(release))
@@ -60,6 +61,22 @@ def test_restricted(plan, programs, server, seed):
 def test_roll(plan, programs):
     """A rolling upgrade from the last release, and back, loses no write under load."""
     plan("roll", "--from", programs.server("previous"), "--to", programs.server("ours"))
+
+
+@pytest.mark.fresh
+@pytest.mark.parametrize("name", ["faults", "doctor", "restricted", "damage"])
+def test_new_seed(plan, programs, name):
+    """The drills with fixed seeds also pass with a new one, which they print."""
+    etcd = programs.server("checked")
+    tools = ["--server", etcd, "--etcdctl", etcd.with_name("etcdctl")]
+    options = {
+        "faults": [*tools, "--rounds", EVERY_FAULT],
+        "doctor": ["--server", etcd, "--quorate", etcd.with_name("quorate"), "--rounds", EVERY_FAULT],
+        "restricted": ["--ours", etcd, "--go", oracle()],
+        # Ten damages beside Go members reach each earlier release.
+        "damage": [*tools, "--go", oracle(), "--beside-go=10", "--rounds=20"],
+    }
+    plan(name, *options[name])
 
 
 @pytest.mark.ageing
