@@ -6,7 +6,7 @@ use crate::{
     record::open,
     target::Target,
 };
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{CertificateParams, DnType, KeyPair};
 use rustls::{
     ClientConfig, ClientConnection, ProtocolVersion,
     pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer},
@@ -209,12 +209,8 @@ pub fn chains(target: &Target, leader: usize) -> Result<(), String> {
 }
 
 fn with_chain(connector: &Connector, length: usize) -> Result<Arc<ClientConfig>, Box<dyn std::error::Error>> {
-    // Every CA has rcgen's default subject name, like the CA that the cluster trusts.
-    let authority = || {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        CertifiedIssuer::self_signed(params, KeyPair::generate()?)
-    };
+    // Every CA has the subject of the CA that the cluster trusts.
+    let authority = || kit::certificates::authority("ca", KeyPair::generate()?);
     let issuer = authority()?;
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "stranger");
