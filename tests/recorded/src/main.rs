@@ -8,11 +8,12 @@ use std::process::ExitCode;
 
 const HELP: &str = "\
 recorded --server ETCD [--server ETCD ...] [--server-flag FLAG ...] [--other ETCD] [--etcdutl ETCDUTL] [--rewrite] [--port P]
-    [--dir D] [SCRIPT ...]
+    [--kill] [--dir D] [SCRIPT ...]
 
 Runs tests/recorded/scripts (or SCRIPTs) against each server and compares with the recorded responses.
 --server-flag applies to each --server, but not to --other.
 --other takes over the data in scripts that `switch` or `restore`.
+--kill makes each `restart` and `switch` kill the server.
 --rewrite records the server's responses; use it only with the reference release of Go etcd.
 ";
 
@@ -28,6 +29,7 @@ struct Arguments {
     other: Option<PathBuf>,
     etcdutl: Option<PathBuf>,
     rewrite: bool,
+    kills: bool,
     port: u16,
     directory: PathBuf,
     scripts: Vec<PathBuf>,
@@ -74,7 +76,17 @@ async fn compare(
         return Ok((0, 0));
     }
     let text = std::fs::read_to_string(path).map_err(|e| e.to_string())?;
-    let script = script::parse(&text);
+    let mut script = script::parse(&text);
+    if arguments.kills {
+        for step in &mut script.steps {
+            match step.command.as_str() {
+                "restart" => step.command = "kill".into(),
+                "switch" => step.command = "switch kill".into(),
+                _ => {}
+            }
+        }
+    }
+
     let data = arguments.directory.join(path.file_stem().ok_or("a script has a name")?);
     let setup = session::Setup {
         binary: server,
@@ -107,7 +119,7 @@ async fn compare(
 
 fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let options = &["server", "server-flag", "other", "etcdutl", "port", "dir"];
-    let syntax = Syntax { switches: &["rewrite"], options, has_operands: true, ..Syntax::default() };
+    let syntax = Syntax { switches: &["rewrite", "kill"], options, has_operands: true, ..Syntax::default() };
     let given = arguments::Arguments::parse(words, syntax)?;
     let mut parsed = Arguments {
         servers: given.values("server")?,
@@ -115,10 +127,14 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         other: given.value("other")?,
         etcdutl: given.value("etcdutl")?,
         rewrite: given.has("rewrite"),
+        kills: given.has("kill"),
         port: given.value_or("port", 21_400)?,
         directory: given.value_or("dir", "target/recorded".into())?,
         scripts: given.operands().iter().map(PathBuf::from).collect(),
     };
+    if parsed.rewrite && parsed.kills {
+        return Err("--rewrite and --kill exclude each other".into());
+    }
     if parsed.scripts.is_empty() {
         parsed.scripts = scripts()?;
     }

@@ -46,8 +46,9 @@ def test_exchange(host, programs, place, first, second, script):
     # Data is prepared with the etcdutl of the server that will read it, but 3.4 has none.
     etcdutl = oracle("etcdutl") if second == "3.4" else programs.server(second).with_name("etcdutl")
     cap = ["--server-flag", f"--quorate-cluster-version-max={second}"] if script == "rollback" else []
+    kill = ["--kill"] if script.endswith("-killed") else []
     host.run(programs / "bin/recorded", "--server", programs.server(first), *cap, "--other", programs.server(second),
-             "--etcdutl", etcdutl, *place, f"tests/recorded/exchange/{script}.txt")
+             "--etcdutl", etcdutl, *place, *kill, f"tests/recorded/exchange/{script.removesuffix('-killed')}.txt")
 
 
 def test_compact_hash(host, programs):
