@@ -2,7 +2,6 @@
 
 import base64
 import contextlib
-import itertools
 import json
 import os
 import pty
@@ -12,17 +11,16 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import threading
 import time
 import urllib.error
 import urllib.request
-from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 
 import pytest
-from kit import PATIENCE, until
+from kit import PATIENCE, Failure, until
 from kit.keys import encoded
+from kit.ledger import Ledger
 from playwright.sync_api import expect
 
 from .browser import Console, Tab, chromium
@@ -86,41 +84,26 @@ class Demo(Terminal):
         return self.members()[self.call(0, "maintenance/status")["leader"]]
 
 
-@contextlib.contextmanager
-def own_client(demo, folder):
-    """Writes to the members in turn, and passes over a closed port and a learner, as clientv3 does. Yields the calls: key, milliseconds, success, member."""
-    calls, ended = [], threading.Event()
-
-    def put(number):
-        key, begun, has_succeeded = f"{folder}/{number}", time.monotonic(), False
-        for n in range(number, number + 3):
-            try:
-                has_succeeded = "header" in demo.call(n % 3, "kv/put", key=key, value="v")
-            except urllib.error.HTTPError as error:
-                if json.load(error)["code"] == REFUSED_BY_LEARNER:
-                    continue
-            except OSError as error:
-                if isinstance(getattr(error, "reason", None), ConnectionRefusedError):
-                    continue
-            break
-        calls.append((key, (time.monotonic() - begun) * 1000, has_succeeded, n % 3))
-
-    def write():
-        with ThreadPoolExecutor(200) as pool:
-            for number in itertools.takewhile(lambda _: not ended.wait(0.02), itertools.count()):
-                pool.submit(put, number)
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
-        yield calls
-    finally:
-        ended.set()
-        writer.join()
+def put_in_turn(demo, key, number, asked):
+    """Passes over a closed port and a learner, as clientv3 does. Records the member that got the call in `asked`."""
+    for n in range(number, number + 3):
+        asked[number] = n % 3
+        try:
+            return demo.call(n % 3, "kv/put", key=key, value="v")["header"]
+        except urllib.error.HTTPError as error:
+            if json.load(error)["code"] != REFUSED_BY_LEARNER:
+                raise
+        except urllib.error.URLError as error:
+            if not isinstance(error.reason, ConnectionRefusedError):
+                raise
+    raise Failure("no member has taken the call")
 
 
 @contextlib.contextmanager
 def played(demo, tab, label, name):
-    with own_client(demo, f"/own/{name}") as calls:
+    asked = {}
+    ledger = Ledger(lambda number: put_in_turn(demo, f"/own/{name}/{number}", number, asked))
+    with ledger.writing(at_once=200):
         tab.button(label).click()
         tab.sees(f"{label}. Watch")
         yield
@@ -128,18 +111,22 @@ def played(demo, tab, label, name):
     shown = tuple(tab.fact(fact).inner_text() for fact in ("Acknowledged writes", "Failed calls", "Slowest call"))
     assert demo.read(r"writes: (\S+)\. Failed calls: (\S+)\. Slowest call: (\S+ ms)").groups() == shown
     acknowledged, failed, slowest = (int(re.sub(r"\D", "", text)) for text in shown)
-    own_failed, own_slowest = sum(not call[2] for call in calls), max(call[1] for call in calls)
-    print(f"{name}: the demo has {shown}; the test has {len(calls)} calls, {own_failed} failed, the slowest {own_slowest:.0f} ms")
+
+    calls = ledger.acknowledged + ledger.failed
+    slowest_at = [max((call.ended - call.begun) * 1000 for call in calls if asked[call.number] == n) for n in range(3)]
+    own_slowest = max(slowest_at)
+    print(f"{name}: the demo has {shown}; the test has {len(calls)} calls, {len(ledger.failed)} failed, the slowest {own_slowest:.0f} ms")
     for n in range(3):
         # The demo numbers its calls, and a failed one may have been applied.
         stored = demo.keys(f"/demo/{name}", n)
         assert int(max(stored).rpartition("/")[2]) + 1 == acknowledged + failed
         assert len(stored) >= acknowledged > 0, "the demo has counted a write that is not there"
-        assert {call[0] for call in calls if call[2]} <= set(demo.keys(f"/own/{name}", n)), "a write is lost"
+        assert not ledger.lost(int(key.rpartition("/")[2]) for key in demo.keys(f"/own/{name}", n))
+
     # Only this test's client connects for each call, and so waits at a restarted member that listens before it serves.
-    met_by_both = own_slowest if name.endswith("pause") else min(max(call[1] for call in calls if call[3] == n) for n in range(3))
+    met_by_both = own_slowest if name.endswith("pause") else min(slowest_at)
     assert met_by_both - TOLERANCE_MS < slowest < own_slowest + TOLERANCE_MS, "the slowest calls differ"
-    assert abs(failed - own_failed) <= OPEN_CALLS_MAX, "the failed calls differ"
+    assert abs(failed - len(ledger.failed)) <= OPEN_CALLS_MAX, "the failed calls differ"
 
 
 def states():

@@ -19,6 +19,7 @@ from harness import ROOT, oracle
 from harness.api_server import ApiServer
 from kit import PATIENCE, Exact, certificates, until
 from kit.cluster import Member
+from kit.ledger import go_client
 
 pytestmark = pytest.mark.tools
 
@@ -120,14 +121,11 @@ def shift(cluster, days):
 @contextlib.contextmanager
 def load(cluster, directory):
     """Each member has three of Go's clients, which cannot go to another. No call of theirs may fail."""
-    lines = [["drill", "-tls", directory, "-endpoints", member.url, "-round", f"{name}-{n}"]
-             for name, member in cluster.members.items() for n in range(3)]
-    clients = [subprocess.Popen(line, cwd=cluster.directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for line in lines]
-    assert all(client.stdout.readline() == "ready\n" for client in clients)
-    yield
-    for client in clients:
-        failed, _slowest, lost, twice = client.communicate(timeout=PATIENCE)[0].split()
-        assert (failed, lost, twice) == ("0", "0", "0"), (failed, lost, twice)
+    with contextlib.ExitStack() as clients:
+        tallies = [clients.enter_context(go_client("-tls", cluster.directory / directory, "-endpoints", member.url, "-round", f"{name}-{n}"))
+                   for name, member in cluster.members.items() for n in range(3)]
+        yield
+    assert not any(tally.failed for tally in tallies), tallies
 
 
 def test_vectors(cluster):

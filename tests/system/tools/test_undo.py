@@ -3,7 +3,7 @@
 import json
 import signal
 import subprocess
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -103,7 +103,7 @@ def from_backup(host: Host, api: ApiServer, store: Path) -> None:
 def moment_with(store: Path, wanted: int) -> str | None:
     """Returns the present time, if the backup already has the revision."""
     plan = subprocess.run(["quorate", "undo", PREFIX, f"--from={store}", f"--to-revision={wanted}"], capture_output=True, timeout=PATIENCE, check=False)
-    return datetime.now(timezone.utc).isoformat() if plan.returncode == 0 else None
+    return datetime.now(UTC).isoformat() if plan.returncode == 0 else None
 
 
 def test_config_maps(host: Host, api: ApiServer) -> None:

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from http.client import HTTPException
 
 from . import PATIENCE, Failure
 
@@ -21,7 +22,7 @@ class Write:
 
 
 class Ledger:
-    """Records the calls of `put`, which stores a number. A call has failed if it raises `OSError` or `Failure`."""
+    """Records the calls of `put`, which stores a number. A call has failed if it raises `OSError`, `HTTPException` or `Failure`."""
 
     def __init__(self, put: Callable[[int], object]) -> None:
         self.put = put
@@ -33,7 +34,7 @@ class Ledger:
         begun = time.monotonic()
         try:
             self.put(number)
-        except (OSError, Failure):
+        except (OSError, HTTPException, Failure):
             self.failed.append(Write(number, begun, time.monotonic()))
         else:
             self.acknowledged.append(Write(number, begun, time.monotonic()))

@@ -1,6 +1,7 @@
 """Records the acknowledged writes, and judges each restore and each join by them.
 
-The ledger takes no comparison from the product. No two histories have the same keys, so one read identifies a history.
+Unlike `kit.ledger`, it follows histories that branch, and losses that an operator has accepted.
+It takes no comparison from the product. No two histories have the same keys, so one read identifies a history.
 """
 
 import random
