@@ -16,6 +16,7 @@ def test_page(host, programs, page):
     assert not failures, "\n".join(failures)
 
 
+@pytest.mark.commit
 def test_prose(programs):
     """The links, commands, flags and error messages that the manual names exist."""
     failures = list(manual.check_prose(PAGES, programs / "bin"))
