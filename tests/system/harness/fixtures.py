@@ -30,6 +30,8 @@ def pytest_generate_tests(metafunc):
 def pytest_addoption(parser):
     parser.addoption("--seeds", type=seed_range, help="other seeds, as a range without its end, such as 30..100")
     parser.addoption("--programs", type=Path, default=TARGET / "programs", help="the folder that tests/build.sh has filled")
+    parser.addoption("--bitnami-charts", type=lambda text: Path(text).resolve(),
+                     help="a folder with Bitnami's own charts as 8.tgz and 12.tgz, in place of the stand-in")
 
 
 @pytest.hookimpl(wrapper=True)
