@@ -1,18 +1,13 @@
 #!/bin/bash
 # Takes the scripts of packaging/aws and real members through the states of an Auto Scaling group, over mocks of the AWS CLI
-# and of systemctl. The hosts have only IPv6 addresses, in a network namespace of their own. It needs root.
-#
-#   aws.sh DIRECTORY        the directory of etcd and etcdctl
+# and of systemctl. The hosts have only IPv6 addresses, in the network namespace of the case.
 set -euo pipefail
-[ "${INSIDE:-}" ] || INSIDE=1 exec unshare --net "$0" "$@"
+[ $$ = 1 ] || { echo "aws: only test_aws_scripts runs this" >&2; exit 2; }
 here=$(cd "$(dirname "$0")" && pwd)
-scripts=$here/../../packaging/aws bin=$(realpath "$1") dir=$(mktemp -d)
-cd "$dir"
-trap 'kill -9 $(cat ./*.pid) 2>/dev/null; wait 2>/dev/null; rm -rf "$dir"' EXIT
+scripts=$here/../../packaging/aws dir=$PWD
 mkdir mock instances
-ip link set lo up
 
-export PATH=$dir/mock:$here/mock:$bin:$PATH MOCK_INSTANCES=$dir/instances MOCK_GROUP='-a,b=[c]*?"\{d}'
+export PATH=$dir/mock:$here/mock:$PATH MOCK_INSTANCES=$dir/instances MOCK_GROUP='-a,b=[c]*?"\{d}'
 export MOCK_FILTER='-a,b=[c]\\*\\?\"\\\\{d}' QUORATE_AWS_GROUP=$MOCK_GROUP QUORATE_AWS_POLL_SECONDS=0.5
 cat >mock/hostname <<'END'
 #!/bin/sh
@@ -47,8 +42,6 @@ launch() { # NUMBER STATE
     set_state "$@"
     systemctl start "host-$1"
     "$scripts/aws-lifecycle" >"$1-hook.log" 2>&1 &
-    echo $! >"$1-hook.pid"
-    disown
 }
 ctl() { etcdctl --endpoints 'http://[fd00::3]:2379' "$@"; }
 voters_are() { [ "$(ctl member list | sed -n 's/.*, host-\(.\), .*false$/\1/p' | sort | xargs)" = "$*" ]; }
@@ -85,4 +78,3 @@ eventually is_released 5
 set_state 4 InService
 eventually voters_are 1 3 4
 [ "$(ctl get stays --print-value-only)" = here ] || fail "the data is lost"
-echo "aws: all passed"

@@ -33,6 +33,8 @@ boot() {
         touch "$root/dev/$device"
         mount --bind "/dev/$device" "$root/dev/$device"
     done
+    # On Ubuntu, this is a link into /run.
+    [ ! -L "$root/etc/resolv.conf" ] || cp --remove-destination /dev/null "$root/etc/resolv.conf"
     # Hide the host's enabled services.
     mount -t tmpfs tmpfs "$root/etc/systemd/system"
     # Container storage cannot be on an overlay.
@@ -91,7 +93,7 @@ stop)
     # When process 1 dies, the kernel kills all other processes of the namespace.
     kill -KILL "$(first_process "$2")"
     outer=$(cat "$2/unshare")
-    while [ -e "/proc/$outer" ]; do sleep 0.1; done
+    while grep -qs '^State:.[^Z]' "/proc/$outer/status"; do sleep 0.1; done
     group rmdir "$outer"
     rm "$2/unshare"
     ;;

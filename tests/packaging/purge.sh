@@ -1,6 +1,6 @@
 #!/bin/bash
 # Our package replaces Debian's real etcd-server, which is then purged: data, user, settings and the enabled unit must stay.
-# It installs and deletes things, so run.sh calls it inside its throwaway machine.
+# It installs and deletes things, so its case runs it inside a throwaway machine.
 #
 #   purge.sh ETCD-SERVER.deb QUORATE.deb
 set -euo pipefail

@@ -1,17 +1,13 @@
 #!/bin/bash
 # Tests the packages as an operator uses them: the image alone, the package and the image as systemd units, the
 # runbook for a cluster of three containers, and the units for an Auto Scaling group. It runs
-# in a throwaway machine (machine.sh), needs root, and installs missing Debian packages. Exit code 3: skipped.
+# in a throwaway machine (machine.sh), which its case has started in DIRECTORY/machine.
 #
-#   run.sh [DIRECTORY]        the output of packaging/build.sh; without it, the packages are built first
-#
-#   QUORATE_EARLIER_PACKAGE   the Debian package of the last release; apt must upgrade it, with its data
+#   run.sh PACKAGES DIRECTORY ETCD-SERVER.deb LIBNSS-MYHOSTNAME.deb
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
-target=${CARGO_TARGET_DIR:-$PWD/target}
-packages=${1:-$target/packages}
-dir=$target/packaging-test
+packages=$1 dir=$2 etcd_server=$3 nss_module=$4
 
 # The size limit for the unpacked image.
 IMAGE_BYTES_MAX=38000000
@@ -22,8 +18,6 @@ say() { echo "packaging: $*"; }
 step() { say "== $*"; "$@"; }
 fail() { say "FAILED: $*" >&2; exit 1; }
 
-"$here/require.sh" runc systemd dbus iproute2 openssl dnsmasq-base curl docker-compose
-[ $# -gt 0 ] || packaging/build.sh --native "$packages"
 (cd "$packages" && sha256sum --check --quiet SHA256SUMS)
 package=$(echo "$packages"/*_"$(dpkg --print-architecture)".deb)
 
@@ -41,19 +35,9 @@ eventually() {
     done
     "$@" || fail "never: $*"
 }
-# Downloads a package of Debian, and prints its file's name.
-download() {
-    (cd "$dir" && { apt-get -q download "$1" || { apt-get -q update && apt-get -q download "$1"; }; }) >&2
-    echo "$dir/$1"_*.deb
-}
 restarted() { [ "$(property "$1" NRestarts)" -gt 0 ]; }
 is() { [ "$1" = "$2" ] || fail "$3: $1 and not $2"; }
 
-end() { [ ! -e "$dir/machine/unshare" ] || "$here/machine.sh" stop "$dir/machine"; }
-end
-rm -rf "$dir"
-trap end EXIT
-"$here/machine.sh" start "$dir/machine"
 # These settings let podman work on a host that lacks some privileges and cgroup controllers.
 write /etc/containers/containers.conf <<'CONF'
 [containers]
@@ -66,16 +50,8 @@ podman load --quiet <"$(echo "$packages"/*-image.tar)"
 image=$(podman images --format '{{.Repository}}:{{.Tag}}')
 is "$image" "localhost/quorate:$(packaging/image/tag.sh "$packages/bin/etcd")" "the image's name"
 write /run/quorate.deb <"$package"
-write /run/etcd-server.deb <"$(download etcd-server)"
-write /run/purge.sh <"$here/purge.sh"
-step inside bash /run/purge.sh /run/etcd-server.deb /run/quorate.deb
-if [ -n "${QUORATE_EARLIER_PACKAGE:-}" ]; then
-    write /run/earlier.deb <"$QUORATE_EARLIER_PACKAGE"
-    write /run/from-earlier.sh <"$here/from-earlier.sh"
-    step inside bash /run/from-earlier.sh /run/earlier.deb /run/quorate.deb
-fi
-write /run/upgrade.sh <"$here/upgrade.sh"
-step inside bash /run/upgrade.sh /run/quorate.deb
+write /run/etcd-server.deb <"$etcd_server"
+inside rm -f /usr/sbin/policy-rc.d
 inside dpkg --install /run/quorate.deb
 
 # Runs the image with and without a command. As process 1 of a container, etcd must still exit on SIGTERM.
@@ -201,7 +177,7 @@ names_are_found() {
     inside systemctl start etcd.service
     eventually podman run --rm --network host --dns 192.0.2.53 "$image" etcdctl --endpoints http://here.localhost:2379 \
         endpoint health
-    write /run/module.deb <"$(download libnss-myhostname)"
+    write /run/module.deb <"$nss_module"
     inside dpkg --install /run/module.deb
     write /etc/nsswitch.conf <<<'hosts: files myhostname dns'
     write /etc/resolv.conf <<<'nameserver 192.0.2.53'
@@ -235,21 +211,11 @@ three_hosts() {
     done
 }
 
-# Creates a CA, and one certificate for all three members and their clients.
+# Copies the case's CA, and its one certificate for all three members and their clients.
 certificates() {
-    mkdir -p "$dir/tls"
-    (
-        cd "$dir/tls"
-        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=authority -keyout ca.key -out ca.pem
-        openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=member -keyout member.key -out member.csr
-        openssl x509 -req -in member.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 30 -out member.pem -extfile <(
-            echo 'subjectAltName=IP:10.1.0.1,IP:10.1.0.2,IP:10.1.0.3,IP:127.0.0.1'
-            echo 'extendedKeyUsage=serverAuth,clientAuth'
-        )
-    ) 2>"$dir/openssl.log"
     local name
     for name in ca.pem member.pem member.key; do
-        write "/srv/tls/$name" <"$dir/tls/$name"
+        write "/srv/tls/$name" <"$dir/$name"
     done
 }
 
@@ -479,6 +445,5 @@ step the_run_book automatic --auto-tls --peer-auto-tls
 step the_run_book given --cert-file /tls/member.pem --key-file /tls/member.key --trusted-ca-file /tls/ca.pem \
     --peer-cert-file /tls/member.pem --peer-key-file /tls/member.key --peer-trusted-ca-file /tls/ca.pem \
     --client-cert-auth --peer-client-cert-auth
-step "$here/aws.sh" "$packages/bin"
 step the_aws_units_assemble
 say "all passed"

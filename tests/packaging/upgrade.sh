@@ -1,6 +1,6 @@
 #!/bin/bash
 # An upgrade of the package restarts a running member, ends without a quorum too, and heeds policy-rc.d, as does a removal.
-# It installs and deletes things, so run.sh calls it inside its throwaway machine.
+# It installs and deletes things, so its case runs it inside a throwaway machine.
 #
 #   upgrade.sh QUORATE.deb
 set -euo pipefail
@@ -82,6 +82,3 @@ rm $policy
 upgrade
 timeout 300 dpkg --purge quorate
 [ "$(process)" = 0 ]
-systemctl reset-failed
-rm -r /var/lib/etcd
-echo "upgrade: all as expected"
