@@ -1,6 +1,5 @@
 #!/bin/bash
-# Gives a node the images of run.sh. Ours also gets the name that kubeadm wants, and the tag `next` for an upgrade.
+# Gives a node its images. Ours also gets the name that kubeadm wants, and the tag `next` for an upgrade.
 set -euo pipefail
-tag=$(packaging/image/tag.sh etcd)
 for archive in /var/lib/containers/images/*.tar; do ctr --namespace k8s.io images import "$archive" >/dev/null; done
-ctr --namespace k8s.io images tag localhost/quorate{,/etcd}:"$tag" localhost/quorate:next >/dev/null
+ctr --namespace k8s.io images tag localhost/quorate{,/etcd}:"$TAG" localhost/quorate:next >/dev/null

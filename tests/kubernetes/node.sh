@@ -1,11 +1,10 @@
 #!/bin/bash
 # Makes the throwaway machine a Kubernetes node, whose own store is kubeadm's static pod with our image. It changes the host
 # name, mounts and /etc, so it refuses to run anywhere else. The node has no default route. Three more nodes come from worker.sh.
-#
-#   node.sh TAG
+# The variable TAG has the image's tag.
 set -euo pipefail
-grep -qzx container=quorate /proc/1/environ || { echo "node: this is not the machine of run.sh" >&2; exit 2; }
-tag=$1 work=/var/lib/containers address=10.88.0.1 pods=10.88.0.0/16 services=10.96.0.0/24 pki=/etc/kubernetes/pki
+grep -qzx container=quorate /proc/1/environ || { echo "node: this is not a throwaway machine" >&2; exit 2; }
+work=/var/lib/containers address=10.88.0.1 pods=10.88.0.0/16 services=10.96.0.0/24 pki=/etc/kubernetes/pki
 VOLUMES=250
 mkdir -p $work/{logs,pod-logs} /var/log/pods /run/node/cni
 
@@ -68,7 +67,7 @@ etcd:
   local:
     dataDir: $work/etcd
     imageRepository: localhost/quorate
-    imageTag: $tag
+    imageTag: $TAG
     extraArgs: [{name: quorate-reclaim, value: 5m}]
 YAML
 for phase in certs/all kubeconfig/all etcd/local; do

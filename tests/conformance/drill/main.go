@@ -1,4 +1,4 @@
-// Command drill is the client of `cluster failover`, of a secret's rotation and of tests/kubernetes.
+// Command drill is the client of `cluster failover`, of a secret's rotation and of the chart's drills.
 // By default it starts 100 puts and 100 gets a second through clientv3, whether or
 // not earlier calls have ended, until its standard input closes.
 //

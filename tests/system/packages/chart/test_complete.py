@@ -3,13 +3,16 @@
 import json
 import re
 
-import deployers
-import migrations
-from deployers import CREDENTIALS, example, parse
-from migrations import OUR_IMAGE
-from release import CHART, IMAGE, RELEASED_CHART, Release, expect, flags, run
+import pytest
 
-ONE = "replicaCount=1"
+from . import deployers, migrations
+from .deployers import CREDENTIALS, example, parse
+from .migrations import OUR_IMAGE
+from .release import CHART, IMAGE, ONE, Release, chart_of, expect, flags, run
+
+pytestmark = pytest.mark.chart
+
+RELEASE_0_2_0 = "6ed41831"
 
 
 def check_equal(r: Release, *values: str) -> None:
@@ -23,7 +26,8 @@ def refusal(r: Release, *values: str) -> str:
     return r.helm("upgrade", CHART, "--install", "--dry-run=server", *flags(*values), check=False)
 
 
-def new(r: Release) -> None:
+def test_example_new(r: Release) -> None:
+    """The example for a new cluster renders the same with and without Kubernetes, and `helm test` notices a wrong password."""
     values = [example("new"), *OUR_IMAGE]
     r.deny_all()
     check_equal(r, *values)
@@ -39,7 +43,9 @@ def new(r: Release) -> None:
     expect("Failed", r.helm("test", check=False))
 
 
-def migrated(layout: int, r: Release) -> None:
+@pytest.mark.parametrize("layout", [8, 12])
+def test_example_bitnami(layout: int, r: Release) -> None:
+    """The examples for Bitnami's layouts take over a release, and values that would harm it are refused."""
     own = [ONE, "networkPolicy.allowExternal=false"]
     values = [example(f"bitnami-{layout}"), *own, *OUR_IMAGE]
     check_equal(r, *values)
@@ -67,8 +73,10 @@ def migrated(layout: int, r: Release) -> None:
     r.helm("test")
 
 
-def governed(program: str, r: Release) -> None:
-    """The namespace refuses the recorder's default resources."""
+@pytest.mark.parametrize("program", ["helm3", "helm"])
+def test_governed(program: str, r: Release) -> None:
+    """The chart installs in a namespace that limits resources, and its notes lead to complete values."""
+    # The namespace refuses the recorder's default resources.
     r.helm_program = program
     size = {"cpu": "200m", "memory": "256Mi"}
     resources = json.dumps({"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": size})
@@ -93,8 +101,8 @@ def governed(program: str, r: Release) -> None:
     r.helm("test")
 
 
-def foreign_objects(r: Release) -> None:
-    """A deployer who may not read policies, a policy of another owner, and a load balancer's ranges."""
+def test_foreign_objects(r: Release) -> None:
+    """The chart respects a deployer who may not read policies, a policy of another owner, and a load balancer's ranges."""
     r.kubectl("create", "role", "deployer", "--verb=*", "--resource=secrets,services,configmaps,serviceaccounts,pods,pvc,statefulsets,pdb")
     r.kubectl("create", "rolebinding", "deployer", "--role=deployer", "--user=deployer")
     r.helm("install", CHART, "--dry-run=server", "--kube-as-user=deployer", *flags(IMAGE, "founding=false"))
@@ -115,12 +123,13 @@ def foreign_objects(r: Release) -> None:
     expect("set networkPolicy.enabled", error)
 
 
-def released_rollback(r: Release) -> None:
-    """Chart 0.2.0 has added the peers' secret to Bitnami's Secret. A rollback to its migration takes that key away."""
+def test_released_rollback(r: Release) -> None:
+    """The peers' secret can be brought back after a rollback to chart 0.2.0 has removed it."""
+    # Chart 0.2.0 has added the peers' secret to Bitnami's Secret. A rollback to its migration takes that key away.
     migrations.install(r, 12, ONE, migrations.PASSWORD)
     migrations.enable_password(r)
     for peers in ["false", "prepare"]:
-        r.helm("upgrade", RELEASED_CHART, *flags(ONE, *OUR_IMAGE, f"auth.peer.secureTransport={peers}"))
+        r.helm("upgrade", chart_of(RELEASE_0_2_0), *flags(ONE, *OUR_IMAGE, f"auth.peer.secureTransport={peers}"))
         r.await_rollout()
     secret = r.secret("quorate-secret")
     r.upgrade()

@@ -2,35 +2,22 @@
 
 import json
 
-import migrations
+import pytest
 from kit import until
-from release import IMAGE, MEMBERS, TAG, Release, expect, flags
 
+from . import deployers, migrations
+from .policies import check_fence, reaches, start_clients
+from .release import CHART, IMAGE, MEMBERS, TAG, Release, chart_of, flags
+
+pytestmark = pytest.mark.chart
+
+# This commit's chart has a policy by default, and hooks for the founding.
+EARLIER = "b2ec7fa8"
 APPLICATION = {"podSelector": {"matchLabels": {"run": "application"}}}
 
 
-def start_clients(r: Release) -> None:
-    r.enforce("baseline")
-    for name in ["application", "stranger"]:
-        r.kubectl("run", name, "--image=localhost/pause:1", '--overrides={"spec": {"terminationGracePeriodSeconds": 1}}')
-    r.kubectl("wait", "pod/application", "pod/stranger", "--for=condition=Ready", "--timeout=5m")
-
-
-def reaches(r: Release, client: str, port: int) -> bool:
-    address = r.get("pods/my-etcd-0")["status"]["podIP"]
-    script = f"busybox timeout 3 wget -q -O - http://{address}:{port}/version; echo asked"
-    output = r.kubectl("exec", client, "--", "sh", "-c", script)
-    expect("asked", output)
-    return "etcdserver" in output
-
-
-def check_fence(r: Release) -> None:
-    until("the application's access", lambda: reaches(r, "application", 2379))
-    assert not reaches(r, "stranger", 2379) and not reaches(r, "stranger", 2380)
-
-
-def fenced(r: Release) -> None:
-    """An administrator's policy beside chart 8, which has none."""
+def test_fenced(r: Release) -> None:
+    """An administrator's policy beside Bitnami's chart 8 still keeps strangers out after the migration."""
     start_clients(r)
     r.add_policy("fence", {"podSelector": MEMBERS, "ingress": [{"from": [APPLICATION, {"podSelector": MEMBERS}]}]})
     migrations.install(r, 8, migrations.MILVUS, migrations.NO_HOOK, "replicaCount=1")
@@ -46,8 +33,8 @@ def fenced(r: Release) -> None:
     check_fence(r)
 
 
-def inherited(r: Release) -> None:
-    """Chart 12 admits only labelled clients, by a value that the operator forgets."""
+def test_inherited(r: Release) -> None:
+    """The policy of Bitnami's chart 12 still admits only labelled clients when the operator forgets its value."""
     start_clients(r)
     r.kubectl("label", "pod/application", "my-etcd-client=true")
     values = [migrations.APISIX, "replicaCount=1", "networkPolicy.enabled=true"]
@@ -58,13 +45,13 @@ def inherited(r: Release) -> None:
         check_fence(r)
         specs.append(r.get("networkpolicies/my-etcd", "apis/networking.k8s.io/v1")["spec"])
     assert specs[0] == specs[1]
-    r.refuses("would change what the NetworkPolicy allows", "--values=packaging/helm/examples/bitnami-12.yaml")
+    r.refuses("would change what the NetworkPolicy allows", deployers.example("bitnami-12"))
 
 
-def earlier_chart(r: Release) -> None:
-    """The chart that made a policy by default, and kept the password in the release."""
+def test_earlier_chart(r: Release) -> None:
+    """A release of an earlier chart keeps its policy and its password through an upgrade and a rollback."""
     start_clients(r)
-    r.helm("install", "earlier/packaging/helm", *flags(IMAGE, f"image.tag={TAG}", "auth.peer.secureTransport=false"))
+    r.helm("install", chart_of(EARLIER), *flags(IMAGE, f"image.tag={TAG}", "auth.peer.secureTransport=false"))
     r.login = [f"--user=root:{r.secret('etcd-root-password')}"]
     r.await_rollout()
     secret = r.get("secrets/my-etcd")["data"]
@@ -79,4 +66,4 @@ def earlier_chart(r: Release) -> None:
     with r.load("back to the earlier chart"):
         r.roll_back("1")
     assert r.get("secrets/my-etcd")["data"] == secret
-    r.helm("upgrade", "packaging/helm", "--reuse-values", "--dry-run=server")
+    r.helm("upgrade", CHART, "--reuse-values", "--dry-run=server")

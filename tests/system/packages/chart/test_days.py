@@ -6,9 +6,22 @@ import subprocess
 import time
 from pathlib import Path
 
-from kit import until
-from outages import member_process
-from release import CHART, IMAGE, PATIENCE, Release, expect, fetch, flags, run
+import pytest
+from kit import certificates, until
+
+from .release import (
+    CHART,
+    IMAGE,
+    PATIENCE,
+    Release,
+    expect,
+    fetch,
+    flags,
+    member_process,
+    run,
+)
+
+pytestmark = pytest.mark.chart
 
 HEALING_SECONDS_MAX = 60
 BACKUP_LAG_SECONDS = 10
@@ -27,7 +40,8 @@ def run_notes(notes: str) -> str:
     return output
 
 
-def life(r: Release) -> None:
+def test_life(r: Release) -> None:
+    """A cluster keeps its data and its password through a new image, a lost volume, deleted pods and a reinstallation."""
     with r.never_open():
         r.say(run_notes(r.install("--wait", "--wait-for-jobs", "podAntiAffinityPreset=hard")))
         assert len({r.get(f"pods/my-etcd-{n}")["spec"]["nodeName"] for n in range(3)}) == 3
@@ -76,7 +90,8 @@ def release_a_pod(r: Release) -> None:
     r.await_rollout()
 
 
-def resize(r: Release) -> None:
+def test_resize(r: Release) -> None:
+    """A cluster grows and shrinks between one and five members under load, and loses no write."""
     with r.never_open():
         r.install()
         first = r.pod_ids(0)
@@ -88,14 +103,11 @@ def resize(r: Release) -> None:
         assert r.pod_ids(0) == first
 
 
-def subchart(r: Release) -> None:
-    """The packed chart inside another one, and the habits that break other charts' clusters."""
+def test_subchart(r: Release) -> None:
+    """The chart works inside another one, and keeps its members when kubectl scales it to zero and back."""
     parent, password = r.dir / "parent", "a_@%$(POD) 'b'"
     (parent / "charts").mkdir(parents=True)
-    if Path("quorate.tgz").exists():
-        run("cp", "quorate.tgz", parent / "charts")
-    else:
-        run("helm", "package", CHART, "--destination", parent / "charts")
+    run("cp", CHART, parent / "charts")
     dependency = {"name": "quorate", "alias": "etcd", "version": "*", "condition": "etcd.enabled"}
     (parent / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}))
     (parent / "values.yaml").write_text(json.dumps({"global": {"theirs": 1}, "etcd": {
@@ -130,7 +142,8 @@ def subchart(r: Release) -> None:
     assert r.ctl("member", "list") == members
 
 
-def disasters(r: Release) -> None:
+def test_disasters(r: Release) -> None:
+    """The backup restores a cluster that has lost all volumes, and a survivor recovers one that has lost its majority."""
     store, key = r.claim("store") / "etcd", r.dir / "backup.key"
     recipient = run("quorate", "backup", "keygen", "--output", key).strip()
     r.kubectl("create", "secret", "generic", "key", f"--from-file={key}")
@@ -189,7 +202,7 @@ def lost_majority(r: Release) -> None:
     assert r.cluster_id() == recovered
 
 
-def snapshot(r: Release) -> None:
+def test_snapshot(r: Release) -> None:
     """A snapshot file restores a cluster without volumes, and then takes the place of a survivor's data."""
     local, remote = r.dir / "snapshot.db", "/bitnami/etcd/snapshot.db"
     r.install()
@@ -212,7 +225,8 @@ def snapshot(r: Release) -> None:
     expect("saved", r.ctl("get", "state"))
 
 
-def password(r: Release) -> None:
+def test_password(r: Release) -> None:
+    """The backup goes on after a change of the root password, and a rollback keeps the new password."""
     store = r.claim("store") / "etcd"
     r.install("replicaCount=1", "backup.url=/backup/etcd", "backup.existingClaim=store")
     until("a hash", lambda: list(store.glob("*/hash-*")))
@@ -234,8 +248,8 @@ def password(r: Release) -> None:
     await_backup()
 
 
-def tls(r: Release) -> None:
-    """Client TLS from the secret, and then from another CA. The backup must reach the member under both."""
+def test_tls(r: Release) -> None:
+    """Clients and the backup reach the members with TLS from the secret, and then from another CA."""
     store, secret, r.tls = r.claim("store"), r.dir / "secret", r.dir / "client"
     # The first attempt fails, so only the upgrade founds the cluster.
     expect("INSTALLATION FAILED", r.helm("install", CHART, "--wait", "--timeout=5s", *flags(IMAGE, "nodeSelector.no=where"), check=False))
@@ -249,8 +263,8 @@ def tls(r: Release) -> None:
     until("a backup", lambda: list(store.glob("a/*/hash-*")))
 
     domain = f"{r.namespace}.svc.cluster.local"
-    run("openssl", "req", "-x509", "-newkey=rsa:2048", "-nodes", "-subj=/CN=root", "-keyout", r.tls / "tls.key", "-out", r.tls / "tls.crt",
-        "-addext", f"subjectAltName=DNS:my-etcd.{domain},DNS:*.my-etcd-headless.{domain}")
+    (r.tls / "tls.key").unlink()
+    certificates.issue(r.tls / "tls.crt", [f"my-etcd.{domain}", f"*.my-etcd-headless.{domain}"], common_name="root", rsa=True)
     run("cp", r.tls / "tls.crt", r.tls / "ca.crt")
     r.kubectl("create", "secret", "generic", "own", f"--from-file={r.tls}")
     r.upgrade("auth.client.existingSecret=own", "auth.client.enableAuthentication=true", "backup.url=/backup/b")

@@ -1,14 +1,17 @@
-"""Ten random steps of a deployment tool. After each, every pod restarts, the password works, no stranger gets in, and no write is lost."""
+"""Random upgrades, rollbacks and reinstallations by Helm 3, Helm 4, and a tool that only renders."""
 
 import json
 import random
 from dataclasses import dataclass, replace
 
-import deployers
-import migrations
-import policies
+import pytest
 from kit import Failure, until
-from release import CHART, PATIENCE, RELEASED_CHART, TAG, Release, expect, fetch, run
+
+from .. import package
+from . import deployers, migrations, policies
+from .release import CHART, PATIENCE, TAG, Release, expect, fetch, run
+
+pytestmark = pytest.mark.chart
 
 STEPS = 10
 # The seed selects the tool and the start, so that nine seeds in a row have every pair.
@@ -47,7 +50,7 @@ class Sequence:
         self.now = replace(revision, number=self.tool.deploy(revision.chart, list(revision.values)))
         self.history.append(self.now)
 
-    def install(self) -> None:
+    def install(self, released_chart: str) -> None:
         """Also sets `ours`, the revision that first has the chart under test."""
         r, image = self.r, tuple(migrations.OUR_IMAGE)
         policies.start_clients(r)
@@ -72,7 +75,7 @@ class Sequence:
             deployers.make_credentials(r)
             values += tuple(f"auth.{part}.existingSecret={deployers.CREDENTIALS}" for part in ["rbac", "secret"])
             self.ours = Revision(CHART, (deployers.example("new"), *image), is_complete=True)
-        self.deploy(self.ours if self.start == "nothing" else Revision(RELEASED_CHART, values))
+        self.deploy(self.ours if self.start == "nothing" else Revision(released_chart, values))
         r.login = r.login or [f"--user=root:{r.secret('etcd-root-password')}"]
         r.await_record()
 
@@ -185,9 +188,11 @@ class Sequence:
         self.write()
 
 
-def drill(seed: int, r: Release) -> None:
+@pytest.mark.seeds(9)
+def test_sequence(seed: int, r: Release, programs) -> None:
+    """After each of ten random deployment steps, every pod restarts, the password works, no stranger gets in, and no write is lost."""
     sequence = Sequence(r, seed)
-    sequence.install()
+    sequence.install(str(package(programs, "quorate-*.tgz", "previous")))
     sequence.check([])
 
     weights = {sequence.upgrade: 4, sequence.roll_back: 3, sequence.sync: 1, sequence.reinstall: 1, sequence.delete_pod: 1}

@@ -1,4 +1,4 @@
-"""Flux' helm-controller migrates a release of Bitnami's chart. This drill stands in for the source-controller, which only serves archives."""
+"""This drill stands in for Flux' source-controller, which only serves archives."""
 
 import hashlib
 import http.server
@@ -7,12 +7,24 @@ import subprocess
 import threading
 from pathlib import Path
 
-import deployers
-import migrations
-import policies
+import pytest
 import yaml
+from harness import tool
 from kit import until
-from release import CHART, PATIENCE, TAG, WORK, Release, expect, fetch, run
+
+from . import deployers, migrations, policies
+from .release import (
+    PATIENCE,
+    RENAMED_CHART,
+    TAG,
+    UNPACKED_CHART,
+    Release,
+    expect,
+    fetch,
+    run,
+)
+
+pytestmark = pytest.mark.chart
 
 SOURCES, RELEASES = "source.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io/v2"
 OWN_VALUES = {"replicaCount": 3, "networkPolicy": {"allowExternal": False}}
@@ -30,7 +42,7 @@ def apply(r: Release, version: str, kind: str, name: str, **fields: dict) -> Non
 
 
 def add_kinds(r: Release) -> None:
-    r.kubectl("apply", "--server-side", f"--filename={WORK}/bin/helmreleases.yaml")
+    r.kubectl("apply", "--server-side", f"--filename={tool('flux/helmreleases.yaml')}")
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     for kind, plural in [("HelmChart", "helmcharts"), ("OCIRepository", "ocirepositories"), ("ExternalArtifact", "externalartifacts")]:
         apply(r, "apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{plural}.{SOURCES}", spec={
@@ -65,9 +77,8 @@ def migrate(r: Release, port: int) -> None:
     if theirs.is_dir():
         run("helm", "package", theirs, "--destination", r.dir / "theirs")
         [theirs] = r.dir.glob("theirs/*")
-    run("packaging/chart.sh", r.dir)
     offer(r, "theirs", theirs, port)
-    offer(r, "ours", next(r.dir.glob("etcd-*.tgz")), port)
+    offer(r, "ours", Path(RENAMED_CHART), port)
 
     reconcile(r, "theirs", values=OWN_VALUES | {
         "layout": 12, "image": {"registry": "localhost", "repository": "go", "tag": "3.6"}, "auth": {"rbac": {"rootPassword": "theirs"}},
@@ -76,7 +87,7 @@ def migrate(r: Release, port: int) -> None:
     uid = r.get("statefulsets/my-etcd", "apis/apps/v1")["metadata"]["uid"]
 
     deployers.copy_credentials(r)
-    r.kubectl("create", "configmap", "my-etcd-values", f"--from-file=values.yaml={CHART}/examples/bitnami-12.yaml")
+    r.kubectl("create", "configmap", "my-etcd-values", f"--from-file=values.yaml={UNPACKED_CHART}/examples/bitnami-12.yaml")
     with r.load("Flux migrates", failed_max=migrations.GO_FAILED_MAX):
         reconcile(r, "ours", valuesFrom=[{"kind": "ConfigMap", "name": "my-etcd-values"}], test={"enable": True},
                   values=OWN_VALUES | {"image": {"registry": "localhost", "tag": TAG}})
@@ -86,11 +97,13 @@ def migrate(r: Release, port: int) -> None:
     r.kubectl("delete", "helmrelease", "my")
 
 
-def drill(r: Release) -> None:
+def test_flux(r: Release) -> None:
+    """Flux' helm-controller migrates a release of Bitnami's chart in place, under load."""
     add_kinds(r)
     policies.start_clients(r)
     r.kubectl("label", "pod/application", "my-etcd-client=true")
-    command = ["env", f"RUNTIME_NAMESPACE={r.namespace}", "helm-controller", "--watch-all-namespaces=false", "--metrics-addr=0", "--health-addr=0"]
+    command = ["env", f"RUNTIME_NAMESPACE={r.namespace}", tool("flux/helm-controller"),
+               "--watch-all-namespaces=false", "--metrics-addr=0", "--health-addr=0"]
     with (http.server.HTTPServer(("127.0.0.1", 0), Archives) as server, (r.dir / "flux.log").open("w") as log,
           subprocess.Popen(command, stdout=log, stderr=log) as controller):
         threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -1,44 +1,25 @@
 """From Go etcd in Bitnami's layout to Quorate, and back."""
 
-from pathlib import Path
-
+import pytest
+from harness import ROOT
 from kit import until
-from release import CHART, TAG, Release, expect, fetch, flags
 
-OUR_IMAGE = ["image.registry=localhost", "image.repository=quorate", f"image.tag={TAG}"]
-VERSIONS = {8: "3.5", 12: "3.6"}
-NO_HOOK = "removeMemberOnContainerTermination=false"
-# A Go leader drops the writes that reach it while it hands over, and Go 3.5 cuts open calls. Only Go members stop in those steps.
-GO_FAILED_MAX = 5
-PASSWORD = "auth.rbac.rootPassword=theirs"
-MILVUS, APISIX = (f"--values=tests/kubernetes/parents/{name}.yaml" for name in ["milvus", "apisix"])
+from .migrations import (
+    APISIX,
+    GO_FAILED_MAX,
+    MILVUS,
+    NO_HOOK,
+    OUR_IMAGE,
+    PASSWORD,
+    VERSIONS,
+    enable_password,
+    install,
+    migrate,
+    their_chart,
+)
+from .release import CHART, Release, expect, fetch, flags
 
-
-def their_chart(layout: int) -> str:
-    return f"{layout}.tgz" if Path(f"{layout}.tgz").exists() else "tests/kubernetes/bitnami"
-
-
-def their_values(layout: int) -> list[str]:
-    return [f"layout={layout}", "image.registry=localhost", "image.repository=go", f"image.tag={VERSIONS[layout]}", "replicaCount=3",
-            "global.security.allowInsecureImages=true", "readinessProbe.initialDelaySeconds=1", "resourcesPreset=none"]
-
-
-def install(r: Release, layout: int, *values: str) -> None:
-    r.enforce("baseline")
-    r.helm("install", their_chart(layout), *flags(*their_values(layout), *values))
-    r.await_rollout()
-
-
-def enable_password(r: Release) -> None:
-    """The scripts of Bitnami's image would do this."""
-    r.ctl("user", "add", "root:theirs")
-    r.ctl("auth", "enable")
-    r.login = ["--user=root:theirs"]
-
-
-def migrate(r: Release, *values: str) -> None:
-    r.helm("upgrade", CHART, *flags(*values, *OUR_IMAGE))
-    r.await_rollout()
+pytestmark = pytest.mark.chart
 
 
 def there_and_back(r: Release, layout: int, *values: str) -> None:
@@ -53,7 +34,7 @@ def there_and_back(r: Release, layout: int, *values: str) -> None:
         r.roll_back("1")
     expect("go_goroutines", fetch(r.url(0, 2379) + "/metrics"))
     with r.load("our image in their chart", failed_max=GO_FAILED_MAX):
-        r.helm("upgrade", their_chart(layout), "--reuse-values", f"--values=packaging/bitnami/chart-{layout}.yaml", *flags(*OUR_IMAGE))
+        r.helm("upgrade", their_chart(layout), "--reuse-values", f"--values={ROOT}/packaging/bitnami/chart-{layout}.yaml", *flags(*OUR_IMAGE))
         r.await_rollout()
     with r.load("lost volume in their chart", is_planned=False):
         r.lose_volumes(0)
@@ -62,7 +43,8 @@ def there_and_back(r: Release, layout: int, *values: str) -> None:
     expect("here", r.ctl("get", "stays"))
 
 
-def chart_8(r: Release) -> None:
+def test_bitnami_8(r: Release) -> None:
+    """Go etcd 3.5 in the layout of Bitnami's chart 8 moves to our chart and back under load."""
     install(r, 8, MILVUS)
     expect(NO_HOOK, r.helm("upgrade", CHART, *flags(MILVUS, *OUR_IMAGE), check=False))
     # Only Bitnami's own image could add a removed member again, so this starts anew.
@@ -72,7 +54,8 @@ def chart_8(r: Release) -> None:
     there_and_back(r, 8, MILVUS)
 
 
-def chart_12(r: Release) -> None:
+def test_bitnami_12(r: Release) -> None:
+    """Go etcd 3.6 in the layout of Bitnami's chart 12 moves to our chart and back, and always demands its password."""
     install(r, 12, PASSWORD)
     enable_password(r)
     for value, part in [("replicaCount=5", "keep replicaCount=3"), ("auth.peer.secureTransport=true", "from false to prepare")]:
@@ -81,8 +64,8 @@ def chart_12(r: Release) -> None:
         there_and_back(r, 12)
 
 
-def single(r: Release) -> None:
-    """Bitnami's default is one replica, whose settings differ."""
+def test_single(r: Release) -> None:
+    """Bitnami's default of one replica, whose settings differ, migrates and then grows to three."""
     install(r, 12, APISIX, "replicaCount=1")
     r.ctl("put", "stays", "here")
     migrate(r, APISIX, "replicaCount=1")
@@ -108,8 +91,8 @@ def enlarge_volumes(r: Release) -> None:
     assert state() == before
 
 
-def finish(r: Release) -> None:
-    """An open cluster stays open without its values, and then gets all that a new one has. Only the release's policy grants any traffic."""
+def test_finish(r: Release) -> None:
+    """A migrated open cluster stays open, and then gets larger volumes, peer TLS and a password, in a namespace that denies all traffic."""
     r.deny_all()
     install(r, 12, APISIX)
     r.ctl("put", "stays", "here")

@@ -4,14 +4,15 @@ import json
 import re
 
 import yaml
-from release import CHART, Release, flags, run
+
+from .release import UNPACKED_CHART, Release, flags, run
 
 CREDENTIALS = "my-etcd-credentials"
 NO_PRUNING = "argocd.argoproj.io/sync-options"
 
 
 def example(name: str) -> str:
-    return f"--values={CHART}/examples/{name}.yaml"
+    return f"--values={UNPACKED_CHART}/examples/{name}.yaml"
 
 
 def parse(manifest: str) -> dict[str, dict]:

@@ -1,12 +1,16 @@
 """Empty pods found a cluster until it has first run, and no longer."""
 
+import pytest
 from kit import until
-from release import CHART, IMAGE, Release, expect, flags, run
 
-ONE = "replicaCount=1"
+from . import deployers
+from .release import CHART, IMAGE, ONE, Release, expect, flags, run
+
+pytestmark = pytest.mark.chart
 
 
-def failed_installation(r: Release) -> None:
+def test_failed_installation(r: Release) -> None:
+    """A cluster that comes up after a failed installation is founded once, and again only on request."""
     hurry = ["--wait", "--timeout=4s"]
     expect("INSTALLATION FAILED", r.helm("install", CHART, *flags(IMAGE, ONE, *hurry, "persistence.storageClass=missing"), check=False))
     for value in ["persistence.storageClass=local", "clusterDomain=other"]:
@@ -33,7 +37,8 @@ def failed_installation(r: Release) -> None:
     r.await_rollout()
 
 
-def without_persistence(r: Release) -> None:
+def test_without_persistence(r: Release) -> None:
+    """A single member without a volume starts empty in each new pod."""
     r.install(ONE, "persistence.enabled=false")
     r.upgrade()
     r.ctl("put", "goes", "away")
@@ -42,10 +47,9 @@ def without_persistence(r: Release) -> None:
     assert r.ctl("get", "goes") == ""
 
 
-def rendered(r: Release) -> None:
-    """Only `helm template | kubectl apply`, each step twice, in a namespace that denies all traffic."""
-    run("quorate", "secret", "new", "--output", r.dir / "quorate-secret")
-    r.kubectl("create", "secret", "generic", "own", f"--from-file={r.dir}/quorate-secret", "--from-literal=etcd-root-password=own")
+def test_rendered(r: Release) -> None:
+    """Applying the rendered chart installs, upgrades and recovers a cluster where all traffic is denied, and a repetition changes nothing."""
+    deployers.make_secret(r, "own", "--from-literal=etcd-root-password=own")
     r.login = ["--user=root:own"]
     r.deny_all()
     values = [IMAGE, "auth.rbac.existingSecret=own", "auth.secret.existingSecret=own", "networkPolicy.enabled=true"]

@@ -1,14 +1,29 @@
-"""What the chart renders and refuses without a cluster."""
+"""The chart's output and refusals. Only the last case needs nodes."""
 
 import json
 import re
 from pathlib import Path
 
+import pytest
 import yaml
-from release import CHART, IMAGE, Release, expect, flags, run
+from harness import ROOT
+
+from .deployers import example
+from .release import (
+    CHART,
+    IMAGE,
+    PARENTS,
+    RENAMED_CHART,
+    UNPACKED_CHART,
+    Release,
+    expect,
+    flags,
+    run,
+)
+
+pytestmark = pytest.mark.chart
 
 SECRETS = ["auth.rbac.existingSecret=a", "auth.secret.existingSecret=b"]
-# Each error must name the last part of the value's name.
 WRONG = [
     "replicaCount=0", "replicaCount=three", "replicas=3", "image.repository=", "image.repository=bitnamilegacy/etcd",
     "image.repository=quorate:1", "auth.rbac.existingSecret=", "auth.secret.existingSecret=", "auth.rbac.rootPassword=both",
@@ -32,7 +47,8 @@ def objects(*values: str) -> dict[str, dict]:
     return {found["kind"]: found for found in yaml.safe_load_all(render(*values)) if found}
 
 
-def check_conventions() -> None:
+def test_conventions(chart) -> None:
+    """Common labels, annotations and extra volumes reach their objects, and the security context adapts to OpenShift."""
     everything = [
         "--namespace=elsewhere", "backup.url=/backup/a", "backup.existingClaim=c", "networkPolicy.enabled=true", "metrics.podMonitor.enabled=true",
         "commonLabels.common=a", "commonAnnotations.common=a", "podLabels.pod=a", "podAnnotations.pod=a", "podLabels.mesh=in", "jobPodLabels.mesh=out",
@@ -61,7 +77,8 @@ def check_conventions() -> None:
     expect("runAsUser: 1000680000", render(openshift, "podSecurityContext.runAsUser=1000680000"))
 
 
-def check_policy() -> None:
+def test_policy(chart) -> None:
+    """The NetworkPolicy exists only on request, and follows our values and Bitnami's."""
     assert "NetworkPolicy" not in objects()
     argo = "--api-versions=networking.k8s.io/v1/NetworkPolicy"
     expect("set networkPolicy.enabled", render(argo, check=False))
@@ -82,61 +99,68 @@ def check_policy() -> None:
     expect("set networkPolicy.enabled", render("networkPolicy.allowExternal=false", check=False))
 
 
-def check_complete(r: Release) -> None:
+def test_complete_values(chart) -> None:
+    """Incomplete or contradictory values are refused, and both packed charts render the examples alike."""
     error = render("complete=true", check=False)
     for value in ["auth.rbac.create", "auth.peer.secureTransport", "auth.token.type", "clusterVersion", "networkPolicy.enabled"]:
         expect(f"complete values need {value}", error)
     pruned = ["auth.token.type=jwt", "auth.token.privateKey.existingSecret=my-etcd-jwt-token", "--set-string=clusterVersion=3.6"]
     expect("a chart may delete the Secret my-etcd-jwt-token", render(*pruned, check=False))
 
-    run("packaging/chart.sh", r.dir)
-    for path in Path(CHART, "examples").iterdir():
-        texts = [run("helm", "template", "my", next(r.dir.glob(f"{name}-*.tgz")), f"--values={path}") for name in ["etcd", "quorate"]]
+    for path in (UNPACKED_CHART / "examples").iterdir():
+        texts = [run("helm", "template", "my", packed, f"--values={path}") for packed in [RENAMED_CHART, CHART]]
         expect("# Source: etcd/", texts[0])
         assert texts[0].replace("# Source: etcd/", "# Source: quorate/") == texts[1]
         assert 'ETCD_QUORATE_FOUNDING: "false"' in texts[0] or "end-founding" in texts[0]
-    error = render(f"--values={CHART}/examples/bitnami-8.yaml", "auth.rbac.create=false", "networkPolicy.enabled=true", "backup.url=s3://a", check=False)
+    error = render(example("bitnami-8"), "auth.rbac.create=false", "networkPolicy.enabled=true", "backup.url=s3://a", check=False)
     expect("keepOpenCluster", error)
     expect("keeps the pods from the backup's store", error)
-    unused = [f"--values={CHART}/examples/new.yaml", "networkPolicy.enabled=false"]
+    unused = [example("new"), "networkPolicy.enabled=false"]
     expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
 
 
-def check_sibling(r: Release) -> None:
-    """Our `common.names.fullname` must not replace that of a library in the same parent."""
-    parent = r.dir / "parent"
-    for chart in [parent, parent / "charts/sibling", parent / "charts/sibling/charts/common"]:
-        (chart / "templates").mkdir(parents=True)
-        (chart / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": chart.name, "version": "1.0.0"}))
-    (chart / "templates/_names.tpl").write_text('{{ define "common.names.fullname" }}theirs{{ end }}')
+def test_sibling(chart) -> None:
+    """Our `common.names.fullname` does not replace that of a library in the same parent."""
+    parent = Path("parent")
+    for folder in [parent, parent / "charts/sibling", parent / "charts/sibling/charts/common"]:
+        (folder / "templates").mkdir(parents=True)
+        (folder / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": folder.name, "version": "1.0.0"}))
+    (folder / "templates/_names.tpl").write_text('{{ define "common.names.fullname" }}theirs{{ end }}')
     (parent / "charts/sibling/templates/a.yaml").write_text('name: {{ include "common.names.fullname" . }}')
-    run("cp", "-r", CHART, parent / "charts/quorate")
+    run("cp", CHART, parent / "charts")
     expect("name: theirs", run("helm", "template", parent, *flags(*[f"quorate.{value}" for value in [IMAGE, *SECRETS]])))
 
 
-def check(r: Release) -> None:
-    check_conventions()
-    check_policy()
-    check_complete(r)
-    check_sibling(r)
+def test_plain_output(chart) -> None:
+    """The chart passes Helm's linter, renders the same each time, and gives the checked-in manifest."""
     run("helm", "lint", "--strict", CHART, *flags(IMAGE, *SECRETS))
-    assert run("packaging/kubernetes/render.sh") == Path("packaging/kubernetes/etcd.yaml").read_text(), "run render.sh"
+    assert run(ROOT / "packaging/kubernetes/render.sh") == (ROOT / "packaging/kubernetes/etcd.yaml").read_text(), "run render.sh"
     assert render() == render() and "kind: Secret" not in render() and "helm.sh/hook" not in render()
-    for value in WRONG:
-        error = render(value, check=False)
-        assert error.startswith("Error"), value
-        expect(value.rpartition("=")[0].rpartition(".")[2], error)
-
-    for parent in Path("tests/kubernetes/parents").iterdir():
-        r.kubectl("create", "--dry-run=server", "--filename=-", text=render(f"--values={parent}", f"--namespace={r.namespace}"))
-    expect('"2000000"', render("--values=tests/kubernetes/parents/mayastor.yaml"))
+    expect('"2000000"', render(f"--values={PARENTS}/mayastor.yaml"))
     assert render("extraEnvVars[0].name=ETCD_QUORATE_REPLACE_AFTER,extraEnvVars[0].value=1h").count("REPLACE_AFTER") == 1
 
+
+@pytest.mark.parametrize("value", WRONG, ids=lambda value: value.rpartition(",")[2])
+def test_wrong_value(chart, value: str) -> None:
+    """A wrong value is refused with an error that names it."""
+    error = render(value, check=False)
+    assert error.startswith("Error")
+    expect(value.rpartition("=")[0].rpartition(".")[2], error)
+
+
+def test_monitoring(chart) -> None:
+    """The PrometheusRule has every alert, and the PodMonitor scrapes the jobs that they name."""
     watched = render("metrics.podMonitor.enabled=true", "metrics.prometheusRule.enabled=true", "backup.url=/backup/a", "backup.existingClaim=c")
     specs = {found["kind"]: found.get("spec") for found in yaml.safe_load_all(watched)}
     rules = json.dumps(specs["PrometheusRule"])
-    assert rules.count('"alert"') == sum(path.read_text().count("- alert:") for path in Path("packaging/helm/alerts").iterdir())
+    assert rules.count('"alert"') == sum(path.read_text().count("- alert:") for path in (ROOT / "packaging/helm/alerts").iterdir())
     assert '=\\"etcd' not in rules
     for endpoint in specs["PodMonitor"]["podMetricsEndpoints"]:
         expect(f'job=\\"{endpoint["relabelings"][0]["replacement"]}\\"', rules)
         expect(f'"name": "{endpoint["port"]}"', json.dumps(specs["StatefulSet"]))
+
+
+def test_parents(r: Release) -> None:
+    """Kubernetes accepts the objects for the values of APISIX, Mayastor and Milvus."""
+    for parent in PARENTS.iterdir():
+        r.kubectl("create", "--dry-run=server", "--filename=-", text=render(f"--values={parent}", f"--namespace={r.namespace}"))

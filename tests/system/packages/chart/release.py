@@ -10,14 +10,22 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import yaml
+from harness import ROOT
 from kit import Failure, until
 
-CHART = "packaging/helm"
-RELEASED_CHART = "released/packaging/helm"
+# The fixture `chart` puts these three into the current directory.
+CHART = "quorate.tgz"
+RENAMED_CHART = "etcd.tgz"
+UNPACKED_CHART = Path("quorate")
+
+TAG = yaml.safe_load((ROOT / "packaging/helm/Chart.yaml").read_text())["appVersion"]
 IMAGE = "image.repository=localhost/quorate"
-WORK = Path("/var/lib/containers")
+ONE = "replicaCount=1"
+PARENTS = ROOT / "tests/kubernetes/parents"
 PATIENCE = 300
 MEMBERS = {"matchLabels": {"app.kubernetes.io/name": "etcd"}}
 
@@ -30,12 +38,9 @@ def run(*command: str | Path, text: str | None = None, check: bool = True) -> st
     return done.stdout if check else done.stdout + done.stderr
 
 
-TAG = run("packaging/image/tag.sh", "etcd").strip()
-
-
 def expect(part: str, text: str) -> None:
-    if part not in text:
-        raise Failure(f"no {part!r} in: {text}")
+    """Unlike a bare assertion, this shows the whole text."""
+    assert part in text, text
 
 
 def fetch(url: str, body: bytes | None = None) -> str:
@@ -53,24 +58,28 @@ def flags(*values: str) -> list[str]:
     return [value if value.startswith("-") else f"--set={value}" for value in values]
 
 
-def with_image(manifest: str) -> str:
-    return Path(manifest).read_text().replace("registry.example.com/quorate:latest", f"localhost/quorate:{TAG}")
+def chart_of(commit: str) -> str:
+    archive = Path(f"{commit}.tgz").resolve()
+    run("git", "-C", ROOT, "archive", "--prefix=quorate/", "--output", archive, f"{commit}:packaging/helm")
+    return str(archive)
 
 
 class Release:
-    def __init__(self, namespace: str) -> None:
+    def __init__(self, namespace: str, shared: Path) -> None:
         self.namespace, self.name = namespace, "my-etcd"
         self.helm_program = "helm"
         # The flags that etcdctl and the load need.
         self.login: list[str] = []
         self.tls: Path | None = None
-        self.dir = WORK / "drills" / namespace
-        self.dir.mkdir(parents=True)
+        # The nodes keep their volumes and logs in this folder.
+        self.shared = shared
+        self.dir = Path.cwd() / namespace
+        self.dir.mkdir()
         self.kubectl("create", "namespace", namespace)
         self.enforce("restricted")
 
     def say(self, text: str) -> None:
-        print(f"{time.strftime('%T')} {self.namespace}: {text}")
+        print(f"{time.strftime('%T')} {text}")
 
     def enforce(self, level: str) -> None:
         self.kubectl("label", "--overwrite", "namespace", self.namespace, f"pod-security.kubernetes.io/enforce={level}")
@@ -150,8 +159,9 @@ class Release:
         until(part, lambda: part in fetch(url))
 
     def keep_logs(self) -> None:
+        (self.dir / "pods").write_text(self.kubectl("get", "pods", check=False))
         (self.dir / "events").write_text(self.kubectl("events", check=False))
-        for logs in [WORK / "pod-logs", *WORK.glob("node?/pod-logs")]:
+        for logs in [self.shared / "pod-logs", *self.shared.glob("node?/pod-logs")]:
             run("cp", "-r", *logs.glob(f"{self.namespace}_*"), self.dir, check=False)
 
     def await_record(self) -> None:
@@ -193,7 +203,7 @@ class Release:
         return self.volume(name)
 
     def volume(self, name: str) -> Path:
-        return WORK / "volumes" / until("a volume", lambda: self.get(f"persistentvolumeclaims/{name}")["spec"].get("volumeName"))
+        return self.shared / "volumes" / until("a volume", lambda: self.get(f"persistentvolumeclaims/{name}")["spec"].get("volumeName"))
 
     @contextlib.contextmanager
     def load(self, step: str, is_planned: bool = True, failed_max: int = 0, endpoints: str = "") -> Iterator[None]:
@@ -209,10 +219,9 @@ class Release:
                 failed, slowest, lost, twice = map(int, client.communicate(timeout=PATIENCE)[0].split())
             finally:
                 client.kill()
-        result = f"{step}: {took:.0f} s, {failed} failed calls, the slowest {slowest} ms, {lost} writes lost, {twice} repeated"
-        if lost or twice or (failed > failed_max and is_planned):
-            raise Failure(result)
-        self.say(result)
+        self.say(f"{step}: {took:.0f} s, {failed} failed calls, the slowest {slowest} ms, {lost} writes lost, {twice} repeated")
+        assert (lost, twice) == (0, 0), step
+        assert failed <= failed_max or not is_planned, step
 
     @contextlib.contextmanager
     def never_open(self) -> Iterator[None]:
@@ -222,13 +231,24 @@ class Release:
         def ask(pod: int) -> None:
             while not ended.wait(0.1):
                 answers.add(fetch(self.url(pod, 2379) + "/v3/kv/range", b'{"key": "YQ==", "serializable": true}'))
-        for pod in range(5):
-            threading.Thread(target=ask, args=[pod], daemon=True).start()
-        try:
-            yield
-        finally:
-            ended.set()
-        text = "".join(answers.copy())
+        with ThreadPoolExecutor(5) as pool:
+            askers = pool.map(ask, range(5))
+            try:
+                yield
+            finally:
+                ended.set()
+            list(askers)
+        text = "".join(answers)
         expect("user name is empty", text)
-        if "header" in text:
-            raise Failure(f"a member was open: {text}")
+        assert "header" not in text, "a member was open"
+
+
+def member_process(r: Release, pod: int) -> int:
+    marks = {f"NAMESPACE={r.namespace}".encode(), f"POD=my-etcd-{pod}".encode()}
+    for pid in run("pgrep", "--exact", "etcd").split():
+        try:
+            if marks <= set(Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")):
+                return int(pid)
+        except OSError:
+            continue
+    return 0

@@ -4,26 +4,19 @@ import json
 import os
 import signal
 import time
-from pathlib import Path
 
+import pytest
 from kit import until
-from release import MEMBERS, WORK, Release, expect, run
+
+from .release import MEMBERS, Release, expect, member_process, run
+
+pytestmark = pytest.mark.chart
 
 GRACE_SECONDS = 15
 
 
-def member_process(r: Release, pod: int) -> int:
-    marks = {f"NAMESPACE={r.namespace}".encode(), f"POD=my-etcd-{pod}".encode()}
-    for pid in run("pgrep", "--exact", "etcd").split():
-        try:
-            if marks <= set(Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")):
-                return int(pid)
-        except OSError:
-            continue
-    return 0
-
-
-def grace(r: Release) -> None:
+def test_grace(r: Release) -> None:
+    """A rollout of two members, a hung member and a deleted namespace all come to an end, and lose no write."""
     r.install("replicaCount=2", f"terminationGracePeriodSeconds={GRACE_SECONDS}")
     r.refuses("terminationGracePeriodSeconds=300", "replicaCount=1")
     with r.load("a rollout of two", is_planned=False):
@@ -37,8 +30,9 @@ def grace(r: Release) -> None:
     r.kubectl("delete", "namespace", r.namespace, "--timeout=2m")
 
 
-def dead_node(r: Release) -> None:
-    """Only this drill tolerates node4, so the others keep their three nodes."""
+def test_dead_node(r: Release, nodes) -> None:
+    """After a node's death, the manual's steps replace its member, and no write is lost."""
+    # Only this drill tolerates node4, so the others keep their three nodes.
     doomed = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node4"]}]}
     affinity = {
         "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": doomed}]},
@@ -50,7 +44,7 @@ def dead_node(r: Release) -> None:
     # A client without keepalives would wait for good on its connection to the dead node.
     living = ",".join(r.url(n, 2379) for n in range(3) if n != pod)
     with r.load("a dead node", is_planned=False, endpoints=living):
-        os.kill(int((WORK / "node4.pid").read_text()), signal.SIGKILL)
+        nodes.run("kill", "-KILL", (nodes.shared / "node4.pid").read_text().strip())
         until("the member's end", lambda: not member_process(r, pod))
         r.kubectl("cordon", "node4")
         r.kubectl("delete", "pvc", f"data-my-etcd-{pod}", "--wait=false")
@@ -61,7 +55,8 @@ def dead_node(r: Release) -> None:
     r.kubectl("delete", "node", "node4")
 
 
-def copied_namespace(r: Release) -> None:
+def test_copied_namespace(r: Release) -> None:
+    """Volumes that are copied into another namespace keep their data, and never disturb the original cluster."""
     # Releases that came from Bitnami's chart have this token, which is the same in every namespace.
     r.install("initialClusterToken=etcd-cluster-k8s")
     with r.load("a token of the namespace"):
@@ -71,7 +66,7 @@ def copied_namespace(r: Release) -> None:
     manifest = run("helm", "get", "manifest", "my", "--namespace", r.namespace)
     r.apply("image.tag=typo")
     until("the end of pod 2", lambda: not member_process(r, 2))
-    copy = Release(f"{r.namespace}-2")
+    copy = Release(f"{r.namespace}-2", r.shared)
     try:
         start_copy(r, copy, manifest)
         copy.add_policy("apart", {"podSelector": MEMBERS, "policyTypes": ["Egress"], "egress": [
