@@ -21,6 +21,9 @@ def machine(host):
     directory = host.directory / "machine"
     host.cleanup.callback(host.run, "timeout", 120, MACHINE, "stop", directory)
     host.run(MACHINE, "start", directory)
+    # Indexing the manuals would take most of each installation's time. And once a removal has deleted the unit,
+    # systemd gives a member without a quorum only its default of 90 s from the start.
+    host.run(MACHINE, "run", directory, "rm", "-f", "/var/lib/man-db/auto-update")
 
     def run(script, *files):
         copies = {f"{number}-{file.name}": file for number, file in enumerate([SCRIPTS / script, *files])}
