@@ -72,8 +72,9 @@ impl<'a> Pair<'a> {
         )?;
         reference.allowance = Allowance::ExplicitOrder;
         ours.allowance = Allowance::KeysWithoutLeases;
-        let side = |session| Side { session, watched: WatchLog::default() };
-        Ok(Pair { reference: side(reference), ours: side(ours), streams: Vec::new(), timeout })
+        let reference = Side { session: reference, watched: WatchLog::of_reference() };
+        let ours = Side { session: ours, watched: WatchLog::default() };
+        Ok(Pair { reference, ours, streams: Vec::new(), timeout })
     }
 
     /// Runs one step on both servers. Returns their common response, or the difference.

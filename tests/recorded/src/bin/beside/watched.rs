@@ -30,6 +30,8 @@ struct Watcher {
     /// The revision up to which a progress notification has declared all events delivered.
     complete: Option<i64>,
     synced: bool,
+    /// The revision of the response to the create request.
+    created_at: i64,
 }
 
 /// Watchers by stream and ID.
@@ -38,9 +40,15 @@ pub struct WatchLog {
     watchers: BTreeMap<(String, i64), Watcher>,
     /// The number of responses to create requests in the current step.
     pub created: usize,
+    is_reference: bool,
 }
 
 impl WatchLog {
+    /// Makes the log of Go etcd.
+    pub fn of_reference() -> WatchLog {
+        WatchLog { is_reference: true, ..WatchLog::default() }
+    }
+
     /// Records a stream's responses. Returns true if they include anything other than periodic progress notifications.
     pub fn take(&mut self, stream: &str, items: Vec<Item>) -> bool {
         let mut news = false;
@@ -79,6 +87,7 @@ impl WatchLog {
             watcher.progress = None;
             watcher.complete = None;
             watcher.synced = false;
+            watcher.created_at = revision;
         }
         watcher.synced &= response.encoded_len() < LAGGING_BYTES_MIN;
         let early = |event: &mvccpb::Event| event.kv.as_ref().map(|kv| kv.mod_revision) <= watcher.complete;
@@ -98,6 +107,11 @@ impl WatchLog {
 
     fn progress(&mut self, stream: &str, id: i64, revision: i64) -> bool {
         if id != STREAM {
+            // Go etcd holds a notification that a cancellation has overtaken, and sends it to the next watcher with that ID.
+            if self.is_reference && revision < self.watcher(stream, id).created_at {
+                return false;
+            }
+
             let watcher = self.watcher(stream, id);
             watcher.progress = Some(revision);
             watcher.complete = Some(revision);
@@ -182,7 +196,7 @@ mod tests {
 
     /// Whether two servers agree, given their responses before and after a `rest` step.
     fn same(before: [Vec<Item>; 2], after: [Vec<Item>; 2]) -> bool {
-        let mut servers = [WatchLog::default(), WatchLog::default()];
+        let mut servers = [WatchLog::of_reference(), WatchLog::default()];
         for (server, items) in servers.iter_mut().zip(before) {
             server.take("w", items);
         }
@@ -204,6 +218,13 @@ mod tests {
         assert!(same([[created(), whole()].concat(), [created(), parts()].concat()], [vec![], vec![]]));
         assert!(!same([created(), created()], [whole(), parts()]));
         assert!(!same([whole(), vec![events(4, &[3])]], [vec![], vec![]]));
+    }
+
+    #[test]
+    fn only_go_may_send_the_notification_of_an_earlier_watcher() {
+        let stale = || vec![created(), response(4, |_| {})];
+        assert!(same([stale(), vec![created()]], [vec![], vec![]]));
+        assert!(!same([vec![created()], stale()], [vec![], vec![]]));
     }
 
     #[test]
