@@ -50,13 +50,14 @@ def test_responses(host, programs, script):
     host.run("recorded", "--server", unpack(host, programs, "arm64") / "etcd", "--dir", host.directory, script)
 
 
-@pytest.mark.parametrize("script", ["back-and-forth", "upgrade-killed", "restore"])
+@pytest.mark.parametrize("script", ["back-and-forth", "upgrade", "restore"])
 @pytest.mark.parametrize(("first", "second"), [("arm64", "amd64"), ("amd64", "arm64")])
 def test_exchange(host, programs, first, second, script):
     """Each architecture continues on the other's data and snapshots."""
     other = unpack(host, programs, second)
+    kill = ["--kill"] if script == "upgrade" else []
     host.run("recorded", "--server", unpack(host, programs, first) / "etcd", "--other", other / "etcd", "--etcdutl", other / "etcdutl",
-             "--dir", host.directory, RECORDED / f"exchange/{script}.txt")
+             "--dir", host.directory, *kill, RECORDED / f"exchange/{script}.txt")
 
 
 def test_mixed_cluster(host, programs):
