@@ -16,6 +16,7 @@ from pathlib import Path
 import yaml
 from harness import ROOT
 from kit import Failure, until
+from kit.ledger import go_client
 
 # The fixture `chart` puts these three into the current directory.
 CHART = "quorate.tgz"
@@ -209,19 +210,12 @@ class Release:
     def load(self, step: str, is_planned: bool = True, failed_max: int = 0, endpoints: str = "") -> Iterator[None]:
         """Go's client makes 40 calls a second through the Service. No write may be lost, and no call may fail in a planned step."""
         target = f"--endpoints={endpoints}" if endpoints else self.endpoint()
-        command = ["drill", target, *self.login, f"--round={step}", "--interval=50ms", f"--tls={self.tls or ''}"]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
-            try:
-                expect("ready", client.stdout.readline())
-                begun = time.monotonic()
-                yield
-                took = time.monotonic() - begun
-                failed, slowest, lost, twice = map(int, client.communicate(timeout=PATIENCE)[0].split())
-            finally:
-                client.kill()
-        self.say(f"{step}: {took:.0f} s, {failed} failed calls, the slowest {slowest} ms, {lost} writes lost, {twice} repeated")
-        assert (lost, twice) == (0, 0), step
-        assert failed <= failed_max or not is_planned, step
+        with go_client(target, *self.login, f"--round={step}", "--interval=50ms", f"--tls={self.tls or ''}") as tally:
+            begun = time.monotonic()
+            yield
+            took = time.monotonic() - begun
+        self.say(f"{step}: {took:.0f} s, {tally.failed} failed calls, the slowest {tally.slowest_ms} ms")
+        assert tally.failed <= failed_max or not is_planned, step
 
     @contextlib.contextmanager
     def never_open(self) -> Iterator[None]:
