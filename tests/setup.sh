@@ -206,7 +206,7 @@ part_machine() {
 
 part_nodes() {
     part_go
-    distribution busybox containernetworking-plugins iptables kmod python3-yaml
+    distribution busybox containernetworking-plugins iptables kmod
     [ -d /proc/sys/net/bridge ] || as_root modprobe br_netfilter
     command -v containerd >/dev/null || distribution containerd
     provide nodes from_conda kubernetes-{server,node,client}=$KUBERNETES kubernetes-helm=4.2 coredns
