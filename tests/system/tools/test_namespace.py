@@ -10,7 +10,8 @@ from harness.api_server import ApiServer
 from harness.host import Host
 from kit import PATIENCE, until
 
-pytestmark = pytest.mark.tools
+# Several API servers at once would starve each other on two cores.
+pytestmark = [pytest.mark.tools, pytest.mark.xdist_group("api-server")]
 
 DEPLOYMENTS, REPLICAS, MAPS, WIDGETS = 50, 4, 1200, 100
 KINDS = "deployments,replicasets,pods,configmaps,services,serviceaccounts"

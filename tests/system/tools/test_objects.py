@@ -12,7 +12,8 @@ import yaml
 from harness.api_server import ApiServer
 from kit import PATIENCE, until
 
-pytestmark = pytest.mark.tools
+# Several API servers at once would starve each other on two cores.
+pytestmark = [pytest.mark.tools, pytest.mark.xdist_group("api-server")]
 
 # The API server computes the first on each request, and stores the second as core events.
 NOT_STORED = {"componentstatuses", "events.events.k8s.io"}

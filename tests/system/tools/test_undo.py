@@ -11,7 +11,8 @@ from harness.api_server import ApiServer
 from harness.host import Host
 from kit import PATIENCE, until
 
-pytestmark = pytest.mark.tools
+# Several API servers at once would starve each other on two cores.
+pytestmark = [pytest.mark.tools, pytest.mark.xdist_group("api-server")]
 
 COUNT = 500
 NAMESPACE = "shop"
