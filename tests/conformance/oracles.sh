@@ -60,11 +60,14 @@ neighbour() (
         micromamba create -q -y --no-deps -p "$work/built" -c conda-forge "etcd=$2"
     else
         go mod init neighbour
+        # The go.mod of a pre-release can name earlier versions of these.
+        go mod edit -require=go.etcd.io/etcd/{api,client,client/pkg,pkg}"/v3@v$2"
         for name in server "${@:3}"; do
             go mod edit "-require=go.etcd.io/etcd/$name/v3@v$2"
             CGO_ENABLED=0 go build -mod=mod -o "built/bin/${name/server/etcd}" "go.etcd.io/etcd/$name/v3"
         done
     fi
+    built/bin/etcd --version | grep -xF "etcd Version: $2"
     install -D -t "$dir" built/bin/etcd*
     echo "v$2" >"$dir/etcd.release"
     say "installed $2"
