@@ -121,7 +121,7 @@ link_chromium() {
 
 # Every system test needs this part, so it is always installed.
 part_runner() {
-    distribution age ca-certificates curl dnsmasq-base faketime git iproute2 jq make nftables openssl procps python3-venv strace zstd
+    distribution age ca-certificates curl dnsmasq-base faketime git iproute2 jq make nftables openssl procps python3-venv strace tini zstd
     python_environment python tests/system/requirements.txt
 }
 

@@ -46,7 +46,9 @@ class Host:
             print("+", shlex.join(words), file=log, flush=True)
             start = log.tell()
             try:
-                done = subprocess.run(words, cwd=cwd, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
+                # tini reaps the command's orphans, as an init would. Otherwise a daemon's process ID would outlive the daemon.
+                done = subprocess.run(["tini", "-s", "--", *words], cwd=cwd, env=variables, stdin=subprocess.DEVNULL, stdout=log,
+                                      stderr=log, check=False)
             finally:
                 log.seek(start)
                 output = log.read()
