@@ -26,6 +26,8 @@ CLONE_NEWNET = 0x40000000
 PR_SET_CHILD_SUBREAPER = 36
 # A command's output goes to its log. Only this many lines from its end go into pytest's report.
 SHOWN_LINES = 60
+# This reaps a command's orphans, so that a daemon's process ID does not outlive the daemon. It also ends the command if pytest is killed.
+INIT = ["tini", "-s", "-g", "-p", "SIGTERM", "--"]
 
 
 class Host:
@@ -46,9 +48,8 @@ class Host:
             print("+", shlex.join(words), file=log, flush=True)
             start = log.tell()
             try:
-                # tini reaps the command's orphans, as an init would. Otherwise a daemon's process ID would outlive the daemon.
-                done = subprocess.run(["tini", "-s", "--", *words], cwd=cwd, env=variables, stdin=subprocess.DEVNULL, stdout=log,
-                                      stderr=log, check=False)
+                done = subprocess.run([*INIT, *words], cwd=cwd, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                      check=False)
             finally:
                 log.seek(start)
                 output = log.read()
