@@ -117,7 +117,7 @@ jobs:
         with:
           name: programs
           path: ${{ runner.temp }}
-      - run: tar -xf "$RUNNER_TEMP/programs.tar" target/programs/packages
+      - run: tar -xf "$RUNNER_TEMP/programs.tar"
       - run: packaging/publish.sh "$GITHUB_REF_NAME" target/programs/packages
         env:
           GH_REPO: ${{ github.repository }}
