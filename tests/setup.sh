@@ -46,15 +46,15 @@ provide() {
 
 from_conda() {
     command -v micromamba >/dev/null || fail "install micromamba, which fetches ${*:2} from conda-forge"
-    micromamba create -q -y -p "$1" -c conda-forge "${@:2}"
+    timeout 900 micromamba create -q -y -p "$1" -c conda-forge "${@:2}"
 }
 
 from_pip() {
     /usr/bin/python3 -m venv "$1"
-    "$1/bin/pip" install -q --no-input "${@:2}"
+    timeout 600 "$1/bin/pip" install -q --no-input "${@:2}"
 }
 
-from_npm() { PATH=$tools/node/bin:$PATH npm install --loglevel error --no-save --ignore-scripts --no-audit --prefix "$@"; }
+from_npm() { PATH=$tools/node/bin:$PATH timeout 600 npm install --loglevel error --no-save --ignore-scripts --no-audit --prefix "$@"; }
 
 from_cargo() { CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --debug --target-dir "$1/build" --root "$@"; }
 
