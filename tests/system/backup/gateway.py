@@ -1,16 +1,12 @@
 """A client of the JSON gateway that repeats a call until a member answers it."""
 
-import base64
 import http.client
 import itertools
 import json
 import time
 
 from kit import PATIENCE, Failure
-
-
-def encoded(text):
-    return base64.b64encode(text.encode() if isinstance(text, str) else text).decode()
+from kit.keys import encoded
 
 
 class Refused(Exception):

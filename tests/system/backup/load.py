@@ -4,8 +4,9 @@ import subprocess
 import time
 
 from kit import Failure
+from kit.keys import encoded
 
-from .gateway import Gateway, encoded
+from .gateway import Gateway
 
 ADDRESS = "127.0.0.1:2379"
 

@@ -13,11 +13,12 @@ import time
 import pytest
 from harness import oracle
 from kit import until
+from kit.keys import encoded
 from kit.ledger import Ledger
 
 from . import stores
 from .commands import Backup, metric
-from .gateway import Gateway, encoded
+from .gateway import Gateway
 
 pytestmark = pytest.mark.backup
 

@@ -8,11 +8,11 @@ The file site/log in the case's folder tells the seed's story.
 import pytest
 from harness.api_server import ApiServer
 from kit import until
+from kit.keys import encoded
 
 from .disaster.day import Day, write
 from .disaster.night import GUIDED, UNGUIDED, Night
 from .disaster.site import Site
-from .gateway import encoded
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 

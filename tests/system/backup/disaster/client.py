@@ -8,8 +8,8 @@ import ssl
 from typing import Any
 
 from kit import until
+from kit.keys import encoded
 
-from ..gateway import encoded
 from .ledger import PREFIX, Write
 
 PASSWORD = "pw"

@@ -4,8 +4,8 @@ import re
 import time
 
 from kit import until
+from kit.keys import encoded
 
-from ..gateway import encoded
 from . import terminal
 from .ledger import PREFIX
 from .site import Host, Site
