@@ -99,6 +99,19 @@ fn a_usage_error_never_has_the_exit_code_of_a_finding() {
 }
 
 #[test]
+fn a_failed_lookup_or_prompt_is_no_warning_of_the_doctor() {
+    // A label has at most 63 bytes, so no query leaves this host.
+    let domain = "a".repeat(64);
+    expect(run("quorate", &format!("doctor --discovery-srv {domain}")), 2, "lookup");
+
+    let mut prompting = Invocation::new(QUORATE, &format!("doctor --endpoints {ENDPOINT} --user root"));
+    let typed = prompting.dir.join("typed");
+    std::fs::write(&typed, b"\xff\n").expect("a file");
+    prompting.command.stdin(std::fs::File::open(typed).expect("it opens"));
+    expect(prompting.run(), 2, "password is not valid UTF-8");
+}
+
+#[test]
 fn the_command_line_decides_on_the_secret() {
     for (flag, variable) in
         [("secret-file", "SECRET_FILE"), ("secret-file", "CACERT"), ("cacert", "SECRET_FILE")]
