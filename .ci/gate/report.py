@@ -13,7 +13,9 @@ Every test on this page has passed on the same product code. `.ci/run report` ge
 [the gate](../CONTRIBUTING.md#the-gate); do not edit it. The comparisons with Go etcd permit the
 [intended differences](../tests/conformance/README.md#intended-differences).
 
-The sections list the tests of compatibility with etcd. The files in `.ci/results` list the tests of all groups."""
+The sections list the tests of compatibility with etcd. The files in `.ci/results` list the tests of all groups.
+[The tests' own page](../tests/conformance/README.md) names the releases of Go etcd and its suites, and
+[the set-up](../tests/setup.sh) names those of Kubernetes. On an `x86_64` machine, the group `arm64` runs under qemu-user."""
 
 COMPATIBILITY = ("comparisons", "clients", "e2e", "robustness")
 
