@@ -1,4 +1,6 @@
 //! The payload that waits for one stream: its own bytes, with shared bytes in between.
+//!
+//! The queue keeps the boundaries of messages, because some clients decode at most one message from a DATA frame.
 
 use bytes::{Buf, BytesMut};
 use call::SharedBytes;
@@ -12,7 +14,7 @@ use std::{
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Size {
     pub(crate) total: usize,
-    /// The part that is not shared, for which the connection is charged.
+    /// The memory that is not shared, for which the connection is charged.
     pub(crate) own: usize,
 }
 
@@ -51,11 +53,32 @@ pub(super) struct Queue {
     own_sent: u64,
     insertions: VecDeque<Insertion>,
     shared_len: usize,
+    /// The own and shared bytes that have left the queue.
+    sent: u64,
+    /// The values of `sent` at which a new frame must begin. All lie ahead.
+    boundaries: VecDeque<u64>,
 }
 
 impl Queue {
     pub(super) fn size(&self) -> Size {
-        Size { total: self.own.len() + self.shared_len, own: self.own.len() }
+        Size {
+            total: self.own.len() + self.shared_len,
+            own: self.own.len() + self.boundaries.len() * size_of::<u64>(),
+        }
+    }
+
+    /// Appends the bytes that `encode` writes. They share no frame with earlier ones.
+    pub(super) fn push_message(&mut self, encode: impl FnOnce(&mut BytesMut)) {
+        let queued = self.size().total;
+        encode(&mut self.own);
+        if queued > 0 && self.size().total > queued {
+            self.boundaries.push_back(self.sent + queued as u64);
+        }
+    }
+
+    /// The most bytes that the next frame may take.
+    pub(super) fn frame_len(&self) -> usize {
+        self.boundaries.front().map_or(self.size().total, |next| (next - self.sent) as usize)
     }
 
     pub(super) fn push_shared(&mut self, bytes: Arc<SharedBytes>) {
@@ -69,7 +92,12 @@ impl Queue {
 
     /// Moves the first `length` bytes to `out`.
     pub(super) fn pop(&mut self, length: usize, out: &mut BytesMut) {
-        assert!(length <= self.size().total);
+        assert!(length <= self.frame_len());
+        self.sent += length as u64;
+        if self.boundaries.front() == Some(&self.sent) {
+            self.boundaries.pop_front();
+        }
+
         let end = out.len() + length;
         out.reserve(length);
 
@@ -110,15 +138,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn own_and_shared_bytes_leave_in_order(
+        fn bytes_leave_in_order_and_each_message_begins_a_frame(
             steps in prop::collection::vec((0..3u8, prop::collection::vec(any::<u8>(), 1..9)), 0..20),
         ) {
             let budget = Budget::new(0);
             let (mut queue, mut pushed, mut popped) = (Queue::default(), Vec::new(), BytesMut::new());
+            let mut message_starts = Vec::new();
+            let mut frame_starts = Vec::new();
             for (kind, bytes) in steps {
                 match kind {
-                    0 => queue.pop(bytes.len().min(queue.size().total), &mut popped),
-                    1 => queue.own.extend_from_slice(&bytes),
+                    0 => {
+                        frame_starts.push(popped.len());
+                        queue.pop(bytes.len().min(queue.frame_len()), &mut popped);
+                    }
+                    1 => {
+                        message_starts.push(pushed.len());
+                        queue.push_message(|own| own.extend_from_slice(&bytes));
+                    }
                     _ => queue.push_shared(SharedBytes::new(bytes.clone(), &budget)),
                 }
                 if kind > 0 {
@@ -126,8 +162,12 @@ mod tests {
                 }
             }
 
-            queue.pop(queue.size().total, &mut popped);
+            while queue.frame_len() > 0 {
+                frame_starts.push(popped.len());
+                queue.pop(queue.frame_len(), &mut popped);
+            }
             prop_assert_eq!((&popped[..], budget.used()), (&pushed[..], 0));
+            prop_assert!(message_starts.iter().all(|start| frame_starts.contains(start)));
         }
     }
 }

@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Limit on the DATA frames that one call of [`Connection::pump`] produces.
+/// One call of [`Connection::pump`] stops once it has produced this many DATA frames.
 const FRAMES_PER_PUMP: usize = 1024;
 /// One call of [`Connection::pump`] stops once it has added more than this many bytes to the output. A
 /// connection whose socket fills up is left with a copy of that much shared payload.
@@ -75,7 +75,8 @@ impl<T> Connection<T> {
     }
 
     /// Sends the payload that `encode` appends to the buffer. The payload is queued instead if it does not fit in the
-    /// send windows or in a few frames, if the output is full, or if the stream already has queued payload.
+    /// send windows or in a few frames, if the output is full, or if the stream already has queued payload. Either
+    /// way, it begins a new frame.
     pub(crate) fn data(&mut self, key: Key, out: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         let stream = self.streams.get_mut(key);
         assert!(stream.state.is_some(), "payload after the end");
@@ -123,10 +124,10 @@ impl<T> Connection<T> {
 
     /// Like [`Connection::data`], but leaves the payload to [`Connection::pump`] in any case.
     pub(crate) fn queue_data(&mut self, key: Key, encode: impl FnOnce(&mut BytesMut)) {
-        self.append(key, |queue| encode(&mut queue.own));
+        self.append(key, |queue| queue.push_message(encode));
     }
 
-    /// Queues payload that is copied only as it is sent.
+    /// Continues the last payload with bytes that are copied only as it is sent.
     pub(crate) fn queue_shared(&mut self, key: Key, bytes: Arc<SharedBytes>) {
         self.append(key, |queue| queue.push_shared(bytes));
     }
@@ -165,7 +166,7 @@ impl<T> Connection<T> {
     }
 
     /// Moves queued payload to `out`, within the windows and the output limit. One call may leave sendable payload
-    /// queued, but it sends at least one frame if any can be sent. After each frame of an unfinished stream, `on_sent`
+    /// queued, but it sends at least one frame if any can be sent. After each turn of an unfinished stream, `on_sent`
     /// gets the stream's ID, its state and the bytes still queued.
     pub(crate) fn pump(&mut self, out: &mut BytesMut, mut on_sent: impl FnMut(u32, &mut T, usize)) {
         let mut frames = 0;
@@ -179,7 +180,7 @@ impl<T> Connection<T> {
             self.unblock_one();
             let Some(id) = self.backlog.ready.pop_front() else { break };
             let Some(key) = self.streams.find(id) else { continue };
-            frames += usize::from(self.send_queued(key, out, &mut on_sent));
+            frames += self.send_queued(key, out, &mut on_sent);
         }
     }
 
@@ -236,27 +237,36 @@ impl<T> Connection<T> {
         events
     }
 
-    /// Sends one DATA frame from the stream's queue. Returns false if its window is exhausted.
+    /// Sends one full DATA frame from the stream's queue, or as many small messages as would fill it. Returns the number
+    /// of frames, which is 0 if the stream's window is exhausted.
     fn send_queued(
         &mut self,
         key: Key,
         out: &mut BytesMut,
         on_sent: &mut impl FnMut(u32, &mut T, usize),
-    ) -> bool {
+    ) -> usize {
         let room = self.room(key);
         let stream = self.streams.get_mut(key);
         stream.waiting = false;
         if room == 0 {
             self.schedule(key);
-            return false;
+            return 0;
         }
         let id = stream.id;
-        let Some(extras) = &mut stream.extras else { return false };
+        let Some(extras) = &mut stream.extras else { return 0 };
 
-        let length = extras.queue.size().total.min(room);
-        out.extend_from_slice(&Header { length, kind: kind::DATA, flags: 0, stream: id }.bytes());
         self.backlog.size -= extras.queue.size();
-        extras.queue.pop(length, out);
+        let mut frames = 0;
+        let mut payload_bytes = 0;
+        let mut length = extras.queue.frame_len().min(room);
+        while length > 0 && payload_bytes + length <= room {
+            out.extend_from_slice(&Header { length, kind: kind::DATA, flags: 0, stream: id }.bytes());
+            extras.queue.pop(length, out);
+            self.flood.control.allow(CONTROL_PER_DATA);
+            frames += 1;
+            payload_bytes += length;
+            length = extras.queue.frame_len();
+        }
         self.backlog.size += extras.queue.size();
         extras.unread_since = None;
 
@@ -266,12 +276,12 @@ impl<T> Connection<T> {
             on_sent(id, state, queued);
         }
 
-        self.sent(key, length);
+        self.spend_windows(key, payload_bytes);
         match ended {
             Some(block) => self.end(key, &block, out),
             None => self.schedule(key),
         }
-        true
+        frames
     }
 
     /// The number of payload bytes that the stream's next DATA frame may carry.
@@ -287,9 +297,13 @@ impl<T> Connection<T> {
 
     /// Updates the send windows, the flood limits and the ping limit for a sent DATA frame of `length` bytes.
     fn sent(&mut self, key: Key, length: usize) {
+        self.flood.control.allow(CONTROL_PER_DATA);
+        self.spend_windows(key, length);
+    }
+
+    fn spend_windows(&mut self, key: Key, length: usize) {
         self.streams.get_mut(key).outbound.take(length);
         self.outbound.take(length);
-        self.flood.control.allow(CONTROL_PER_DATA);
         self.pings.reset_strikes();
     }
 
