@@ -25,5 +25,5 @@ pub use event::{Event, EventId, SHARED_BYTES_MIN};
 pub use hub::{ALL_QUEUED_BYTES_MAX, Create, Hub, PASS_QUEUED_BYTES_MAX, Refused, WATCHERS_PER_SLICE};
 pub use pass::{CatchUp, History, REVISIONS_PER_PASS_MAX};
 pub use selection::Filters;
-pub use stored::{Allowance, Part, StoredEvents};
+pub use stored::{Allowance, Part, RESPONSE_BYTES_MAX, StoredEvents};
 pub use stream::QUEUED_BYTES_MAX;

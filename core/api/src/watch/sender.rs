@@ -15,7 +15,7 @@ use std::{collections::VecDeque, sync::Arc};
 /// Limit on the deliveries in one reader job. Small ones would otherwise each cost a round trip between threads.
 const DELIVERIES_PER_JOB: usize = 64;
 
-/// The fields that all messages of a delivery have. clientv3 joins fragments under the header of the first.
+/// The watcher and the revision that a message names. clientv3 joins fragments under the header of the first.
 #[derive(Clone, Copy, Debug)]
 pub struct Address {
     pub watch_id: i64,
@@ -213,7 +213,10 @@ impl Sender {
             Part::Begin { bytes, .. } if bytes > MESSAGE_BYTES_MAX => {
                 return Err(status::response_too_large(bytes, MESSAGE_BYTES_MAX, true));
             }
-            Part::Begin { bytes, is_fragment } => self.message(bytes, address.head(is_fragment, env), env),
+            Part::Begin { bytes, is_fragment, cut_after } => {
+                let address = Address { revision: cut_after.unwrap_or(address.revision), ..address };
+                self.message(bytes, address.head(is_fragment, env), env);
+            }
             Part::Events(events) => {
                 env.member.times_mut().watched(events.len());
                 for piece in encodings.pieces(&events, env.budget) {

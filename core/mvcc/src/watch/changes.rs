@@ -17,7 +17,8 @@ use std::sync::Arc;
 /// Limit on the loaded events of one delivery. It is above the usual size of a pass over history.
 pub const LOADED_EVENTS_MAX: usize = 2048;
 
-/// No further event is loaded for a delivery of this many bytes.
+/// Limit on the bytes of a loaded delivery with several events. Only stored events are cut into several responses, so this
+/// must be below [`super::RESPONSE_BYTES_MAX`].
 const LOADED_BYTES_MAX: usize = 512 << 10;
 
 /// Limit on the bytes of previous values that are looked up for all watchers together.
@@ -88,9 +89,6 @@ impl<'a> Changes<'a> {
             if !selection.filters.allow(change) {
                 continue;
             }
-            if bytes >= LOADED_BYTES_MAX {
-                return None;
-            }
 
             let previous = if selection.prev_kv { self.previous(index) } else { Previous::Absent };
             let event = match previous {
@@ -99,6 +97,9 @@ impl<'a> Changes<'a> {
                 Previous::Stored => return None,
             };
             bytes += event.encoded_len();
+            if bytes > LOADED_BYTES_MAX && !events.is_empty() {
+                return None;
+            }
             events.push(event);
         }
         Some(events)

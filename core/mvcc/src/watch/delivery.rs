@@ -5,7 +5,7 @@ use super::{Event, StoredEvents};
 /// Identifies a watch stream; assigned by the caller.
 pub type StreamId = u64;
 
-/// One response for a stream. Deliveries must be sent in the order in which `Hub::take` returns them.
+/// One response for a stream, or several if its events are many. Deliveries must be sent in the order in which `Hub::take` returns them.
 #[derive(Debug)]
 pub enum Delivery {
     Created {

@@ -12,6 +12,12 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+/// Limit on the bytes of a response with several revisions. Many clients accept 4 MB, which a single revision rarely exceeds.
+pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// The fields before a response's events take fewer bytes than this.
+const HEAD_BYTES_MAX: usize = 128;
+
 /// The bytes of rows that one job may read, a millisecond or two of work.
 const READ_BYTES_MAX: usize = 2 << 20;
 
@@ -73,6 +79,8 @@ pub enum Part {
     Begin {
         bytes: usize,
         is_fragment: bool,
+        /// The revision for the message's header, if later revisions of the delivery may follow.
+        cut_after: Option<i64>,
     },
     Events(Vec<Event>),
 }
@@ -92,10 +100,43 @@ struct Gap {
     end: Cursor,
 }
 
+/// The first events of a message.
+#[derive(Clone, Copy, Debug, Default)]
+struct Extent {
+    bytes: usize,
+    /// The revision of the last of them.
+    revision: i64,
+}
+
+/// A message that is being measured.
+#[derive(Clone, Copy, Debug)]
+struct Draft {
+    next: Cursor,
+    all: Extent,
+    /// The events before the newest revision.
+    earlier: Extent,
+    /// Clients join fragments into one response, so the last fragment of a revision must end with it.
+    follows_fragment: bool,
+}
+
+impl Draft {
+    fn new(next: Cursor, follows_fragment: bool) -> Draft {
+        Draft { next, all: Extent::default(), earlier: Extent::default(), follows_fragment }
+    }
+}
+
+/// The place at which a message ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    WithinRevision,
+    BetweenRevisions,
+    OfDelivery,
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Phase {
-    Measuring { next: Cursor, bytes: usize },
-    Sending { remaining: usize, is_fragment: bool },
+    Measuring(Draft),
+    Sending { remaining: usize, end: End },
     Finished,
 }
 
@@ -148,7 +189,7 @@ impl StoredEvents {
             gaps: gaps.into(),
             further_revisions,
             fragment_bytes: usize::MAX,
-            phase: Phase::Measuring { next: first, bytes: 0 },
+            phase: Phase::Measuring(Draft::new(first, false)),
         })
     }
 
@@ -194,10 +235,8 @@ impl StoredEvents {
         let mut parts = Vec::new();
         while !allowance.is_spent() {
             self.phase = match self.phase {
-                Phase::Measuring { next, bytes } => self.measure(next, bytes, allowance, &mut parts)?,
-                Phase::Sending { remaining, is_fragment } => {
-                    self.load(remaining, is_fragment, allowance, &mut parts)?
-                }
+                Phase::Measuring(draft) => self.measure(draft, allowance, &mut parts)?,
+                Phase::Sending { remaining, end } => self.load(remaining, end, allowance, &mut parts)?,
                 Phase::Finished => break,
             };
         }
@@ -206,41 +245,49 @@ impl StoredEvents {
 
     fn measure(
         &self,
-        mut next: Cursor,
-        mut bytes: usize,
+        mut draft: Draft,
         allowance: &mut Allowance,
         parts: &mut Vec<Part>,
     ) -> Result<Phase, Error> {
-        let mut rows = self.view.rows(next.at.main, next.at.sub)?;
-        let mut is_fragment = false;
-        while next.index <= self.last.index {
+        let several_bytes_max = self.fragment_bytes.min(RESPONSE_BYTES_MAX - HEAD_BYTES_MAX);
+        let mut rows = self.view.rows(draft.next.at.main, draft.next.at.sub)?;
+        while draft.next.index <= self.last.index {
             if allowance.is_spent() {
-                return Ok(Phase::Measuring { next, bytes });
+                return Ok(Phase::Measuring(draft));
             }
-            let index = next.index;
-            let Some(change) = self.select_next(&mut rows, &mut next, allowance)? else { continue };
+            let index = draft.next.index;
+            let Some(change) = self.select_next(&mut rows, &mut draft.next, allowance)? else { continue };
 
-            // A fragment has at least one event, however large that is.
-            let len = Event::measure(&change, self.previous_len(index, allowance)?);
-            is_fragment = bytes > 0 && bytes + len >= self.fragment_bytes;
-            if is_fragment {
-                break;
+            let revision = change.revision.main;
+            if revision != draft.all.revision {
+                draft.earlier = draft.all;
             }
-            bytes += len;
+            let bytes = draft.all.bytes + Event::measure(&change, self.previous_len(index, allowance)?);
+
+            if draft.earlier.bytes > 0 && (bytes >= several_bytes_max || draft.follows_fragment) {
+                return Ok(self.begin(draft.earlier, End::BetweenRevisions, parts));
+            }
+            // A fragment has at least one event, however large that is.
+            if draft.all.bytes > 0 && bytes >= self.fragment_bytes {
+                return Ok(self.begin(draft.all, End::WithinRevision, parts));
+            }
+            draft.all = Extent { bytes, revision };
         }
 
         // The filters may have left nothing.
-        if bytes == 0 {
-            return Ok(Phase::Finished);
-        }
-        parts.push(Part::Begin { bytes, is_fragment });
-        Ok(Phase::Sending { remaining: bytes, is_fragment })
+        Ok(if draft.all.bytes == 0 { Phase::Finished } else { self.begin(draft.all, End::OfDelivery, parts) })
+    }
+
+    fn begin(&self, Extent { bytes, revision }: Extent, end: End, parts: &mut Vec<Part>) -> Phase {
+        let cut_after = (end != End::OfDelivery && revision < self.last.at.main).then_some(revision);
+        parts.push(Part::Begin { bytes, is_fragment: end == End::WithinRevision, cut_after });
+        Phase::Sending { remaining: bytes, end }
     }
 
     fn load(
         &mut self,
         mut remaining: usize,
-        is_fragment: bool,
+        end: End,
         allowance: &mut Allowance,
         parts: &mut Vec<Part>,
     ) -> Result<Phase, Error> {
@@ -262,9 +309,9 @@ impl StoredEvents {
             parts.push(Part::Events(events));
         }
         Ok(match remaining {
-            0 if is_fragment => Phase::Measuring { next, bytes: 0 },
-            0 => Phase::Finished,
-            _ => Phase::Sending { remaining, is_fragment },
+            0 if end == End::OfDelivery => Phase::Finished,
+            0 => Phase::Measuring(Draft::new(next, end == End::WithinRevision)),
+            _ => Phase::Sending { remaining, end },
         })
     }
 
