@@ -29,6 +29,10 @@ use bytes::Bytes;
 use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
 use messages::refusal::ClientRefusal;
 use proto::method::{Kind, Rpc};
+use units::Time;
+
+/// Limit on the expired streams that one tick ends, a millisecond or two of work.
+const EXPIRED_STREAMS_PER_TICK: usize = 1024;
 
 #[derive(Debug, Default)]
 pub struct Services {
@@ -145,8 +149,7 @@ impl Services {
         let credentials = self.admit(rpc, metadata, &body, env)?;
         env.timer.current = CallTiming::start(rpc, metadata.peer, env.now);
 
-        // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
-        let client_at = metadata.timeout.map(|t| (env.now + 2).saturating_add(t.as_millis() as u64));
+        let client_at = start_deadline(id, rpc, metadata, env);
         let deadline = Deadline { client_at, ..env.server_deadline() };
         self.handle(rpc, Call { id, body, credentials, deadline }, metadata, env)
     }
@@ -219,6 +222,7 @@ impl Services {
     ) -> Result<(), Status> {
         let credentials = self.admit(rpc, metadata, &[], env)?;
         let requires_leader = metadata::requires_leader(metadata);
+        start_deadline(id, rpc, metadata, env);
 
         match rpc {
             Rpc::Watch => {
@@ -237,7 +241,7 @@ impl Services {
         concurrency.abort(id, &status::canceled(), &mut keys, env);
 
         let wait = env.waits.cancel(id);
-        env.backlogs.close(id);
+        env.forget_stream(id);
         self.watches.close(id, env);
         self.ranges.cancel(id, wait, env);
         self.leases.close(id);
@@ -267,10 +271,19 @@ impl Services {
         env.tokens.tick(env.now);
         self.start_deferred_calls(env);
         self.fail_expired(env);
+        self.end_expired_streams(env);
         env.backlogs.tick(env.now);
         self.ranges.tick(env);
         self.maintenance.tick(env);
         self.watches.tick(env);
+    }
+
+    fn end_expired_streams(&mut self, env: &mut Env<'_>) {
+        for _ in 0..EXPIRED_STREAMS_PER_TICK {
+            let Some(id) = env.stream_deadlines.first_expired(env.now) else { return };
+            env.fail(id, &status::deadline_exceeded());
+            self.cancel(id, env);
+        }
     }
 
     pub fn on_outage(&mut self, outage: Outage, env: &mut Env<'_>) {
@@ -294,4 +307,15 @@ impl Services {
     fn concurrency(&mut self) -> (&mut Concurrency, KeySpace<'_>) {
         (&mut self.concurrency, KeySpace { ranges: &mut self.ranges, watches: &mut self.watches })
     }
+}
+
+/// Returns the client's deadline, if it has set one. A stream will end then.
+#[inline]
+fn start_deadline(id: CallId, rpc: Rpc, metadata: &Metadata, env: &mut Env<'_>) -> Option<Time> {
+    // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
+    let at = (env.now + 2).saturating_add(metadata.timeout?.as_millis() as u64);
+    if rpc.kind() != Kind::Unary {
+        env.stream_deadlines.insert(id, at);
+    }
+    Some(at)
 }

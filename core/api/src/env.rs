@@ -13,6 +13,7 @@ use crate::{
     request::Call,
     slow::CallTimer,
     status,
+    stream_deadlines::StreamDeadlines,
     waits::{Deadline, Requester, Ticket, Wait, WaitFor, Waits},
 };
 use call::{Budget, CallId, Outbox, Status};
@@ -45,6 +46,7 @@ pub struct Shared {
     pub connected: Connected,
     pub waits: Waits,
     pub backlogs: Backlogs,
+    pub stream_deadlines: StreamDeadlines,
     pub tokens: Tokens,
     pub timer: CallTimer,
 }
@@ -55,6 +57,7 @@ impl Shared {
             connected: Connected::default(),
             waits: Waits::new(hash),
             backlogs: Backlogs::new(config.backlog_bytes_max, hash),
+            stream_deadlines: StreamDeadlines::default(),
             tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms, &budget),
             timer: CallTimer::new(&config),
             config,
@@ -63,9 +66,22 @@ impl Shared {
     }
 
     pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
-        let Shared { config, budget, connected, waits, backlogs, tokens, timer } = self;
+        let Shared { config, budget, connected, waits, backlogs, stream_deadlines, tokens, timer } = self;
         let Context { member, out, outbox, now } = cx;
-        Env { member, out, outbox, now: *now, config, budget, connected, waits, backlogs, tokens, timer }
+        Env {
+            member,
+            out,
+            outbox,
+            now: *now,
+            config,
+            budget,
+            connected,
+            waits,
+            backlogs,
+            stream_deadlines,
+            tokens,
+            timer,
+        }
     }
 }
 
@@ -80,6 +96,7 @@ pub struct Env<'a> {
     pub connected: &'a Connected,
     pub waits: &'a mut Waits,
     pub backlogs: &'a mut Backlogs,
+    pub stream_deadlines: &'a mut StreamDeadlines,
     pub tokens: &'a mut Tokens,
     pub timer: &'a mut CallTimer,
 }
@@ -97,12 +114,17 @@ impl Env<'_> {
     /// Ends a streaming response with OK.
     pub fn finish(&mut self, id: CallId) {
         self.outbox.finish(id);
-        self.backlogs.close(id);
+        self.forget_stream(id);
     }
 
     pub fn fail(&mut self, id: CallId, status: &Status) {
         self.outbox.fail(id, status);
+        self.forget_stream(id);
+    }
+
+    pub fn forget_stream(&mut self, id: CallId) {
         self.backlogs.close(id);
+        self.stream_deadlines.remove(id);
     }
 
     pub fn is_auth_enabled(&self) -> bool {

@@ -42,6 +42,7 @@ mod peer;
 mod request;
 pub mod slow;
 mod status;
+mod stream_deadlines;
 mod timeouts;
 mod waits;
 
