@@ -20,7 +20,7 @@ pub use outbox::{Batch, BatchEntry, Outbox, ResponsePart};
 pub use output::{CHARGE_STEP_BYTES, OutputCharge, SharedBytes};
 
 use bytes::Bytes;
-use std::{net::SocketAddr, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 /// Identifies a call or an HTTP exchange. IDs are not reused, except by successive requests on one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -39,11 +39,6 @@ impl CallId {
 
     /// The worker number of internal calls, which the API makes to itself. No network connection uses this number.
     pub const INTERNAL_WORKER: u64 = 0xff;
-
-    /// The IDs that the calls of a connection can have.
-    pub fn all_of(connection: u64) -> RangeInclusive<CallId> {
-        CallId { connection, stream: 0 }..=CallId { connection, stream: u32::MAX }
-    }
 
     /// The number of the worker that owns the connection.
     pub fn worker(self) -> usize {
@@ -71,6 +66,8 @@ pub struct Metadata {
     pub peer: Option<SocketAddr>,
     /// The client certificate's common name, if certificates identify users.
     pub common_name: Option<Arc<str>>,
+    /// The call comes from the JSON gateway, which needs the `json_len` of each [`ResponsePart::Head`].
+    pub is_json: bool,
 }
 
 impl Metadata {
@@ -80,7 +77,7 @@ impl Metadata {
             request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
         let headers = headers.collect::<Vec<_>>().into();
         let common_name = origin.common_name.clone();
-        Metadata { headers, timeout: None, peer: origin.peer, common_name }
+        Metadata { headers, timeout: None, peer: origin.peer, common_name, is_json: false }
     }
 }
 
@@ -126,7 +123,7 @@ pub enum Event {
         id: CallId,
         body: Bytes,
     },
-    /// The client will send no more messages.
+    /// The client will send no more messages. Over HTTP/1.1, it has half-closed the connection, and has probably disconnected.
     HalfClose {
         id: CallId,
     },
@@ -156,8 +153,7 @@ pub enum Event {
         /// More of the body follows in [`Event::HttpBody`].
         open: bool,
     },
-    /// More of a request body, or bytes received after [`ResponsePart::HttpUpgrade`]. After a complete HTTP/1.1
-    /// request, `end` means that the client has half-closed the connection and has probably disconnected.
+    /// More of a request body, or bytes received after [`ResponsePart::HttpUpgrade`].
     HttpBody {
         id: CallId,
         bytes: Bytes,

@@ -47,7 +47,8 @@ pub enum ResponsePart {
     /// A message of `len` bytes in a streaming response. The first one also sends the response headers.
     Message { len: usize },
     /// The first `len` bytes of such a message. The `remaining` bytes follow as [`ResponsePart::Shared`], perhaps in later turns.
-    Head { len: usize, remaining: usize },
+    /// They are watch events, and take `json_len` bytes as JSON, each with the comma or bracket that follows it.
+    Head { len: usize, remaining: usize, json_len: usize },
     /// The next bytes of a message that a [`ResponsePart::Head`] has begun.
     Shared(Arc<SharedBytes>),
     /// The end of a streaming response, with OK.
@@ -58,10 +59,14 @@ pub enum ResponsePart {
     Http(Box<HttpResponse>),
     /// Starts a streaming HTTP response. A non-empty body is its first chunk.
     HttpOpen(Box<HttpResponse>),
-    /// The next chunk of a streaming HTTP response.
+    /// Announces that the next parts, with `len` bytes in all, form one chunk.
+    HttpChunk { len: usize },
+    /// The next bytes of a streaming HTTP response. Outside an announced chunk, they are a chunk of their own.
     HttpPart(Bytes),
     /// Ends a streaming HTTP response.
     HttpFinish,
+    /// Breaks off a streaming HTTP response, so that its client cannot take it for complete.
+    HttpAbort,
     /// Upgrades an HTTP/1.1 connection: raw bytes pass in both directions until [`ResponsePart::HttpFinish`].
     HttpUpgrade(Box<HttpResponse>),
 }
@@ -129,10 +134,16 @@ impl Outbox {
     }
 
     /// Like [`Outbox::send`], for a message that continues with `remaining` shared bytes, if any.
-    pub fn begin(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
+    pub fn begin(
+        &mut self,
+        id: CallId,
+        remaining: usize,
+        json_len: usize,
+        encode: impl FnOnce(&mut BytesMut),
+    ) -> usize {
         self.batch(id).message(id, encode, |len| match remaining {
             0 => ResponsePart::Message { len },
-            _ => ResponsePart::Head { len, remaining },
+            _ => ResponsePart::Head { len, remaining, json_len },
         })
     }
 

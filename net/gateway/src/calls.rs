@@ -88,8 +88,6 @@ struct Call {
     route: Arc<Route>,
     /// The unparsed request body; `None` once no further message is expected.
     input: Option<Input>,
-    /// The HTTP request has not ended yet.
-    body_open: bool,
     /// The call has left the queue and counts against [`Limits::calls_max`].
     admitted: bool,
     /// The request's metadata; `None` once the call is announced, that is, passed to the API in its first event.
@@ -109,8 +107,17 @@ struct Call {
     is_printable: bool,
     /// The end of the response, which waits for `lines`.
     outcome: Option<Result<(), Status>>,
+    /// An error of the client's side, which waits only for the end of the current message.
+    interruption: Option<Status>,
     /// The first tick since the last input that found a message incomplete.
     silent_since: Option<Instant>,
+}
+
+impl Call {
+    /// True if only a part of a message is printed.
+    fn is_in_message(&self) -> bool {
+        self.printer.is_some() || self.lines.is_in_line()
+    }
 }
 
 #[derive(Debug)]
@@ -188,7 +195,7 @@ impl Gateway {
                 self.upgrade(id, &origin, &request);
             }
             Event::Http { id, origin, request, open } => self.begin(id, &origin, &request, open),
-            Event::HttpBody { id, .. } if id.stream == 0 && !self.expects_body(id) => self.cancel(id),
+            Event::HalfClose { id } => self.cancel(id),
             Event::HttpBody { id, bytes, end } => match self.sockets.get_mut(&id) {
                 None => self.feed(id, &bytes, end),
                 Some(socket) => {
@@ -220,8 +227,7 @@ impl Gateway {
         }
 
         for id in overdue {
-            self.turn.events.push(Event::Closed { id });
-            self.fail(id, &Status::incomplete_message());
+            self.interrupt(id, Status::incomplete_message());
         }
     }
 
@@ -231,11 +237,6 @@ impl Gateway {
         for id in Vec::from_iter(self.calls.keys().copied()) {
             self.fail(id, &status);
         }
-    }
-
-    fn expects_body(&self, client: CallId) -> bool {
-        let call = self.clients.get(&client).and_then(|id| self.calls.get(id));
-        self.sockets.contains_key(&client) || call.is_some_and(|call| call.body_open)
     }
 
     fn upgrade(&mut self, client: CallId, origin: &Origin, request: &HttpRequest) {
@@ -257,18 +258,32 @@ impl Gateway {
             self.feed(client, b"\n", false);
         }
 
-        if received.closed && self.sockets.contains_key(&client) {
-            self.on_closed(client);
-            self.turn.responses.push((client, ResponsePart::HttpFinish));
+        if received.closed {
+            self.cancel(client);
         }
     }
 
-    /// Cancels the call of an HTTP/1.1 client that has half-closed its connection, as Go does.
+    /// Cancels the call of a client that has closed its side of the connection, as Go does.
     fn cancel(&mut self, client: CallId) {
         if let Some(&id) = self.clients.get(&client) {
-            self.turn.events.push(Event::Closed { id });
-            self.fail(id, &Status { code: code::CANCELLED, message: "context canceled".into() });
+            self.interrupt(id, Status { code: code::CANCELLED, message: "context canceled".into() });
         }
+    }
+
+    /// Takes no further requests of a call, and fails it after its current message.
+    fn interrupt(&mut self, id: CallId, status: Status) {
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        call.input = None;
+        call.interruption.get_or_insert(status);
+        self.end_if_due(id);
+    }
+
+    /// Fails a call that the API has not ended.
+    fn give_up(&mut self, id: CallId, status: &Status) {
+        if self.calls.get(&id).is_some_and(|call| call.announced.is_some()) {
+            self.turn.events.push(Event::Closed { id });
+        }
+        self.fail(id, status);
     }
 
     fn on_closed(&mut self, client: CallId) {
@@ -308,7 +323,6 @@ impl Gateway {
         let call = Call {
             client,
             input: Some(Input::new(&self.limits.budget)),
-            body_open: open,
             admitted: false,
             deadline: metadata.timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
             metadata: Some(metadata),
@@ -319,6 +333,7 @@ impl Gateway {
             lines: Lines::default(),
             is_printable: false,
             outcome: None,
+            interruption: None,
             silent_since: None,
             route,
         };
@@ -358,7 +373,6 @@ impl Gateway {
         let Some(&id) = self.clients.get(&client) else { return };
         // The call leaves the map meanwhile, because `messages` borrows both it and `self`.
         let Some(mut call) = self.calls.remove(&id) else { return };
-        call.body_open &= !end;
 
         let fed = match call.input.take() {
             None => Ok(()),
@@ -375,13 +389,9 @@ impl Gateway {
             }
         };
 
-        let announced = call.announced.is_some();
         self.calls.insert(id, call);
         if let Err(status) = fed {
-            if announced {
-                self.turn.events.push(Event::Closed { id });
-            }
-            self.fail(id, &status);
+            self.interrupt(id, status);
         }
     }
 
@@ -424,6 +434,7 @@ impl Gateway {
         let Some(call) = self.calls.get_mut(&id) else { return };
         let part = match std::mem::replace(&mut call.opened, true) {
             false => ResponsePart::HttpOpen(Box::new(response::opening(lines))),
+            true if lines.is_empty() => return,
             true => ResponsePart::HttpPart(lines.into()),
         };
         let client = call.client;
@@ -434,6 +445,12 @@ impl Gateway {
         let Some(call) = self.calls.get(&id) else { return };
         let client = call.client;
         let opened = call.opened;
+
+        // The rest of the message will not come, and no client could parse an error in its place.
+        if call.is_in_message() {
+            self.end(id, status.code, ResponsePart::HttpAbort);
+            return;
+        }
 
         // Once the call's deadline has passed, report DeadlineExceeded instead of Unavailable. Go does the same,
         // because its gateway is a gRPC client with its own deadline. The HTTP status is then 504; a 503 would invite
@@ -470,13 +487,16 @@ impl Gateway {
             return;
         };
 
-        let (lines, last) = match part {
-            ResponsePart::Http(response) => (response.body, true),
-            ResponsePart::HttpOpen(response) => (response.body, false),
-            ResponsePart::HttpPart(bytes) => (bytes, false),
-            _ => (Bytes::new(), true),
-        };
-        socket.send(&lines, last);
+        let last = matches!(part, ResponsePart::Http(_) | ResponsePart::HttpFinish | ResponsePart::HttpAbort);
+        match part {
+            ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => {
+                socket.send(&response.body, last)
+            }
+            ResponsePart::HttpChunk { len } => socket.begin_line(len),
+            ResponsePart::HttpPart(bytes) => socket.send(&bytes, false),
+            ResponsePart::HttpFinish => socket.send(b"", true),
+            _ => {}
+        }
         self.flush(client);
 
         if last {

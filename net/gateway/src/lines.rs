@@ -1,6 +1,7 @@
 //! The messages of a streaming response, which become lines of JSON only as their client reads.
 //!
-//! Until then, watch events stay in the encoding that all streams share.
+//! Until then, watch events stay in the encoding that all streams share. Some clients parse each HTTP chunk or WebSocket frame
+//! on its own, so a line that is printed in pieces announces its length first.
 
 use crate::{
     json::{Escape, Printer},
@@ -9,19 +10,48 @@ use crate::{
 use call::SharedBytes;
 use std::{collections::VecDeque, sync::Arc};
 
+const LINE_START: &[u8] = b"{\"result\":";
+const LINE_END: &[u8] = b"}\n";
+
+/// The text of a watch response after its head, apart from the events.
+const AROUND_EVENTS: &[u8] = b",\"events\":[}";
+
 #[derive(Debug)]
-struct Part {
-    /// The size of the message that this part begins, if it does.
-    message_len: Option<usize>,
-    bytes: Arc<SharedBytes>,
-    printed: usize,
+enum Part {
+    /// A whole message, or the start of one; see [`call::ResponsePart::Head`]. No other stream has these bytes, so printing
+    /// them at once takes little more memory than keeping them.
+    Head {
+        bytes: Arc<SharedBytes>,
+        remaining: usize,
+        json_len: usize,
+    },
+    Events {
+        bytes: Arc<SharedBytes>,
+        printed: usize,
+    },
+}
+
+#[derive(Debug)]
+struct OpenLine {
+    printer: Printer,
+    /// The bytes of the line that are not in an earlier piece.
+    left: usize,
+}
+
+/// A line, or a piece of one.
+#[derive(Debug, Default)]
+pub(crate) struct Piece {
+    pub(crate) text: Vec<u8>,
+    /// The bytes of the message that `text` stands for.
+    pub(crate) protobuf_bytes: usize,
+    /// The length of the line, if this is the first of several pieces.
+    pub(crate) line_len: Option<usize>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
     parts: VecDeque<Part>,
-    /// Prints the unfinished line.
-    printer: Option<Printer>,
+    open: Option<OpenLine>,
 }
 
 impl Lines {
@@ -29,41 +59,65 @@ impl Lines {
         self.parts.is_empty()
     }
 
-    pub(crate) fn begin_message(&mut self, head: Arc<SharedBytes>, remaining: usize) {
-        self.parts.push_back(Part { message_len: Some(head.len() + remaining), bytes: head, printed: 0 });
+    /// True if only a part of a line is printed.
+    pub(crate) fn is_in_line(&self) -> bool {
+        self.open.is_some()
+    }
+
+    pub(crate) fn begin_message(&mut self, bytes: Arc<SharedBytes>, remaining: usize, json_len: usize) {
+        self.parts.push_back(Part::Head { bytes, remaining, json_len });
     }
 
     pub(crate) fn continue_message(&mut self, bytes: Arc<SharedBytes>) {
-        self.parts.push_back(Part { message_len: None, bytes, printed: 0 });
+        self.parts.push_back(Part::Events { bytes, printed: 0 });
     }
 
-    /// Prints up to `bytes_max` bytes of the next message. Returns the text, and the number of those bytes.
-    pub(crate) fn print(&mut self, message: &MessageDescriptor, bytes_max: usize) -> (Vec<u8>, usize) {
-        let mut text = Vec::new();
-        let mut consumed = 0;
-        while consumed < bytes_max
-            && let Some(part) = self.parts.front_mut()
-        {
-            let count = (part.bytes.len() - part.printed).min(bytes_max - consumed);
-            text.reserve(count / 2 * 3 + 16);
-            if let Some(len) = part.message_len.take() {
-                text.extend_from_slice(b"{\"result\":");
-                self.printer = Some(Printer::new(message, len, Escape::Html, &mut text));
-            }
+    /// Prints more of the next message, with up to `bytes_max` bytes of its events. Returns `None` if the line does not have the
+    /// announced length, as with a row that no etcd has encoded. The line then stays open.
+    pub(crate) fn print(&mut self, message: &MessageDescriptor, bytes_max: usize) -> Option<Piece> {
+        let mut piece = Piece::default();
+        if self.open.is_none() {
+            self.begin_line(message, &mut piece);
+        }
+        let line = self.open.as_mut().expect("a message begins with its head");
 
-            let printer = self.printer.as_mut().expect("a message begins with its head");
-            printer.push(&part.bytes[part.printed..][..count], &mut text);
-            consumed += count;
-            part.printed += count;
-            if part.printed == part.bytes.len() {
+        let mut room = bytes_max;
+        while room > 0
+            && let Some(Part::Events { bytes, printed }) = self.parts.front_mut()
+        {
+            let count = (bytes.len() - *printed).min(room);
+            piece.text.reserve(count / 2 * 3 + 16);
+            line.printer.push(&bytes[*printed..][..count], &mut piece.text);
+            piece.protobuf_bytes += count;
+            room -= count;
+            *printed += count;
+            if *printed == bytes.len() {
                 self.parts.pop_front();
             }
-
-            if self.printer.take_if(|printer| printer.is_finished()).is_some() {
-                text.extend_from_slice(b"}\n");
-                break;
-            }
         }
-        (text, consumed)
+
+        if !line.printer.is_finished() {
+            line.left = line.left.saturating_sub(piece.text.len());
+            let has_ended = matches!(self.parts.front(), Some(Part::Head { .. }));
+            return (line.left > 0 && !has_ended).then_some(piece);
+        }
+
+        piece.text.extend_from_slice(LINE_END);
+        self.open.take_if(|line| line.left == piece.text.len())?;
+        Some(Piece { line_len: None, ..piece })
+    }
+
+    fn begin_line(&mut self, message: &MessageDescriptor, piece: &mut Piece) {
+        let Some(Part::Head { bytes, remaining, json_len }) = self.parts.pop_front() else { return };
+        piece.text.reserve(bytes.len() / 2 * 3 + 16);
+        piece.text.extend_from_slice(LINE_START);
+        let mut printer = Printer::new(message, bytes.len() + remaining, Escape::Html, &mut piece.text);
+        printer.push(&bytes, &mut piece.text);
+
+        let events_len = if remaining == 0 { 0 } else { AROUND_EVENTS.len() + json_len };
+        let left = piece.text.len() + events_len + LINE_END.len();
+        piece.protobuf_bytes = bytes.len();
+        piece.line_len = Some(left);
+        self.open = Some(OpenLine { printer, left });
     }
 }

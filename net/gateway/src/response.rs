@@ -15,10 +15,14 @@ pub(crate) fn reply(message: &MessageDescriptor, bytes: &[u8]) -> HttpResponse {
     response(200, &[JSON, METADATA], body)
 }
 
-/// The head of a streaming response, with its first line if there is one.
+/// The head of a streaming response, with its first chunk unless that is empty.
 pub(crate) fn opening(line: Vec<u8>) -> HttpResponse {
-    let headers: &[_] = if line.is_empty() { &[] } else { &[JSON, METADATA] };
-    response(200, headers, line)
+    response(200, &[JSON, METADATA], line)
+}
+
+/// The head of a stream that has ended without a message.
+pub(crate) fn empty_opening() -> HttpResponse {
+    response(200, &[], Vec::new())
 }
 
 /// The response to a failed call or a rejected request.

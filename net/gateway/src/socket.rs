@@ -1,6 +1,7 @@
 //! WebSocket transport for streams: each message is a JSON value of the request or a line of the response.
 //!
-//! This module does the handshake, and runs tungstenite's framing on in-memory buffers.
+//! This module does the handshake, and runs tungstenite's framing on in-memory buffers. A line is one frame, even if it is sent
+//! in pieces. So the replies to Ping and Close frames wait for its end.
 
 use crate::{
     charge::RequestCharge,
@@ -30,6 +31,8 @@ const KEY_BYTES: usize = 16;
 const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The header size of a client's control frame, including the mask.
 const CONTROL_HEADER_BYTES: usize = 6;
+/// Once this many bytes of pongs wait, the next reply replaces them. RFC 6455 allows answering only the newest ping.
+const WAITING_REPLY_BYTES_MAX: usize = 4 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Socket {
@@ -40,6 +43,13 @@ pub(crate) struct Socket {
     charge: RequestCharge,
     /// An outgoing message still lacks its final frame.
     open_text: bool,
+    /// The bytes that the open outgoing frame still lacks.
+    frame_left: usize,
+    /// The replies to control frames that are not in `output` yet.
+    replies: Vec<u8>,
+    output: Vec<u8>,
+    /// No further message is read or begun; see [`Received::closed`].
+    is_closed: bool,
 }
 
 /// The in-memory stream that tungstenite reads and writes.
@@ -127,10 +137,17 @@ impl Socket {
             partial_bytes: 0,
             charge: RequestCharge::new(budget),
             open_text: false,
+            frame_left: 0,
+            replies: Vec::new(),
+            output: Vec::new(),
+            is_closed: false,
         }
     }
 
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Received {
+        if self.is_closed {
+            return Received::default();
+        }
         self.pipe.received.extend_from_slice(bytes);
         self.partial_bytes += bytes.len();
 
@@ -157,15 +174,32 @@ impl Socket {
             // buffered; those bytes are not counted.
             self.partial_bytes = 0;
         }
-        received.closed |= !self.charge.set(self.partial_bytes);
 
-        // Send the replies to Ping and Close frames.
         let _ = self.context.flush(&mut self.pipe);
+        if self.replies.len() >= WAITING_REPLY_BYTES_MAX && !self.pipe.sent.is_empty() {
+            self.replies.clear();
+        }
+        self.replies.append(&mut std::mem::take(&mut self.pipe.sent));
+        self.release_replies();
+
+        received.closed |= !self.charge.set(self.partial_bytes + self.replies.len());
+        self.is_closed = received.closed;
         received
+    }
+
+    fn release_replies(&mut self) {
+        if self.frame_left == 0 && !self.open_text {
+            self.output.append(&mut std::mem::take(&mut self.replies));
+        }
     }
 
     pub(crate) fn is_in_message(&self) -> bool {
         self.partial_bytes > 0
+    }
+
+    /// Begins the frame of a line that has `len` bytes with its newline. [`Socket::send`] fills it.
+    pub(crate) fn begin_line(&mut self, len: usize) {
+        self.begin_frame(len - 1, true);
     }
 
     /// Sends each line as one message. An unterminated line continues in the next call, unless `last` is set.
@@ -182,24 +216,31 @@ impl Socket {
     }
 
     fn send_part(&mut self, part: &[u8], ends: bool) {
-        let is_empty_message = part.is_empty() && !self.open_text;
-        // No message may follow a Close frame.
-        if is_empty_message || !self.context.can_write() {
-            return;
+        if self.frame_left == 0 {
+            // No message is empty, or follows a Close frame.
+            if !self.open_text && (part.is_empty() || self.is_closed) {
+                return;
+            }
+            self.begin_frame(part.len(), ends);
         }
 
-        let kind = if self.open_text { Data::Continue } else { Data::Text };
-        self.open_text = !ends;
+        self.output.extend_from_slice(part);
+        self.frame_left = self.frame_left.checked_sub(part.len()).expect("a part fits into its frame");
+        self.release_replies();
+    }
 
-        // The frame bypasses tungstenite's buffer, which would keep the size of the largest one for good.
-        let header = FrameHeader { is_final: ends, opcode: OpCode::Data(kind), ..FrameHeader::default() };
-        header.format(part.len() as u64, &mut self.pipe.sent).expect("a vector grows");
-        self.pipe.sent.extend_from_slice(part);
+    /// The frame bypasses tungstenite's buffer, which would keep the size of the largest one for good.
+    fn begin_frame(&mut self, len: usize, is_final: bool) {
+        let kind = if self.open_text { Data::Continue } else { Data::Text };
+        let header = FrameHeader { is_final, opcode: OpCode::Data(kind), ..FrameHeader::default() };
+        header.format(len as u64, &mut self.output).expect("a vector grows");
+        self.open_text = !is_final;
+        self.frame_left = len;
     }
 
     /// Takes the bytes to send to the client.
     pub(crate) fn output(&mut self) -> Bytes {
-        std::mem::take(&mut self.pipe.sent).into()
+        std::mem::take(&mut self.output).into()
     }
 }
 
@@ -284,6 +325,26 @@ mod tests {
         let long = "x".repeat(101);
         client.0.send_all(&mut client.1, [long.as_str()]);
         assert!(socket.receive(&std::mem::take(&mut client.1.sent)).closed, "too long");
+    }
+
+    #[test]
+    fn few_replies_wait_for_the_end_of_a_frame() {
+        let mut client = (WebSocketContext::new(Role::Client, None), Pipe::default());
+        let mut socket = Socket::new(100, &Budget::new(usize::MAX));
+        socket.begin_line(4);
+        socket.send(b"o", false);
+        let pings = (0..=1000).map(|n| Message::Ping(format!("{n:50}").into()));
+        for message in pings.chain([Message::Close(None)]) {
+            client.0.write(&mut client.1, message).unwrap();
+            client.0.flush(&mut client.1).unwrap();
+            socket.receive(&std::mem::take(&mut client.1.sent));
+        }
+        socket.send(b"ne\ntwo\n", false);
+
+        let output = socket.output();
+        assert!(output.starts_with(b"\x81\x03one\x8a"));
+        assert!(output.ends_with(b" 1000\x88\x00"));
+        assert!(output.len() < 2 * WAITING_REPLY_BYTES_MAX);
     }
 
     /// An incomplete message stays charged until it completes; pings leave no charge behind.

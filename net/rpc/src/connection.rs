@@ -343,19 +343,17 @@ impl Connection {
         self.since = now;
     }
 
-    /// Handles EOF. The connection stays open only if a complete HTTP/1.1 request waits for its response to start, or
+    /// Handles EOF. The connection stays open only if the response to an HTTP/1.1 request is unfinished, or
     /// if a complete response is not written yet. The request's handler is told of the EOF, and may still respond or cancel
     /// the request.
     pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Disposition {
         self.flags.readable = false;
         match &mut self.protocol {
-            Protocol::Http(exchange)
-                if exchange.has_request() && !exchange.streaming() && !exchange.has_open_body() =>
-            {
+            Protocol::Http(exchange) if exchange.has_request() && !exchange.is_tunnel() => {
                 exchange.close_after();
                 self.flags.hangup = false;
                 let id = CallId { connection: self.id, stream: 0 };
-                events.push(Event::HttpBody { id, bytes: Bytes::new(), end: true });
+                events.push(Event::HalfClose { id });
                 Disposition::Keep
             }
             Protocol::Http(exchange)

@@ -50,6 +50,8 @@ pub(crate) struct Exchange {
     /// The decoder for the rest of a streaming request body.
     open_body: Option<Body>,
     sent_bytes: SentBytes,
+    /// The bytes that the open chunk of the response still lacks.
+    chunk_left: usize,
 }
 
 impl Exchange {
@@ -60,6 +62,7 @@ impl Exchange {
             streaming_paths,
             open_body: None,
             sent_bytes: SentBytes::default(),
+            chunk_left: 0,
         }
     }
 
@@ -68,8 +71,8 @@ impl Exchange {
         matches!(self.state, State::AwaitingResponse(_) | State::Streaming(_) | State::Tunnel)
     }
 
-    pub(crate) fn streaming(&self) -> bool {
-        matches!(self.state, State::Streaming(_) | State::Tunnel)
+    pub(crate) fn is_tunnel(&self) -> bool {
+        matches!(self.state, State::Tunnel)
     }
 
     /// Returns the byte count to report in a [`crate::Event::Sent`], if a report is due. `waiting` is the number of
@@ -229,6 +232,14 @@ impl Exchange {
         }
     }
 
+    /// Begins a chunk of `len` bytes, if the response has chunks. [`Exchange::send`] fills it.
+    pub(crate) fn begin_chunk(&mut self, len: usize, out: &mut BytesMut) {
+        if matches!(self.state, State::Streaming(mode) if !mode.is_http10 && !mode.head_only) {
+            out.extend_from_slice(format!("{len:x}\r\n").as_bytes());
+            self.chunk_left = len;
+        }
+    }
+
     pub(crate) fn send(&mut self, part: &[u8], out: &mut BytesMut) {
         let mode = match self.state {
             State::Streaming(mode) => Some(mode),
@@ -245,9 +256,19 @@ impl Exchange {
             return;
         }
 
-        out.extend_from_slice(format!("{:x}\r\n", part.len()).as_bytes());
+        if self.chunk_left == 0 {
+            self.begin_chunk(part.len(), out);
+        }
         out.extend_from_slice(part);
-        out.extend_from_slice(b"\r\n");
+        self.chunk_left = self.chunk_left.checked_sub(part.len()).expect("a part fits into its chunk");
+        if self.chunk_left == 0 {
+            out.extend_from_slice(b"\r\n");
+        }
+    }
+
+    /// Closes the connection without the response's last chunk.
+    pub(crate) fn abort(&mut self) {
+        self.state = State::Closed;
     }
 
     pub(crate) fn finish(&mut self, out: &mut BytesMut) {

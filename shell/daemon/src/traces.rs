@@ -194,7 +194,7 @@ impl Tracer {
                     {
                         EventKind::Sent(*len)
                     }
-                    ResponsePart::Head { len, remaining } if self.pending.len() < PENDING_MAX => {
+                    ResponsePart::Head { len, remaining, .. } if self.pending.len() < PENDING_MAX => {
                         EventKind::Sent(len + remaining)
                     }
                     ResponsePart::Reply { len } => {

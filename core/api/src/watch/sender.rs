@@ -7,7 +7,7 @@ use super::encodings::Encodings;
 use crate::{env::Env, headers, range::MESSAGE_BYTES_MAX, status};
 use bytes::BytesMut;
 use call::{CallId, ResponsePart, SharedBytes, Status};
-use mvcc::watch::{Event, Part, SHARED_BYTES_MIN, StoredEvents};
+use mvcc::watch::{Event, Length, Part, SHARED_BYTES_MIN, StoredEvents};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use std::{collections::VecDeque, sync::Arc};
@@ -40,7 +40,7 @@ enum Held {
     /// The start of a message, with `remaining` shared bytes to follow.
     Message {
         bytes: BytesMut,
-        remaining: usize,
+        remaining: Length,
     },
     Shared(Arc<SharedBytes>),
     Stored {
@@ -64,6 +64,8 @@ impl Held {
 #[derive(Debug)]
 pub struct Sender {
     pub call: CallId,
+    /// See [`call::Metadata::is_json`].
+    is_json: bool,
     /// The first item is always [`Held::Stored`].
     held: VecDeque<Held>,
     held_weight: usize,
@@ -72,8 +74,8 @@ pub struct Sender {
 }
 
 impl Sender {
-    pub fn new(call: CallId) -> Sender {
-        Sender { call, held: VecDeque::new(), held_weight: 0, had_room: true }
+    pub fn new(call: CallId, is_json: bool) -> Sender {
+        Sender { call, is_json, held: VecDeque::new(), held_weight: 0, had_room: true }
     }
 
     pub fn is_holding(&self) -> bool {
@@ -100,7 +102,7 @@ impl Sender {
     }
 
     pub fn send_response(&mut self, response: &pb::WatchResponse, env: &mut Env<'_>) {
-        self.message(0, |out| response.encode_raw(out), env);
+        self.message(Length::default(), |out| response.encode_raw(out), env);
     }
 
     /// Sends the events of one delivery in fragments below `limit` bytes. An event is never split.
@@ -131,9 +133,10 @@ impl Sender {
                         event.encode(out);
                     }
                 };
-                self.message(0, encode, env);
+                self.message(Length::default(), encode, env);
             } else {
-                self.message(bytes, head, env);
+                let json = if self.is_json { fragment.iter().map(Event::json_len).sum() } else { 0 };
+                self.message(Length { protobuf: bytes, json }, head, env);
                 for piece in encodings.pieces(fragment, env.budget) {
                     self.shared(piece, env);
                 }
@@ -210,12 +213,12 @@ impl Sender {
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
         match part {
-            Part::Begin { bytes, .. } if bytes > MESSAGE_BYTES_MAX => {
-                return Err(status::response_too_large(bytes, MESSAGE_BYTES_MAX, true));
+            Part::Begin { length, .. } if length.protobuf > MESSAGE_BYTES_MAX => {
+                return Err(status::response_too_large(length.protobuf, MESSAGE_BYTES_MAX, true));
             }
-            Part::Begin { bytes, is_fragment, cut_after } => {
+            Part::Begin { length, is_fragment, cut_after } => {
                 let address = Address { revision: cut_after.unwrap_or(address.revision), ..address };
-                self.message(bytes, address.head(is_fragment, env), env);
+                self.message(length, address.head(is_fragment, env), env);
             }
             Part::Events(events) => {
                 env.member.times_mut().watched(events.len());
@@ -229,7 +232,7 @@ impl Sender {
 
     /// Sends a whole message, or the start of one that has `remaining` shared bytes.
     #[inline]
-    fn message(&mut self, remaining: usize, encode: impl FnOnce(&mut BytesMut), env: &mut Env<'_>) {
+    fn message(&mut self, remaining: Length, encode: impl FnOnce(&mut BytesMut), env: &mut Env<'_>) {
         if self.is_holding() {
             let mut bytes = BytesMut::new();
             encode(&mut bytes);
@@ -237,7 +240,7 @@ impl Sender {
             return;
         }
 
-        let len = env.outbox.begin(self.call, remaining, encode);
+        let len = env.outbox.begin(self.call, remaining.protobuf, remaining.json, encode);
         self.had_room = env.backlogs.add(self.call, len);
     }
 

@@ -3,6 +3,7 @@
 //! It encodes as one of the `events` of a `WatchResponse`: the type (field 1, absent for PUT), the stored `KeyValue`
 //! (field 2), and for some watchers the previous `KeyValue` (field 3). Rows are already encoded.
 
+use super::length::{Length, event_json_len};
 use crate::{Change, Revision};
 use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
@@ -47,9 +48,21 @@ impl Event {
         Event { at: change.revision, is_delete: change.tombstone, kv: change.kv.clone(), prev, body_len }
     }
 
-    /// The [`Event::encoded_len`] of a change whose previous row has `prev_len` bytes.
-    pub(super) fn measure(change: &Change, prev_len: Option<usize>) -> usize {
-        field_len(body_len(change, prev_len))
+    /// The length of a change's event, given that of its previous row.
+    pub(super) fn measure(change: &Change, prev: Option<Length>) -> Length {
+        Length {
+            protobuf: field_len(body_len(change, prev.map(|row| row.protobuf))),
+            json: event_json_len(&change.kv, change.tombstone.then_some(change.revision.main), prev),
+        }
+    }
+
+    /// See [`Length::json`].
+    pub fn json_len(&self) -> usize {
+        event_json_len(
+            &self.kv,
+            self.is_delete.then_some(self.at.main),
+            self.prev.as_deref().map(Length::of_row),
+        )
     }
 
     pub fn id(&self) -> EventId {

@@ -1,15 +1,15 @@
 //! Events that a reader thread loads from the database, as fast as their client reads.
 //!
-//! A gRPC message begins with its length, so the rows are walked twice: to measure a message, and to send it. Both walks
+//! A message begins with its length, so the rows are walked twice: to measure a message, and to send it. Both walks
 //! must see the same rows. A view guarantees that, and so does any later view until a compaction reaches them.
 
-use super::{Event, selection::Selection};
+use super::{Event, Length, selection::Selection};
 use crate::{Change, Error, Mvcc, Revision, history, store::scan::missing};
 use backend::{RowCursor, View};
 use bytes::Bytes;
 use std::sync::{
     Arc,
-    atomic::{AtomicUsize, Ordering::Relaxed},
+    atomic::{AtomicU32, Ordering::Relaxed},
 };
 
 /// Limit on the bytes of a response with several revisions. Many clients accept 4 MB, which a single revision rarely exceeds.
@@ -34,15 +34,29 @@ const GAP_ROWS_MIN: usize = 32;
 #[derive(Debug)]
 pub(super) struct PreviousRow {
     at: Option<Revision>,
-    /// The row's size, or 0 until it is known. Only the first watcher reads the row to measure it.
-    len: AtomicUsize,
+    /// The row's [`Length`], each part 0 until it is known. Only the first watcher reads the row to measure it.
+    protobuf_len: AtomicU32,
+    json_len: AtomicU32,
 }
 
 impl PreviousRow {
     pub fn find(change: &Change, mvcc: &Mvcc) -> PreviousRow {
         let at =
             if has_previous(change, mvcc) { mvcc.row(change.key(), change.revision.main - 1) } else { None };
-        PreviousRow { at, len: AtomicUsize::new(0) }
+        PreviousRow { at, protobuf_len: AtomicU32::new(0), json_len: AtomicU32::new(0) }
+    }
+
+    fn known_length(&self) -> Option<Length> {
+        let protobuf = self.protobuf_len.load(Relaxed) as usize;
+        let json = self.json_len.load(Relaxed) as usize;
+        (protobuf > 0 && json > 0).then_some(Length { protobuf, json })
+    }
+
+    fn measure(&self, row: &[u8]) -> Length {
+        let length = Length::of_row(row);
+        self.protobuf_len.store(length.protobuf.try_into().unwrap_or(0), Relaxed);
+        self.json_len.store(length.json.try_into().unwrap_or(0), Relaxed);
+        length
     }
 }
 
@@ -75,9 +89,9 @@ impl Allowance {
 /// A part of a response.
 #[derive(Debug)]
 pub enum Part {
-    /// A message begins, whose events have this many bytes. If it is a fragment, another message follows.
+    /// A message begins, whose events have this length. If it is a fragment, another message follows.
     Begin {
-        bytes: usize,
+        length: Length,
         is_fragment: bool,
         /// The revision for the message's header, if later revisions of the delivery may follow.
         cut_after: Option<i64>,
@@ -103,9 +117,15 @@ struct Gap {
 /// The first events of a message.
 #[derive(Clone, Copy, Debug, Default)]
 struct Extent {
-    bytes: usize,
+    length: Length,
     /// The revision of the last of them.
     revision: i64,
+}
+
+impl Extent {
+    fn is_empty(self) -> bool {
+        self.length.protobuf == 0
+    }
 }
 
 /// A message that is being measured.
@@ -262,26 +282,27 @@ impl StoredEvents {
             if revision != draft.all.revision {
                 draft.earlier = draft.all;
             }
-            let bytes = draft.all.bytes + Event::measure(&change, self.previous_len(index, allowance)?);
+            let length = draft.all.length + Event::measure(&change, self.previous_len(index, allowance)?);
 
-            if draft.earlier.bytes > 0 && (bytes >= several_bytes_max || draft.follows_fragment) {
+            let is_full = length.protobuf >= several_bytes_max || draft.follows_fragment;
+            if is_full && !draft.earlier.is_empty() {
                 return Ok(self.begin(draft.earlier, End::BetweenRevisions, parts));
             }
             // A fragment has at least one event, however large that is.
-            if draft.all.bytes > 0 && bytes >= self.fragment_bytes {
+            if length.protobuf >= self.fragment_bytes && !draft.all.is_empty() {
                 return Ok(self.begin(draft.all, End::WithinRevision, parts));
             }
-            draft.all = Extent { bytes, revision };
+            draft.all = Extent { length, revision };
         }
 
         // The filters may have left nothing.
-        Ok(if draft.all.bytes == 0 { Phase::Finished } else { self.begin(draft.all, End::OfDelivery, parts) })
+        Ok(if draft.all.is_empty() { Phase::Finished } else { self.begin(draft.all, End::OfDelivery, parts) })
     }
 
-    fn begin(&self, Extent { bytes, revision }: Extent, end: End, parts: &mut Vec<Part>) -> Phase {
+    fn begin(&self, Extent { length, revision }: Extent, end: End, parts: &mut Vec<Part>) -> Phase {
         let cut_after = (end != End::OfDelivery && revision < self.last.at.main).then_some(revision);
-        parts.push(Part::Begin { bytes, is_fragment: end == End::WithinRevision, cut_after });
-        Phase::Sending { remaining: bytes, end }
+        parts.push(Part::Begin { length, is_fragment: end == End::WithinRevision, cut_after });
+        Phase::Sending { remaining: length.protobuf, end }
     }
 
     fn load(
@@ -335,21 +356,21 @@ impl StoredEvents {
         Ok((range.contains(change.key()) && filters.allow(&change)).then_some(change))
     }
 
-    fn previous_len(&self, index: usize, allowance: &mut Allowance) -> Result<Option<usize>, Error> {
-        match self.previous.as_ref().map_or(0, |rows| rows[index].len.load(Relaxed)) {
-            0 => Ok(self.previous_row(index, allowance)?.map(|row| row.len())),
-            len => Ok(Some(len)),
+    fn previous_len(&self, index: usize, allowance: &mut Allowance) -> Result<Option<Length>, Error> {
+        let Some(previous) = self.previous.as_ref().map(|rows| &rows[index]) else { return Ok(None) };
+        match previous.known_length() {
+            None => Ok(self.previous_row(index, allowance)?.map(|row| previous.measure(&row))),
+            known => Ok(known),
         }
     }
 
     fn previous_row(&self, index: usize, allowance: &mut Allowance) -> Result<Option<Bytes>, Error> {
-        let Some(PreviousRow { at: Some(at), len }) = self.previous.as_ref().map(|rows| &rows[index]) else {
+        let Some(PreviousRow { at: Some(at), .. }) = self.previous.as_ref().map(|rows| &rows[index]) else {
             return Ok(None);
         };
 
         let row = self.view.row((*at).into())?.ok_or_else(|| missing(*at))?;
         allowance.count_row(&row);
-        len.store(row.len(), Relaxed);
         Ok(Some(row))
     }
 }

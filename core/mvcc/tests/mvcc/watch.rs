@@ -36,7 +36,7 @@ pub fn decode(events: Events) -> Vec<mvccpb::Event> {
             while !stored.is_finished() {
                 for part in stored.read(&mut Allowance::new(1000)).unwrap() {
                     match part {
-                        Part::Begin { bytes, .. } => announced += bytes,
+                        Part::Begin { length, .. } => announced += length.protobuf,
                         Part::Events(events) => events.iter().for_each(|event| event.encode(&mut bytes)),
                     }
                 }

@@ -5,7 +5,7 @@ use crate::{
     json::{Escape, Printer},
     response,
 };
-use call::{Batch, CallId, Event, ResponsePart, SENT_REPORT_BYTES, SharedBytes, code};
+use call::{Batch, CallId, Event, ResponsePart, SENT_REPORT_BYTES, SharedBytes, Status, code};
 
 /// Limit on a stream's unsent JSON in bytes. It covers the round trip through the main loop and a connection worker.
 const UNSENT_BYTES_MAX: usize = 256 << 10;
@@ -49,9 +49,10 @@ impl Gateway {
     fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
         let Some(call) = self.calls.get_mut(&id) else { return };
         let Some(Announced { method, .. }) = call.announced else { return };
-        let mut begin_line = |remaining| {
+        let mut begin_line = |remaining, json_len| {
             self.counts.sent(method, message.len() + remaining);
-            call.lines.begin_message(SharedBytes::new(message.to_vec(), &self.limits.budget), remaining);
+            let head = SharedBytes::new(message.to_vec(), &self.limits.budget);
+            call.lines.begin_message(head, remaining, json_len);
         };
 
         match part {
@@ -65,15 +66,17 @@ impl Gateway {
                 self.translate_chunk(id, message, remaining);
                 return;
             }
-            ResponsePart::Message { .. } => begin_line(0),
-            ResponsePart::Head { remaining, .. } => begin_line(remaining),
+            ResponsePart::Message { .. } => begin_line(0, 0),
+            ResponsePart::Head { remaining, json_len, .. } => begin_line(remaining, json_len),
             ResponsePart::Shared(bytes) => call.lines.continue_message(bytes),
             ResponsePart::Finish => call.outcome = Some(Ok(())),
             ResponsePart::Fail(status) => call.outcome = Some(Err(*status)),
             ResponsePart::Http(_)
             | ResponsePart::HttpOpen(_)
             | ResponsePart::HttpPart(_)
+            | ResponsePart::HttpChunk { .. }
             | ResponsePart::HttpFinish
+            | ResponsePart::HttpAbort
             | ResponsePart::HttpUpgrade(_) => unreachable!("the API sends no HTTP responses to calls"),
         }
 
@@ -98,9 +101,7 @@ impl Gateway {
 
         call.unsent.json_bytes += text.len();
         call.unsent.protobuf_bytes += message.len();
-        if !text.is_empty() {
-            self.send(id, text);
-        }
+        self.send(id, text);
         if remaining == 0 {
             self.end(id, code::OK, ResponsePart::HttpFinish);
         }
@@ -127,25 +128,45 @@ impl Gateway {
                 }
 
                 let bytes_max = (unsent_max - call.unsent.json_bytes).max(SENT_REPORT_BYTES);
-                let (text, consumed) = call.lines.print(&call.route.response, bytes_max);
-                call.unsent.json_bytes += text.len();
-                call.unsent.protobuf_bytes += consumed;
-                printed += text.len();
-                self.send(id, text);
+                let Some(piece) = call.lines.print(&call.route.response, bytes_max) else {
+                    self.give_up(id, &Status { code: code::INTERNAL, message: "malformed event".into() });
+                    break;
+                };
+                call.unsent.json_bytes += piece.text.len();
+                call.unsent.protobuf_bytes += piece.protobuf_bytes;
+                printed += piece.text.len();
+
+                if let Some(len) = piece.line_len {
+                    let client = call.client;
+                    self.send(id, Vec::new());
+                    self.respond(client, ResponsePart::HttpChunk { len });
+                }
+                self.send(id, piece.text);
+                self.end_if_due(id);
             }
-            self.end_if_due(id);
         }
     }
 
-    /// Ends a response that the API has ended, once all its lines are printed.
-    fn end_if_due(&mut self, id: CallId) {
-        let Some(call) = self.calls.get_mut(&id).filter(|call| call.lines.is_empty()) else { return };
+    /// Ends an interrupted response after its current message. Ends one that the API has ended after all its lines.
+    pub(super) fn end_if_due(&mut self, id: CallId) {
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        if !call.is_in_message()
+            && let Some(status) = call.interruption.take()
+        {
+            self.give_up(id, &status);
+            return;
+        }
+        if !call.lines.is_empty() {
+            return;
+        }
+
         match call.outcome.take() {
             None => {}
             Some(Err(status)) => self.fail(id, &status),
             Some(Ok(())) => {
                 if !call.opened {
-                    self.send(id, Vec::new());
+                    let client = call.client;
+                    self.respond(client, ResponsePart::HttpOpen(Box::new(response::empty_opening())));
                 }
                 self.end(id, code::OK, ResponsePart::HttpFinish);
             }

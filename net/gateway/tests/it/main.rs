@@ -92,6 +92,8 @@ impl Harness {
             ResponsePart::HttpOpen(response) => format!("open {}", text(response)),
             ResponsePart::HttpPart(part) => format!("part {}", String::from_utf8_lossy(part)),
             ResponsePart::HttpFinish => "finish".into(),
+            ResponsePart::HttpChunk { len } => format!("chunk {len} "),
+            ResponsePart::HttpAbort => "abort".into(),
             other => panic!("{other:?}"),
         };
         turn.responses.iter().map(|(_, part)| describe(part)).collect()
@@ -234,7 +236,7 @@ fn a_half_close_cancels_the_call() {
     assert!(matches!(harness.event(), Event::Call { .. }));
     harness.gateway.event(Event::Http { id: client, origin: Origin::default(), request, open: false });
     assert!(matches!(harness.event(), Event::Call { .. }));
-    harness.gateway.event(Event::HttpBody { id: client, bytes: Bytes::new(), end: true });
+    harness.gateway.event(Event::HalfClose { id: client });
     let turn = harness.gateway.take();
     assert!(matches!(turn.events[..], [Event::Closed { .. }]));
     assert!(matches!(&turn.responses[..], [(_, ResponsePart::Http(response))] if response.status == 499));
@@ -255,7 +257,7 @@ fn a_long_response_is_chunked() {
         assert!(matches!(harness.event(), Event::Sent { bytes: 6, .. }));
         if fails {
             harness.outbox.fail(id, &Status { code: 8, message: String::new() });
-            assert_eq!(harness.responses(), ["part {\"error\":{\"code\":8}}\n", "finish"]);
+            assert_eq!(harness.responses(), ["abort"]);
         } else {
             harness.outbox.chunk(id, 0, |out| out.extend_from_slice(&bytes[6..]));
             assert_eq!(harness.responses(), [r#"part ,{"key":"YQ=="}],"count":"2"}"#, "finish"]);
@@ -287,27 +289,88 @@ fn streams_fail_in_a_line_of_their_own() {
     assert_eq!(harness.responses(), ["open 200 ", "finish"]);
 }
 
-#[test]
-fn a_shared_event_is_printed_as_its_client_reads() {
-    let mut harness = Harness::new();
-    let client = harness.request("POST", "watch", "", true);
-    let Event::Open { id, .. } = harness.event() else { panic!("a stream") };
-    let kv = KeyValue { value: vec![0; 900_001].into(), lease: 1, ..KeyValue::default() };
-    let events = vec![proto::mvccpb::Event { kv: Some(kv), ..Default::default() }];
-    let bytes = WatchResponse { events, ..WatchResponse::default() }.encode_to_vec();
-    harness.outbox.begin(id, bytes.len(), |_| {});
-    harness.outbox.push(id, ResponsePart::Shared(call::SharedBytes::new(bytes, &call::Budget::new(0))));
-    harness.outbox.finish(id);
+/// A watch stream on which the API has begun a message with one large event.
+struct LargeEvent {
+    harness: Harness,
+    client: CallId,
+    id: CallId,
+    bytes: Vec<u8>,
+    /// The responses that carry the whole message.
+    expected: String,
+}
 
-    let mut text = harness.responses().concat();
-    assert!(text.len() < 400_000 && harness.responses().is_empty());
-    for _ in 0..4 {
-        harness.gateway.event(Event::Sent { id: client, bytes: usize::MAX });
-        text += &harness.responses().concat().replace("part ", "");
+impl LargeEvent {
+    /// The announced length is wrong by `error` bytes.
+    fn begin(error: isize) -> LargeEvent {
+        let mut harness = Harness::new();
+        let client = harness.request("POST", "watch", "", true);
+        let Event::Open { id, .. } = harness.event() else { panic!("a stream") };
+
+        let kv = KeyValue { value: vec![0; 900_001].into(), lease: 1, ..KeyValue::default() };
+        let events = vec![proto::mvccpb::Event { kv: Some(kv), ..Default::default() }];
+        let bytes = WatchResponse { events, ..WatchResponse::default() }.encode_to_vec();
+        let json = format!(r#"{{"kv":{{"value":"{}==","lease":"1"}}}}]"#, "A".repeat(1_200_002));
+        let head = WatchResponse { watch_id: 1, ..WatchResponse::default() };
+        harness
+            .outbox
+            .begin(id, bytes.len(), json.len().saturating_add_signed(error), |out| head.encode(out).unwrap());
+
+        let line = format!("{{\"result\":{{\"watch_id\":\"1\",\"events\":[{json}}}}}\n");
+        LargeEvent { harness, client, id, bytes, expected: format!("open 200 chunk {} {line}", line.len()) }
     }
 
-    let event = format!(r#"{{"kv":{{"value":"{}==","lease":"1"}}}}"#, "A".repeat(1_200_002));
-    assert!(text == format!("open 200 {{\"result\":{{\"events\":[{event}]}}}}\nfinish"));
+    fn load(&mut self, range: impl std::ops::RangeBounds<usize>) {
+        let bytes = call::SharedBytes::new(self.bytes.drain(range).collect(), &call::Budget::new(0));
+        self.harness.outbox.push(self.id, ResponsePart::Shared(bytes));
+    }
+
+    fn read(&mut self, times: usize) -> String {
+        let mut text = String::new();
+        for _ in 0..times {
+            self.harness.gateway.event(Event::Sent { id: self.client, bytes: usize::MAX });
+            text += &self.harness.responses().concat().replace("part ", "");
+        }
+        text
+    }
+}
+
+#[test]
+fn a_shared_event_is_one_chunk_and_is_printed_as_its_client_reads() {
+    let mut event = LargeEvent::begin(0);
+    event.load(..);
+    event.harness.outbox.finish(event.id);
+
+    let first = event.read(1);
+    assert!(first.len() < 400_000 && event.harness.responses().is_empty());
+    assert!(first + &event.read(4) == event.expected + "finish");
+}
+
+#[test]
+fn an_error_line_waits_for_the_end_of_the_message() {
+    let mut event = LargeEvent::begin(0);
+    event.load(..1000);
+    let first = event.read(1);
+    event.harness.gateway.event(Event::HalfClose { id: event.client });
+    assert!(event.harness.gateway.take().is_empty(), "the API must go on");
+
+    event.load(..);
+    event.harness.outbox.send_message(event.id, &WatchResponse::default());
+    let error = "{\"error\":{\"code\":1,\"message\":\"context canceled\"}}\nfinish";
+    assert!(first + &event.read(5) == event.expected + error);
+}
+
+#[test]
+fn a_message_that_cannot_end_aborts_the_response() {
+    let mut event = LargeEvent::begin(0);
+    event.load(..1000);
+    event.harness.outbox.fail(event.id, &Status { code: 14, message: String::new() });
+    assert!(event.read(1).ends_with("AAAAabort"));
+
+    for error in [-500_000, -1, 1] {
+        let mut event = LargeEvent::begin(error);
+        event.load(..);
+        assert!(event.read(5).ends_with("AAAAabort"), "{error}");
+    }
 }
 
 #[test]

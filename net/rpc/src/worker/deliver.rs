@@ -56,6 +56,9 @@ impl ConnectionWorker {
             }
             _ if id.stream > 0 => self.with_session(id, |session, out| match &part {
                 ResponsePart::Http(response) => session.respond(id.stream, response, out),
+                // HTTP/2 has no chunks.
+                ResponsePart::HttpChunk { .. } => {}
+                ResponsePart::HttpAbort => session.abort_parts(id.stream, out),
                 _ => session.finish_parts(id.stream, out),
             }),
             ResponsePart::HttpUpgrade(response) => {
@@ -76,6 +79,10 @@ impl ConnectionWorker {
                 self.with_exchange(id, |exchange, out| exchange.send(&bytes, out))
             }
             ResponsePart::HttpFinish => self.with_exchange(id, |exchange, out| exchange.finish(out)),
+            ResponsePart::HttpChunk { len } => {
+                self.with_exchange(id, |exchange, out| exchange.begin_chunk(len, out))
+            }
+            ResponsePart::HttpAbort => self.with_exchange(id, |exchange, _| exchange.abort()),
             grpc => unreachable!("{grpc:?} is not HTTP"),
         }
     }

@@ -207,6 +207,7 @@ impl Service {
                     self.outbox.send(id, |out| out.put(body));
                 }
             },
+            Event::HalfClose { id } if id.stream == 0 => self.outbox.push(id, ResponsePart::HttpFinish),
             Event::HalfClose { id } => match self.sums.remove(&id) {
                 Some(sum) => self.outbox.reply(id, |out| out.put_u64(sum)),
                 None => self.outbox.finish(id),

@@ -103,7 +103,9 @@ impl Gateway {
                 }
             }
             Event::HttpBody { id, .. } => self.submit(id, event, outbox),
-            Event::Sent { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, outbox),
+            Event::Sent { id, .. } | Event::HalfClose { id } if self.exchanges.contains_key(&id) => {
+                self.submit(id, event, outbox)
+            }
             Event::Closed { id } if self.exchanges.contains_key(&id) => self.cancel(id),
             event => return Some(event),
         }
@@ -120,7 +122,7 @@ impl Gateway {
 
         let part = match exchange.response_started {
             false => ResponsePart::Http(Box::new(text_error(503, "too much waits for clients"))),
-            true => ResponsePart::HttpFinish,
+            true => ResponsePart::HttpAbort,
         };
         outbox.push(id, part);
         self.cancel(id);
@@ -170,7 +172,7 @@ impl Gateway {
                 **response = with_headers(mem::take(response), headers);
             }
 
-            if matches!(part, ResponsePart::Http(_) | ResponsePart::HttpFinish) {
+            if matches!(part, ResponsePart::Http(_) | ResponsePart::HttpFinish | ResponsePart::HttpAbort) {
                 self.exchanges.remove(&id);
             }
             outbox.push(id, part);

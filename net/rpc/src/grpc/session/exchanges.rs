@@ -115,6 +115,12 @@ impl Session {
         }
     }
 
+    pub(crate) fn abort_parts(&mut self, stream: u32, out: &mut BytesMut) {
+        if let Some(key) = self.http2.find(stream) {
+            self.http2.abort(key, out);
+        }
+    }
+
     fn end_web(&mut self, key: Key, block: &[u8], out: &mut BytesMut) {
         if let Some(Stream::Web(exchange)) = self.http2.finish(key, block, out) {
             self.partial_bytes -= exchange.buffered_bytes();

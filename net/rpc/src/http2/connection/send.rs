@@ -229,12 +229,18 @@ impl<T> Connection<T> {
                 continue;
             }
 
-            // With this code, clientv3 resumes a watch, and repeats no write.
-            frame::put_reset(out, id, Code::Internal);
-            self.remember_reset(id);
-            events.extend(self.forget(key));
+            events.extend(self.abort(key, out));
         }
         events
+    }
+
+    /// Resets a stream, and drops its queued payload.
+    pub(crate) fn abort(&mut self, key: Key, out: &mut BytesMut) -> Option<Event<T>> {
+        let id = self.streams.get(key).id;
+        // With this code, clientv3 resumes a watch, and repeats no write.
+        frame::put_reset(out, id, Code::Internal);
+        self.remember_reset(id);
+        self.forget(key)
     }
 
     /// Sends one full DATA frame from the stream's queue, or as many small messages as would fill it. Returns the number

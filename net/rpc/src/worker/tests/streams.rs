@@ -38,7 +38,7 @@ fn full_sockets_share_an_event() {
     let event = SharedBytes::new(vec![0; RESPONSE_BYTES], &harness.budget);
     for _ in 0..10 {
         let [id] = open(&mut harness, 1 << 30);
-        outbox.begin(id, event.len(), |_| {});
+        outbox.begin(id, event.len(), 0, |_| {});
         outbox.push(id, ResponsePart::Shared(event.clone()));
     }
     drop(event);
