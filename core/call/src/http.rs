@@ -15,6 +15,16 @@ pub struct HttpRequest {
     pub body: Bytes,
 }
 
+/// Says how much of its body a request holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BodyState {
+    Whole,
+    /// More follows in [`crate::Event::HttpBody`].
+    Open,
+    /// The body had this many bytes, which is too large. It was still read to its end, since many clients take no response earlier.
+    Dropped(usize),
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct HttpResponse {
     pub status: u16,

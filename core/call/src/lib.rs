@@ -15,7 +15,7 @@ pub mod peer;
 
 pub use budget::{Budget, Charge, Purpose, Work};
 pub use headers::{Header, Headers};
-pub use http::{HttpRequest, HttpResponse};
+pub use http::{BodyState, HttpRequest, HttpResponse};
 pub use outbox::{Batch, BatchEntry, Outbox, ResponsePart};
 pub use output::{CHARGE_STEP_BYTES, OutputCharge, SharedBytes};
 
@@ -150,8 +150,7 @@ pub enum Event {
         id: CallId,
         origin: Origin,
         request: HttpRequest,
-        /// More of the body follows in [`Event::HttpBody`].
-        open: bool,
+        body: BodyState,
     },
     /// More of a request body, or bytes received after [`ResponsePart::HttpUpgrade`].
     HttpBody {

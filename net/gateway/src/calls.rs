@@ -16,8 +16,8 @@ use crate::{
 };
 use bytes::Bytes;
 use call::{
-    Budget, CallId, Charge, Event, HttpRequest, INCOMPLETE_MESSAGE_TIMEOUT, Metadata, Method, Origin,
-    Purpose, ResponsePart, Status, code,
+    BodyState, Budget, CallId, Charge, Event, HttpRequest, INCOMPLETE_MESSAGE_TIMEOUT, Metadata, Method,
+    Origin, Purpose, ResponsePart, Status, code,
 };
 use rpc::Counts;
 use std::{
@@ -194,7 +194,7 @@ impl Gateway {
             Event::Http { id, origin, request, .. } if id.stream == 0 && socket::is_upgrade(&request) => {
                 self.upgrade(id, &origin, &request);
             }
-            Event::Http { id, origin, request, open } => self.begin(id, &origin, &request, open),
+            Event::Http { id, origin, request, body } => self.begin(id, &origin, &request, body),
             Event::HalfClose { id } => self.cancel(id),
             Event::HttpBody { id, bytes, end } => match self.sockets.get_mut(&id) {
                 None => self.feed(id, &bytes, end),
@@ -246,7 +246,7 @@ impl Gateway {
                 self.turn.responses.push((client, ResponsePart::HttpUpgrade(Box::new(accepted))));
                 let socket = Socket::new(VALUE_FACTOR * self.limits.message_bytes_max, &self.limits.budget);
                 self.sockets.insert(client, socket);
-                self.begin(client, origin, &socket::inner_request(request), true);
+                self.begin(client, origin, &socket::inner_request(request), BodyState::Open);
             }
         }
     }
@@ -294,8 +294,8 @@ impl Gateway {
         }
     }
 
-    fn begin(&mut self, client: CallId, origin: &Origin, request: &HttpRequest, open: bool) {
-        if let Err(status) = self.try_begin(client, origin, request, open) {
+    fn begin(&mut self, client: CallId, origin: &Origin, request: &HttpRequest, body: BodyState) {
+        if let Err(status) = self.try_begin(client, origin, request, body) {
             self.respond(client, ResponsePart::Http(Box::new(response::failure(&status))));
         }
     }
@@ -305,7 +305,7 @@ impl Gateway {
         client: CallId,
         origin: &Origin,
         request: &HttpRequest,
-        open: bool,
+        body: BodyState,
     ) -> Result<(), Status> {
         let refuse = |code, message: &str| Err(Status { code, message: message.to_owned() });
         let Some(route) = request.path.strip_prefix("/v3/").and_then(|path| self.routes.get(path)) else {
@@ -314,6 +314,10 @@ impl Gateway {
         let (method, body_consumed) = method(request);
         if method != "POST" {
             return refuse(code::UNIMPLEMENTED, "Method Not Allowed");
+        }
+        if let BodyState::Dropped(bytes) = body {
+            // Go names the size of the message. Nearly all of such a body is base64.
+            return Err(too_large(bytes / 4 * 3, self.limits.message_bytes_max));
         }
 
         let route = route.clone();
@@ -341,7 +345,7 @@ impl Gateway {
         self.waiting.insert(id);
         self.calls.insert(id, call);
         self.clients.insert(client, id);
-        self.feed(client, if body_consumed { b"" } else { &request.body }, !open);
+        self.feed(client, if body_consumed { b"" } else { &request.body }, body == BodyState::Whole);
         Ok(())
     }
 

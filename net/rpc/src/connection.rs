@@ -10,6 +10,7 @@ use crate::{
     http1::{Exchange, Progress},
     http2::{Input, Keepalive, PREFACE, Size},
     listener::{Accepted, Protocols},
+    request_body::BODY_FACTOR,
     stall::StallDetector,
 };
 use bytes::{Bytes, BytesMut};
@@ -33,9 +34,6 @@ const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
 /// An HTTP/1.1 request body of up to this many bytes is accepted even if the memory budget has no room.
 const SMALL_BODY_BYTES: usize = 64 << 10;
-/// The limit on an HTTP/1.1 request body is this many times the gRPC message limit, because a message is larger as JSON
-/// with base64 than as protobuf.
-const HTTP_BODY_FACTOR: usize = 2;
 
 #[derive(Debug)]
 pub(crate) enum Protocol {
@@ -275,7 +273,7 @@ impl Connection {
         }
 
         self.protocol = Protocol::Http(Box::new(Exchange::new(
-            cx.limits.message_bytes_max * HTTP_BODY_FACTOR,
+            cx.limits.message_bytes_max * BODY_FACTOR,
             cx.limits.streaming_paths,
         )));
         self.http(cx);
@@ -316,11 +314,10 @@ impl Connection {
                 }
                 self.close_soon(cx.now);
             }
-            Progress::Request(request) => {
+            Progress::Request(request, body) => {
                 self.since = cx.now;
-                let open = exchange.has_open_body();
                 let origin = self.origin(cx.limits);
-                cx.events.push(Event::Http { id, origin, request, open });
+                cx.events.push(Event::Http { id, origin, request, body });
             }
             Progress::Bytes { bytes, end } => cx.events.push(Event::HttpBody { id, bytes, end }),
         }

@@ -172,8 +172,8 @@ pub fn http1(chunks: &[&[u8]]) -> (String, Vec<u8>) {
             match exchange.receive(&mut input, &mut out) {
                 Progress::Wait => break,
                 Progress::Close => return (log + "closed", out.to_vec()),
-                Progress::Request(request) => {
-                    let _ = writeln!(log, "{request:?}");
+                Progress::Request(request, body) => {
+                    let _ = writeln!(log, "{request:?} {body:?}");
                     exchange.reply(&echo(request.body), &mut out);
                 }
                 Progress::Bytes { bytes, .. } => unreachable!("the connection is not upgraded: {bytes:?}"),

@@ -4,8 +4,9 @@
 //! conditions hold: the path is in `streaming_paths`, and the request is chunked or has `Connection: close`. A
 //! connection can be upgraded to a raw tunnel, for WebSocket.
 
-use crate::{HttpRequest, HttpResponse, sent_bytes::SentBytes};
+use crate::{HttpRequest, HttpResponse, request_body::RequestBody, sent_bytes::SentBytes};
 use bytes::{Bytes, BytesMut};
+use call::BodyState;
 use link::http1::{
     Body, Framing, ParseError, RequestHead, ResponseMode, put_response, put_response_head, request_head,
     status_response,
@@ -16,7 +17,7 @@ use link::http1::{
 pub(crate) enum Progress {
     /// Parsing needs more input, or the response to the current request.
     Wait,
-    Request(HttpRequest),
+    Request(HttpRequest, BodyState),
     /// More of a streaming request body, or bytes on an upgraded connection.
     Bytes {
         bytes: Bytes,
@@ -32,7 +33,7 @@ enum State {
     Body {
         head: RequestHead,
         body: Body,
-        bytes: BytesMut,
+        content: RequestBody,
     },
     AwaitingResponse(ResponseMode),
     /// A streaming response has started.
@@ -81,7 +82,7 @@ impl Exchange {
         self.sent_bytes.report(waiting)
     }
 
-    pub(crate) fn has_open_body(&self) -> bool {
+    fn has_open_body(&self) -> bool {
         self.open_body.is_some()
     }
 
@@ -92,7 +93,7 @@ impl Exchange {
 
     /// Bytes received of an incomplete body.
     pub(crate) fn buffered_bytes(&self) -> usize {
-        if let State::Body { bytes, .. } = &self.state { bytes.len() } else { 0 }
+        if let State::Body { content, .. } = &self.state { content.bytes.len() } else { 0 }
     }
 
     pub(crate) fn closed(&self) -> bool {
@@ -114,7 +115,7 @@ impl Exchange {
     pub(crate) fn receive(&mut self, buffer: &mut BytesMut, out: &mut BytesMut) -> Progress {
         let progress = match std::mem::replace(&mut self.state, State::Closed) {
             State::Idle => self.head(buffer, out),
-            State::Body { head, body, bytes } => self.body(head, body, bytes, buffer),
+            State::Body { head, body, content } => self.body(head, body, content, buffer),
             State::Closed => Ok(Progress::Close),
             State::Tunnel => {
                 self.state = State::Tunnel;
@@ -162,43 +163,41 @@ impl Exchange {
         if !head.has_valid_host() {
             return Err(400);
         }
-        if matches!(head.framing, Framing::Length(length) if length > self.body_bytes_max as u64) {
-            return Err(413);
-        }
 
         let body = Body::new(head.framing);
         if head.expects_continue && buffer.is_empty() && !body.is_done() {
             out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
         }
-        self.body(head, body, BytesMut::new(), buffer)
+        self.body(head, body, RequestBody::default(), buffer)
     }
 
     fn body(
         &mut self,
         head: RequestHead,
         mut body: Body,
-        mut bytes: BytesMut,
+        mut content: RequestBody,
         buffer: &mut BytesMut,
     ) -> Result<Progress, u16> {
-        let result = body.advance(buffer, &mut bytes);
-        if bytes.len() > self.body_bytes_max {
-            return Err(413);
-        }
-        result.map_err(|_| 400u16)?;
+        body.advance(buffer, &mut content.bytes).map_err(|_| 400u16)?;
+        let is_too_long =
+            matches!(head.framing, Framing::Length(length) if length > self.body_bytes_max as u64);
 
-        if !body.is_done() {
-            // Pass a body on as it arrives only if it may be endless. Buffer any other body until it is complete: its
-            // client expects to reuse the connection, and a response that ends before the body would close it.
-            let may_be_endless = head.framing == Framing::Chunked || head.response_mode.close;
-            if !may_be_endless || !self.streaming_paths.contains(&head.path.as_str()) {
-                self.state = State::Body { head, body, bytes };
+        // Pass a body on as it arrives only if it may be endless. Buffer any other body until it is complete: its
+        // client expects to reuse the connection, and a response that ends before the body would close it.
+        let may_be_endless = head.framing == Framing::Chunked || head.response_mode.close;
+        if !body.is_done() && may_be_endless && self.streaming_paths.contains(&head.path.as_str()) {
+            self.open_body = Some(body);
+        } else {
+            content.drop_above(if is_too_long { 0 } else { self.body_bytes_max });
+            if !body.is_done() {
+                self.state = State::Body { head, body, content };
                 return Ok(Progress::Wait);
             }
-            self.open_body = Some(body);
         }
 
         self.state = State::AwaitingResponse(head.response_mode);
-        Ok(Progress::Request(head.into_request(bytes.freeze())))
+        let (bytes, state) = content.finish(self.has_open_body());
+        Ok(Progress::Request(head.into_request(bytes), state))
     }
 
     /// Responds to the current request, if there is one.

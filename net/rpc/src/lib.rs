@@ -18,6 +18,7 @@ mod http1;
 mod http2;
 mod listener;
 mod pool;
+mod request_body;
 mod sent_bytes;
 mod server;
 mod service;

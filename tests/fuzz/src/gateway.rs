@@ -54,7 +54,12 @@ fn send_request(path: &str, headers: &[u8], chunks: &[&[u8]]) -> String {
         body: Bytes::new(),
     };
     GATEWAY.with_borrow_mut(|gateway| {
-        gateway.event(Event::Http { id: CLIENT, origin: Origin::default(), request, open: true });
+        gateway.event(Event::Http {
+            id: CLIENT,
+            origin: Origin::default(),
+            request,
+            body: call::BodyState::Open,
+        });
         let mut output = take_output(gateway);
         for (n, chunk) in (1..).zip(chunks) {
             let bytes = Bytes::copy_from_slice(chunk);

@@ -1,7 +1,9 @@
 //! Tests of the gateway with a scripted network and API.
 
 use bytes::Bytes;
-use call::{CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, ResponsePart, Status};
+use call::{
+    BodyState, CallId, Event, HttpRequest, HttpResponse, Method, Origin, Outbox, ResponsePart, Status,
+};
 use gateway::{Gateway, Limits};
 use proto::{
     Message,
@@ -68,7 +70,8 @@ impl Harness {
             headers: vec![("Grpc-Metadata-Token".into(), "abc".into())],
             body: Bytes::copy_from_slice(body.as_bytes()),
         };
-        self.gateway.event(Event::Http { id, origin: Origin::default(), request, open });
+        let body = if open { BodyState::Open } else { BodyState::Whole };
+        self.gateway.event(Event::Http { id, origin: Origin::default(), request, body });
         id
     }
 
@@ -234,7 +237,12 @@ fn a_half_close_cancels_the_call() {
         body: Bytes::new(),
     };
     assert!(matches!(harness.event(), Event::Call { .. }));
-    harness.gateway.event(Event::Http { id: client, origin: Origin::default(), request, open: false });
+    harness.gateway.event(Event::Http {
+        id: client,
+        origin: Origin::default(),
+        request,
+        body: BodyState::Whole,
+    });
     assert!(matches!(harness.event(), Event::Call { .. }));
     harness.gateway.event(Event::HalfClose { id: client });
     let turn = harness.gateway.take();

@@ -1,8 +1,8 @@
 //! Plain HTTP requests on an HTTP/2 connection. A client that negotiates HTTP/2 with ALPN also uses it for metrics,
 //! health checks and the other HTTP endpoints.
 
-use crate::{HttpRequest, http2::Fields, sent_bytes::SentBytes};
-use bytes::{Bytes, BytesMut};
+use crate::{HttpRequest, http2::Fields, request_body::RequestBody, sent_bytes::SentBytes};
+use bytes::Bytes;
 
 /// Selects which requests of a connection are treated as plain HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl PlainHttp {
 pub(super) struct Exchange {
     /// `None` once the request has been emitted as an event.
     pub(super) request: Option<HttpRequest>,
-    pub(super) body: BytesMut,
+    pub(super) body: RequestBody,
     /// The method is HEAD, so the response has no body.
     pub(super) head_only: bool,
     pub(super) sent_bytes: SentBytes,
@@ -41,7 +41,7 @@ impl Exchange {
         Exchange {
             head_only: request.method == "HEAD",
             request: Some(request.clone()),
-            body: BytesMut::new(),
+            body: RequestBody::default(),
             sent_bytes: SentBytes::default(),
         }
     }
@@ -53,7 +53,7 @@ impl Exchange {
 
     /// Bytes received of an incomplete body.
     pub(super) fn buffered_bytes(&self) -> usize {
-        self.body.len()
+        self.body.bytes.len()
     }
 }
 

@@ -110,7 +110,6 @@ fn requests_and_responses() {
         ),
         ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip\r\n\r\n", plain("501 Not Implemented")),
         ("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n", plain("400 Bad Request")),
-        ("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 4194305\r\n\r\n", plain("413 Request Entity Too Large")),
         (&long_head, plain("431 Request Header Fields Too Large")),
         (&many_headers, plain("431 Request Header Fields Too Large")),
     ] {

@@ -78,7 +78,7 @@ async fn plain_http_over_http2() {
         ("GET", "/a?b=c&d", "", 200, "GET /a b=c&d 0"),
         ("PUT", "/a", "abc", 200, "PUT /a  3"),
         ("POST", "/a", large.as_str(), 200, "POST /a  3145728"),
-        ("POST", "/a", &"x".repeat(5 << 20), 413, "413 Request Entity Too Large\n"),
+        ("POST", "/a", &"x".repeat(5 << 20), 200, "POST /a  0"),
         ("HEAD", "/a", "", 200, ""),
         ("GET", "/parts", "", 200, "one,two,three"),
     ] {

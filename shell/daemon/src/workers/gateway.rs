@@ -90,15 +90,15 @@ impl Gateway {
         outbox: &mut Outbox,
     ) -> Option<Event> {
         match event {
-            Event::Http { id, origin, mut request, open }
+            Event::Http { id, origin, mut request, body }
                 if web::port(origin.listener_tag) == Port::Client =>
             {
                 match for_gateway(&origin, &mut request, rules, auth_enabled) {
-                    GatewayRoute::NotGateway => return Some(Event::Http { id, origin, request, open }),
+                    GatewayRoute::NotGateway => return Some(Event::Http { id, origin, request, body }),
                     GatewayRoute::Respond(response) => outbox.http(id, response),
                     GatewayRoute::Forward(headers) => {
                         self.exchanges.insert(id, Exchange { headers, response_started: false });
-                        self.submit(id, Event::Http { id, origin, request, open }, outbox);
+                        self.submit(id, Event::Http { id, origin, request, body }, outbox);
                     }
                 }
             }

@@ -1,12 +1,8 @@
 //! Plain HTTP exchanges on an HTTP/2 session: collects request bodies and writes responses.
 
 use super::{Context, Session, Stream};
-use crate::{Event, HttpResponse, grpc::status, http2::Key};
+use crate::{Event, HttpResponse, grpc::status, http2::Key, request_body::BODY_FACTOR};
 use bytes::{Bytes, BytesMut};
-
-/// The limit on a request body is this many times the gRPC message limit, because a message is larger as JSON with
-/// base64 than as protobuf.
-const BODY_FACTOR: usize = 2;
 
 impl Session {
     /// Handles a DATA frame of a request body.
@@ -25,10 +21,12 @@ impl Session {
             return;
         }
 
-        exchange.body.extend_from_slice(payload);
-        let too_large = exchange.body.len() > cx.limits.message_bytes_max * BODY_FACTOR;
-        self.partial_bytes += payload.len();
-        if too_large || self.exceeds_partial_limit(&cx.limits.budget) {
+        self.partial_bytes -= exchange.buffered_bytes();
+        exchange.body.bytes.extend_from_slice(payload);
+        exchange.body.drop_above(cx.limits.message_bytes_max * BODY_FACTOR);
+        self.partial_bytes += exchange.buffered_bytes();
+
+        if self.exceeds_partial_limit(&cx.limits.budget) {
             let text = Bytes::from_static(b"413 Request Entity Too Large\n");
             self.respond_at(key, &HttpResponse { status: 413, headers: Vec::new(), body: text }, out);
         } else if end {
@@ -54,9 +52,11 @@ impl Session {
         let origin = self.origin.clone();
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
         let Some(mut request) = exchange.request.take() else { return };
-        self.partial_bytes -= exchange.body.len();
-        request.body = std::mem::take(&mut exchange.body).freeze();
-        cx.events.push(Event::Http { id, origin, request, open });
+        self.partial_bytes -= exchange.buffered_bytes();
+
+        let (bytes, body) = std::mem::take(&mut exchange.body).finish(open);
+        request.body = bytes;
+        cx.events.push(Event::Http { id, origin, request, body });
     }
 
     /// Sends a complete response.
