@@ -388,7 +388,7 @@ impl Session {
     /// Sends a unary response and ends the call.
     pub(crate) fn reply(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) {
         if let Some(key) = self.message(stream, message, false, out) {
-            self.finish_at(key, code::OK, status::OK, out);
+            self.succeed_at(key, out);
         }
     }
 
@@ -453,7 +453,7 @@ impl Session {
         });
 
         if remaining == 0 {
-            self.finish_at(key, code::OK, status::OK, out);
+            self.succeed_at(key, out);
             return None;
         }
 
@@ -491,7 +491,7 @@ impl Session {
         let Some(key) = self.http2.find(stream) else { return };
         let Some(call) = self.call(key) else { return };
         if call.opened {
-            self.finish_at(key, code::OK, status::OK, out);
+            self.succeed_at(key, out);
             return;
         }
 
@@ -518,6 +518,12 @@ impl Session {
             }
         }
         Some(gzip)
+    }
+
+    fn succeed_at(&mut self, key: Key, out: &mut BytesMut) {
+        // Where gRPC shares HTTP/2 with other requests, Go serves it through net/http, which omits the empty message.
+        let block = if self.plain_http == PlainHttp::Never { status::OK } else { status::OK_WITHOUT_MESSAGE };
+        self.finish_at(key, code::OK, block, out);
     }
 
     fn fail_at(&mut self, key: Key, status: &Status, out: &mut BytesMut) {

@@ -5,8 +5,10 @@ use crate::{HttpResponse, Status};
 
 /// `:status: 200`, `content-type: application/grpc`.
 pub(super) const RESPONSE_HEADERS: &[u8] = b"\x88\x0f\x10\x10application/grpc";
+/// `grpc-status: 0` and an empty `grpc-message`. Erlang's eetcd knows a success only by both.
+pub(super) const OK: &[u8] = b"\x00\x0bgrpc-status\x010\x00\x0cgrpc-message\x00";
 /// `grpc-status: 0`.
-pub(super) const OK: &[u8] = b"\x00\x0bgrpc-status\x010";
+pub(super) const OK_WITHOUT_MESSAGE: &[u8] = b"\x00\x0bgrpc-status\x010";
 
 const STATUS_200: u8 = 0x88;
 /// The first byte of a `:status` field, encoded as a literal without indexing whose name is in the static table.
@@ -120,7 +122,8 @@ mod tests {
     #[test]
     fn the_constants_are_what_the_encoder_makes() {
         assert_eq!(response_headers(b"", false), RESPONSE_HEADERS);
-        assert!(trailers(&Status { code: 0, message: String::new() }).starts_with(OK));
+        assert_eq!(trailers(&Status { code: 0, message: String::new() }), OK);
+        assert!(OK.starts_with(OK_WITHOUT_MESSAGE));
     }
 
     #[test]

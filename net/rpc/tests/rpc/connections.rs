@@ -37,7 +37,12 @@ fn draining_sends_two_goaways() {
     wire.write(&frame(DATA, END_STREAM, 1, &message(b"bye")));
     assert_eq!(
         wire.rest(&echo),
-        ["HEADERS 1 200 application/grpc", "DATA 1 \"bye\"", "HEADERS 1 end grpc-status=0", "closed"]
+        [
+            "HEADERS 1 200 application/grpc",
+            "DATA 1 \"bye\"",
+            "HEADERS 1 end grpc-status=0 grpc-message=",
+            "closed"
+        ]
     );
 }
 

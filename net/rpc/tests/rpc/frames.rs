@@ -34,7 +34,8 @@ pub fn check(scripts: Vec<(&str, Vec<u8>, &str)>) {
     assert!(works.starts_with("HEADERS 1 200"), "{works}");
 }
 
-const ECHOED: &str = "HEADERS 1 200 application/grpc\nDATA 1 \"hi\"\nHEADERS 1 end grpc-status=0";
+const ECHOED: &str =
+    "HEADERS 1 200 application/grpc\nDATA 1 \"hi\"\nHEADERS 1 end grpc-status=0 grpc-message=";
 
 #[test]
 fn requests_in_every_shape() {
@@ -95,7 +96,7 @@ fn requests_in_every_shape() {
         (
             "two messages in a frame",
             [request(1, CHAT), frame(DATA, END_STREAM, 1, &[message(b"a"), message(b"b")].concat())].concat(),
-            "HEADERS 1 200 application/grpc\nDATA 1 \"a\"\nDATA 1 \"b\"\nHEADERS 1 end grpc-status=0",
+            "HEADERS 1 200 application/grpc\nDATA 1 \"a\"\nDATA 1 \"b\"\nHEADERS 1 end grpc-status=0 grpc-message=",
         ),
     ]);
 }
@@ -135,7 +136,7 @@ fn unusual_but_valid_requests() {
                 body(1, b"hi"),
             ]
             .concat(),
-            "HEADERS 1 200 application/grpc+proto\nDATA 1 \"hi\"\nHEADERS 1 end grpc-status=0",
+            "HEADERS 1 200 application/grpc+proto\nDATA 1 \"hi\"\nHEADERS 1 end grpc-status=0 grpc-message=",
         ),
         (
             "content-length that fits",
@@ -347,7 +348,7 @@ fn invalid_frames_reset_the_stream() {
             "RST_STREAM 1 FLOW_CONTROL
              HEADERS 3 200 application/grpc
              DATA 3 \"x\"
-             HEADERS 3 end grpc-status=0",
+             HEADERS 3 end grpc-status=0 grpc-message=",
         ),
         ("priority of odd length", frame(PRIORITY_FRAME, 0, 1, &[0; 4]), "RST_STREAM 1 FRAME_SIZE"),
         (
@@ -407,7 +408,7 @@ fn streams_above_the_limit_are_refused() {
     let again = [frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()), request(7, UNARY), body(7, b"x")].concat();
     assert_eq!(
         run(&echo, &[calls, again].concat()),
-        "RST_STREAM 5 REFUSED_STREAM\nHEADERS 7 200 application/grpc\nDATA 7 \"x\"\nHEADERS 7 end grpc-status=0"
+        "RST_STREAM 5 REFUSED_STREAM\nHEADERS 7 200 application/grpc\nDATA 7 \"x\"\nHEADERS 7 end grpc-status=0 grpc-message="
     );
     echo.wait("the cancelled call, and the one cut off, gone", |seen| seen.closed.len() == 2);
 }
@@ -427,7 +428,7 @@ fn windows_hold_replies_back() {
     wire.write(&settings(&[(4, 8)]));
     assert_eq!(wire.rest(&echo), ["SETTINGS ack", "DATA 1 8 bytes"]);
     wire.write(&window_update(1, 100));
-    assert_eq!(wire.rest(&echo), ["DATA 1 12 bytes", "HEADERS 1 end grpc-status=0"]);
+    assert_eq!(wire.rest(&echo), ["DATA 1 12 bytes", "HEADERS 1 end grpc-status=0 grpc-message="]);
     wire.write(&settings(&[(4, 0)]));
     wire.write(&[request(3, UNARY), body(3, b"y")].concat());
     assert_eq!(wire.rest(&echo), ["SETTINGS ack", "HEADERS 3 200 application/grpc"]);
@@ -435,7 +436,7 @@ fn windows_hold_replies_back() {
     wire.write(&[request(5, UNARY), body(5, b"y"), window_update(5, 6)].concat());
     assert_eq!(
         wire.rest(&echo),
-        ["HEADERS 5 200 application/grpc", "DATA 5 \"y\"", "HEADERS 5 end grpc-status=0"],
+        ["HEADERS 5 200 application/grpc", "DATA 5 \"y\"", "HEADERS 5 end grpc-status=0 grpc-message="],
         "a stream that was reset while it waited is forgotten"
     );
 }
