@@ -1,10 +1,11 @@
 //! The Go text formats that etcd's users see in flags, logs, metrics and errors: durations, numbers, sizes, quoted
-//! strings, lists, IDs, URLs, paths, JSON strings, gRPC timeouts and Prometheus' samples.
+//! strings, lists, IDs, URLs, paths, JSON strings, gRPC's timeouts and messages, and Prometheus' samples.
 //!
 //! All functions are pure. Invalid input yields Go's error message, because etcd shows those messages to its users.
 
 mod csv;
 mod duration;
+mod grpc_message;
 mod grpc_timeout;
 mod id;
 pub mod json;
@@ -18,6 +19,7 @@ mod url;
 
 pub use csv::{ListError, parse_list};
 pub use duration::{DurationError, GoDuration, parse_duration};
+pub use grpc_message::grpc_message;
 pub use grpc_timeout::split_grpc_timeout;
 pub use id::hex;
 pub use number::{NumberError, float_text, parse_bool, parse_int, parse_uint};

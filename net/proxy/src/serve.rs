@@ -2,6 +2,7 @@
 
 pub mod grpc;
 pub mod http;
+pub mod shape;
 
 use crate::{
     failure::Failure,
@@ -121,6 +122,7 @@ async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOption
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     builder
         .http2()
+        .auto_date_header(false)
         .timer(TokioTimer::new())
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)

@@ -4,6 +4,7 @@ use super::{cluster::Cluster, forward, kv::Kv, lease::Leases, upstream::Upstream
 use crate::serve::{
     Request, Response,
     grpc::{self, Caller},
+    shape::with_go_status,
 };
 use client::method::Rpc;
 use http::{StatusCode, Version, header::CONTENT_TYPE};
@@ -35,10 +36,10 @@ impl Services {
             let text = format!("invalid gRPC request content-type {}", notation::quote(content_type));
             let mut response = Status::new(Code::InvalidArgument, text).into_http();
             *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
-            return response;
+            return with_go_status(response);
         }
 
-        self.call(request).await
+        with_go_status(self.call(request).await)
     }
 
     async fn call(self: Arc<Self>, request: Request) -> Response {

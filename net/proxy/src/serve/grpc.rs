@@ -1,11 +1,11 @@
 //! The gRPC layer shared by all services: message framing, the caller's token and deadline, and error conversion.
 
-use super::{Request, Response};
+use super::{Request, Response, shape::UnbatchedCodec};
 use crate::metrics;
 use client::{CallOptions, Error, EtcdError, Raw};
 use notation::split_grpc_timeout;
 use prost::Message;
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{marker::PhantomData, pin::Pin, sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tonic::{
@@ -14,7 +14,6 @@ use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
     server::Grpc,
 };
-use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 /// The maximum request size, which is grpc-go's default.
@@ -57,13 +56,14 @@ fn timeout(text: &str) -> Option<Duration> {
 }
 
 /// Returns the codec that frames the messages of this call. As in Go, responses are compressed only if the request was.
-fn framing<Req, Resp>(request: &Request) -> Grpc<ProstCodec<Resp, Req>>
+fn framing<Req, Resp>(request: &Request) -> Grpc<UnbatchedCodec<Req, Resp>>
 where
     Req: Message + Default + 'static,
     Resp: Message + 'static,
 {
-    let grpc =
-        Grpc::new(ProstCodec::default()).max_decoding_message_size(REQUEST_BYTES_MAX).accept_compressed(Gzip);
+    let grpc = Grpc::new(UnbatchedCodec(PhantomData))
+        .max_decoding_message_size(REQUEST_BYTES_MAX)
+        .accept_compressed(Gzip);
     let compressed = request.headers().get("grpc-encoding").is_some_and(|encoding| encoding == "gzip");
     if compressed { grpc.send_compressed(Gzip) } else { grpc }
 }

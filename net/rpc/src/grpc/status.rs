@@ -75,7 +75,7 @@ fn put_http_status(block: &mut Vec<u8>, status: u16) {
 
 fn put_status(block: &mut Vec<u8>, status: &Status) {
     put_field(block, b"grpc-status", status.code.to_string().as_bytes());
-    put_field(block, b"grpc-message", &percent_encoded(&status.message));
+    put_field(block, b"grpc-message", &notation::grpc_message(&status.message));
 }
 
 pub(super) fn put_field(block: &mut Vec<u8>, name: &[u8], value: &[u8]) {
@@ -101,20 +101,6 @@ fn put_string(block: &mut Vec<u8>, text: &[u8]) {
     block.extend_from_slice(text);
 }
 
-/// Encodes a `grpc-message`: the percent sign and bytes outside printable ASCII become `%XX`.
-fn percent_encoded(message: &str) -> Vec<u8> {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    let mut out = Vec::with_capacity(message.len());
-    for byte in message.bytes() {
-        if matches!(byte, b' '..=b'~') && byte != b'%' {
-            out.push(byte);
-        } else {
-            out.extend_from_slice(&[b'%', HEX[byte as usize >> 4], HEX[byte as usize & 15]]);
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,11 +110,6 @@ mod tests {
         assert_eq!(response_headers(b"", false), RESPONSE_HEADERS);
         assert_eq!(trailers(&Status { code: 0, message: String::new() }), OK);
         assert!(OK.starts_with(OK_WITHOUT_MESSAGE));
-    }
-
-    #[test]
-    fn messages_are_percent_encoded() {
-        assert_eq!(percent_encoded("100% \u{e4}\n~"), b"100%25 %C3%A4%0A~");
     }
 
     #[test]
