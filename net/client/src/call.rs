@@ -29,7 +29,7 @@ impl CallOptions {
     }
 
     /// Awaits the future, or fails at the deadline.
-    pub(crate) async fn bound<F: Future>(self, future: F) -> Result<F::Output, Error> {
+    pub async fn bound<F: Future>(self, future: F) -> Result<F::Output, Error> {
         match self.deadline {
             Some(deadline) => {
                 tokio::time::timeout_at(deadline, future).await.map_err(|_| Error::DeadlineExceeded)

@@ -116,7 +116,8 @@ async fn unary_encoded<'a>(
     translate_size_error(grpc.unary(service, request).await)
 }
 
-/// Serves a streaming call. The stream ends when `work` returns; `work` is dropped if the client disconnects.
+/// Serves a streaming call. The stream ends when `work` returns; `work` is dropped if the client disconnects, or at
+/// its deadline.
 pub async fn streaming<Req, Resp, F>(
     request: Request,
     kind: &'static str,
@@ -134,7 +135,8 @@ where
         let caller = Caller::of(request.metadata());
         let requests = Requests { stream: request.into_inner(), call: Arc::clone(&call) };
         let work = work.take().expect("a service is called once");
-        crate::task::spawn(run(work(caller, requests, outbox.clone()), outbox));
+        let options = caller.call;
+        crate::task::spawn(run(work(caller, requests, outbox.clone()), options, outbox));
 
         // Dropping a response's permit frees its bytes in the outbox.
         let responses = ReceiverStream::new(responses).map(|(response, _)| response);
@@ -145,11 +147,17 @@ where
     translate_size_error(grpc.streaming(service, request).await)
 }
 
-async fn run<T: Message>(work: impl Future<Output = Result<(), Status>>, outbox: Outbox<T>) {
+async fn run<T: Message>(
+    work: impl Future<Output = Result<(), Status>>,
+    options: CallOptions,
+    outbox: Outbox<T>,
+) {
     let ended = tokio::select! {
         () = outbox.queue.closed() => return,
-        ended = work => ended,
+        ended = options.bound(work) => ended,
     };
+    // No stream writes keys, so its client may repeat it.
+    let ended = ended.unwrap_or_else(|error| Err(Status::deadline_exceeded(error.to_string())));
 
     outbox.call.ended(ended.as_ref().map_or_else(Status::code, |()| Code::Ok));
     if let Err(status) = ended {
