@@ -258,7 +258,8 @@ pub fn put_response_head(
     mode: ResponseMode,
     framing: Framing,
 ) {
-    let _ = write!(out, "HTTP/1.1 {status} {}\r\n", reason(status));
+    let version = if mode.is_http10 { "1.0" } else { "1.1" };
+    let _ = write!(out, "HTTP/{version} {status} {}\r\n", reason(status));
     for (name, value) in headers {
         out.extend_from_slice(name.as_bytes());
         out.extend_from_slice(b": ");

@@ -81,7 +81,7 @@ fn requests_and_responses() {
             "HEAD /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: 10\r\n\r\n".into(),
         ),
-        ("GET /a HTTP/1.0\r\n\r\n", ok("GET /a  0", true)),
+        ("GET /a HTTP/1.0\r\n\r\n", ok("GET /a  0", true).replace("1.1", "1.0")),
         (
             "GET /a HTTP/1.1\r\nHost: x\r\n\r\nGET /b HTTP/1.1\r\nHost: x\r\n\r\nGET /c HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\nGET /d HTTP/1.1\r\nHost: x\r\n\r\n",
             [ok("GET /a  0", false), ok("GET /b  0", false), ok("GET /c  0", true)].concat(),
@@ -92,7 +92,7 @@ fn requests_and_responses() {
         ),
         (
             "GET /parts HTTP/1.0\r\n\r\n",
-            "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\none,two,three".into(),
+            "HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\none,two,three".into(),
         ),
         (
             "POST /a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
@@ -164,7 +164,7 @@ fn an_incomplete_body_is_charged_to_the_budget() {
     echo.wait("the memory is released", |_| budget.used() == others.bytes());
     assert_eq!(
         exchange(connect(&echo), b"GET /a HTTP/1.0\r\n\r\n"),
-        ok("GET /a  0", true),
+        ok("GET /a  0", true).replace("1.1", "1.0"),
         "small ones go on"
     );
 }
