@@ -24,8 +24,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The HTTP/2 receive window of each stream, in bytes: large enough that ranges and snapshots do not stop for window
 /// updates.
 const STREAM_WINDOW: u32 = 4 << 20;
-/// The HTTP/2 receive window of a whole connection, in bytes: room for two full stream windows.
-const CONNECTION_WINDOW: u32 = 8 << 20;
+/// The HTTP/2 receive window of a whole connection, in bytes. h2 ends a connection once its unread small frames, at up to 256
+/// bytes each, take half of this. Each watch event has its own frame, so this is many times a stream's window.
+const CONNECTION_WINDOW: u32 = 128 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
