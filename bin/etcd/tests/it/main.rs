@@ -16,6 +16,7 @@ mod metrics;
 mod node;
 mod restarts;
 mod scrape;
+mod shape;
 
 use kit::{
     Finished, Invocation, Process, Signal,

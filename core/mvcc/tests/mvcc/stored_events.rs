@@ -1,7 +1,10 @@
 //! The hub leaves large revisions and cold previous values to a reader thread, which finds the same events.
 
 use crate::watch::{STREAM, Watched, create, decode};
-use mvcc::watch::{Allowance, Create, Delivery, Events, Filters, LOADED_EVENTS_MAX};
+use mvcc::watch::{
+    Allowance, Create, Delivery, Event, Events, Filters, LOADED_EVENTS_MAX, Length, Part, RESPONSE_BYTES_MAX,
+};
+use proptest::{prelude::*, sample::select};
 
 /// Runs the hub until it is idle, and returns the events that it has queued.
 fn take_events(watched: &mut Watched) -> Vec<Events> {
@@ -100,4 +103,71 @@ fn a_narrow_watcher_skips_the_rows_between_its_events() {
     assert!(one_job.is_finished());
     let revisions = decode(Events::Stored(stored)).into_iter().map(|event| event.kv.unwrap().mod_revision);
     assert!(revisions.eq([last_put, last_put + 1]));
+}
+
+/// Returns the responses of a delivery as a client joins them: the revision of the first header, and the events.
+fn responses(delivery: Delivery, fragment_bytes: usize) -> Vec<(i64, Vec<Event>)> {
+    let (revision, mut stored) = match delivery {
+        Delivery::Events { revision, events: Events::Stored(stored), .. } => (revision, stored),
+        Delivery::Events { revision, events: Events::Loaded(events), .. } => return vec![(revision, events)],
+        _ => return Vec::new(),
+    };
+    stored.set_fragment_bytes(fragment_bytes);
+
+    let mut responses = Vec::new();
+    let mut follows_fragment = false;
+    let mut left = Length::default();
+    while !stored.is_finished() {
+        for part in stored.read(&mut Allowance::new(1000)).unwrap() {
+            match part {
+                Part::Begin { length, is_fragment, cut_after } => {
+                    assert_eq!(std::mem::replace(&mut left, length), Length::default());
+                    if !std::mem::replace(&mut follows_fragment, is_fragment) {
+                        responses.push((cut_after.unwrap_or(revision), Vec::new()));
+                    }
+                }
+                Part::Events(events) => {
+                    left.protobuf -= events.iter().map(Event::encoded_len).sum::<usize>();
+                    left.json -= events.iter().map(Event::json_len).sum::<usize>();
+                    responses.last_mut().unwrap().1.extend(events);
+                }
+            }
+        }
+    }
+    assert_eq!((left, follows_fragment), (Length::default(), false));
+    responses
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn history_is_cut_between_revisions(
+        writes in prop::collection::vec((0..8, prop_oneof![0..100usize, 0..1_100_000usize]), 1..30),
+        fragment_bytes in select(vec![600_000, 2 << 20, usize::MAX]),
+    ) {
+        let mut watched = Watched::new();
+        let mut expected = Vec::new();
+        for (key, bytes) in writes {
+            let changes = match key {
+                0 => watched.world.delete("1", "6"),
+                _ => watched.world.put(&key.to_string(), &"v".repeat(bytes)),
+            };
+            expected.extend(changes.iter().map(|change| change.revision.main));
+        }
+        watched.hub.create(STREAM, Create { prev_kv: true, ..create("1", "9", 1) }, watched.revision()).unwrap();
+
+        while watched.begin_pass() {
+            watched.end_pass(1000);
+            for (header, events) in watched.hub.take().into_iter().flat_map(|it| responses(it, fragment_bytes)) {
+                let due = Vec::from_iter(expected.extract_if(.., |revision| *revision <= header));
+                let bytes: usize = events.iter().map(Event::encoded_len).sum();
+                prop_assert!(bytes < RESPONSE_BYTES_MAX || due.first() == due.last());
+
+                let revisions = decode(Events::Loaded(events)).into_iter().map(|it| it.kv.unwrap().mod_revision);
+                prop_assert_eq!(Vec::from_iter(revisions), due);
+            }
+        }
+        prop_assert!(expected.is_empty());
+    }
 }

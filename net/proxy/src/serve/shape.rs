@@ -58,3 +58,22 @@ fn rewrite_message(fields: &mut HeaderMap) {
         fields.insert(Status::GRPC_MESSAGE, message.expect("printable ASCII"));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_message_is_always_there_and_keeps_its_spaces() {
+        let failure = with_go_status(Status::unknown("a \"b\" 5%").into_http());
+        assert_eq!(failure.headers()["grpc-message"], "a \"b\" 5%25");
+
+        let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from(0))]);
+        let body = Body::new(Body::new("m".to_owned()).with_trailers(async { Some(Ok(trailers)) }));
+        let success = with_go_status(Response::new(body)).collect().await.unwrap();
+        assert_eq!(
+            format!("{:?}", success.trailers().unwrap()),
+            r#"{"grpc-status": "0", "grpc-message": ""}"#
+        );
+    }
+}
