@@ -15,6 +15,12 @@ FRONT_THREADS = {"threads": 2, "inline": -1}
 PROMPT_NANOSECONDS = 10**9
 
 
+def limit_memory(host, mib):
+    meminfo = host.directory / "meminfo"
+    meminfo.write_text(re.sub(r"MemTotal:.*", f"MemTotal: {mib * 1024} kB", Path("/proc/meminfo").read_text()))
+    host.run("mount", "--bind", meminfo, "/proc/meminfo")
+
+
 def run_mix(host, name, seed, mib, *options):
     """Returns the figures of each stage."""
     report = host.directory / f"{name}.json"
@@ -46,9 +52,7 @@ def compare(host, programs, record_property):
     def run(seed, size, layout, *, always_runs_go):
         go = programs.server("go")
         if mib := MEBIBYTES[size]:
-            meminfo = host.directory / "meminfo"
-            meminfo.write_text(re.sub(r"MemTotal:.*", f"MemTotal: {mib * 1024} kB", Path("/proc/meminfo").read_text()))
-            host.run("mount", "--bind", meminfo, "/proc/meminfo")
+            limit_memory(host, mib)
 
         threads = f"--quorate-front-threads={FRONT_THREADS[layout]}"
         ours = run_mix(host, "ours", seed, mib, "--program", programs.server("ours"), "--flag", threads)
