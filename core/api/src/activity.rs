@@ -124,7 +124,7 @@ impl Activity {
     pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now: Time) {
         for batch in outbox.batches_mut().iter().filter(|batch| !batch.is_empty()) {
             batch.each(|id, part, message| match part {
-                ResponsePart::Chunk { remaining: 1.., len } | ResponsePart::Message { len } => {
+                ResponsePart::Chunk { remaining: 1.., len, .. } | ResponsePart::Message { len } => {
                     let counts = Counts { bytes_out: *len as u64, ..Counts::default() };
                     self.on_message(id, counts, || subject::event_key(message), tokens);
                 }

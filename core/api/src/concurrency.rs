@@ -307,7 +307,7 @@ impl Run {
             Rpc::DeleteRange => kv::delete_range(call, env),
             Rpc::Txn => kv::txn(call, keys.ranges, env),
             Rpc::Watch => {
-                keys.watches.open(call.id, call.credentials, &Metadata::default(), env);
+                keys.watches.open(call.id, call.credentials, false, env);
                 keys.watches.on_request(call.id, call.body, env);
                 Ok(())
             }

@@ -221,14 +221,15 @@ impl Services {
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
         let credentials = self.admit(rpc, metadata, &[], env)?;
+        let requires_leader = metadata::requires_leader(metadata);
         start_deadline(id, rpc, metadata, env);
 
         match rpc {
             Rpc::Watch => {
                 env.backlogs.open(id);
-                self.watches.open(id, credentials, metadata, env);
+                self.watches.open(id, credentials, requires_leader, env);
             }
-            Rpc::LeaseKeepAlive => self.leases.open(id, credentials, metadata::requires_leader(metadata)),
+            Rpc::LeaseKeepAlive => self.leases.open(id, credentials, requires_leader),
             _ => unreachable!("{rpc:?} is not client-streaming"),
         }
         Ok(())

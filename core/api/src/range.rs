@@ -512,6 +512,9 @@ fn start_fetch(id: CallId, step: FetchStep, mut fetch: Box<RangeFetch>, env: &mu
     if env.budget.is_short() {
         fetch.start_slowly();
     }
+    if id.is_json() {
+        fetch.measure_json();
+    }
 
     let may_chunk = matches!(step, FetchStep::Response(_)) && env.outbox.accepts_chunks(id);
     let bounds = Bounds { whole: unchunked_bytes_max(env), chunked: may_chunk.then_some(MESSAGE_BYTES_MAX) };

@@ -13,12 +13,12 @@ use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
     env::Env,
-    headers, metadata,
+    headers,
     outage::Outage,
     status,
 };
 use bytes::Bytes;
-use call::{CallId, Metadata, Status};
+use call::{CallId, Status};
 use mvcc::{
     KeyRange,
     watch::{Create, Delivery, Events, Filters, StreamId},
@@ -95,16 +95,16 @@ impl Watches {
         self.by_call.contains_key(&id)
     }
 
-    pub fn open(&mut self, id: CallId, credentials: Credentials, metadata: &Metadata, env: &mut Env<'_>) {
+    pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool, env: &mut Env<'_>) {
         self.next_stream += 1;
 
         // Lengthen the period by up to a tenth, so that streams opened together do not notify together.
         let interval_ms = env.config.progress_interval_ms;
         let period_ms = interval_ms + self.jitter.below((interval_ms / 10).max(1));
         let stream = Stream {
-            sender: Sender::new(id, metadata.is_json),
+            sender: Sender::new(id),
             credentials,
-            requires_leader: metadata::requires_leader(metadata),
+            requires_leader,
             next_progress_at: env.now + period_ms,
             period_ms,
             is_blocked: false,

@@ -40,6 +40,14 @@ impl CallId {
     /// The worker number of internal calls, which the API makes to itself. No network connection uses this number.
     pub const INTERNAL_WORKER: u64 = 0xff;
 
+    /// The stream of all calls that the JSON gateway makes. HTTP/2's numbers end below it.
+    pub const JSON_STREAM: u32 = u32::MAX;
+
+    /// True if a message that is sent in parts needs its `json_len`.
+    pub fn is_json(self) -> bool {
+        self.stream == Self::JSON_STREAM
+    }
+
     /// The number of the worker that owns the connection.
     pub fn worker(self) -> usize {
         (self.connection >> Self::WORKER_SHIFT) as usize
@@ -66,8 +74,6 @@ pub struct Metadata {
     pub peer: Option<SocketAddr>,
     /// The client certificate's common name, if certificates identify users.
     pub common_name: Option<Arc<str>>,
-    /// The call comes from the JSON gateway, which needs the `json_len` of each [`ResponsePart::Head`].
-    pub is_json: bool,
 }
 
 impl Metadata {
@@ -77,7 +83,7 @@ impl Metadata {
             request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
         let headers = headers.collect::<Vec<_>>().into();
         let common_name = origin.common_name.clone();
-        Metadata { headers, timeout: None, peer: origin.peer, common_name, is_json: false }
+        Metadata { headers, timeout: None, peer: origin.peer, common_name }
     }
 }
 

@@ -43,11 +43,12 @@ pub enum ResponsePart {
     Reply { len: usize },
     /// A chunk of a unary response: `len` bytes, with `remaining` bytes to follow. The last chunk ends the call.
     /// Progress is reported by [`crate::Event::Sent`].
-    Chunk { len: usize, remaining: usize },
+    /// In the first chunk, `json_len` is as for [`ResponsePart::Head`].
+    Chunk { len: usize, remaining: usize, json_len: usize },
     /// A message of `len` bytes in a streaming response. The first one also sends the response headers.
     Message { len: usize },
     /// The first `len` bytes of such a message. The `remaining` bytes follow as [`ResponsePart::Shared`], perhaps in later turns.
-    /// They are watch events, and take `json_len` bytes as JSON, each with the comma or bracket that follows it.
+    /// The whole message has `json_len` bytes as JSON, if [`CallId::is_json`].
     Head { len: usize, remaining: usize, json_len: usize },
     /// The next bytes of a message that a [`ResponsePart::Head`] has begun.
     Shared(Arc<SharedBytes>),
@@ -115,8 +116,14 @@ impl Outbox {
     }
 
     /// Sends a chunk of a unary response, with `remaining` bytes to follow. Returns the chunk's size.
-    pub fn chunk(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
-        self.batch(id).message(id, encode, |len| ResponsePart::Chunk { len, remaining })
+    pub fn chunk(
+        &mut self,
+        id: CallId,
+        remaining: usize,
+        json_len: usize,
+        encode: impl FnOnce(&mut BytesMut),
+    ) -> usize {
+        self.batch(id).message(id, encode, |len| ResponsePart::Chunk { len, remaining, json_len })
     }
 
     /// Responds to a unary call; `encode` appends the message.

@@ -8,8 +8,8 @@ mod translate;
 use crate::{
     headers::{self, header},
     input::{Input, Next},
-    json::{self, Printer},
-    lines::Lines,
+    json,
+    lines::{Lines, OpenMessage},
     response,
     routes::{Route, Routes, routes},
     socket::{self, Received, Socket},
@@ -99,7 +99,7 @@ struct Call {
     /// The response has started.
     opened: bool,
     /// Translates a chunked unary response.
-    printer: Option<Printer>,
+    long_reply: Option<OpenMessage>,
     unsent: Unsent,
     /// The messages of a streaming response that are not translated yet.
     lines: Lines,
@@ -116,7 +116,7 @@ struct Call {
 impl Call {
     /// True if only a part of a message is printed.
     fn is_in_message(&self) -> bool {
-        self.printer.is_some() || self.lines.is_in_line()
+        self.long_reply.is_some() || self.lines.is_in_line()
     }
 }
 
@@ -323,7 +323,10 @@ impl Gateway {
         let route = route.clone();
         let metadata = Metadata { peer: origin.peer, ..headers::metadata(request)? };
         self.calls_created += 1;
-        let id = CallId { connection: self.worker << CallId::WORKER_SHIFT | self.calls_created, stream: 1 };
+        let id = CallId {
+            connection: self.worker << CallId::WORKER_SHIFT | self.calls_created,
+            stream: CallId::JSON_STREAM,
+        };
         let call = Call {
             client,
             input: Some(Input::new(&self.limits.budget)),
@@ -332,7 +335,7 @@ impl Gateway {
             metadata: Some(metadata),
             announced: None,
             opened: false,
-            printer: None,
+            long_reply: None,
             unsent: Unsent::default(),
             lines: Lines::default(),
             is_printable: false,
@@ -493,12 +496,8 @@ impl Gateway {
 
         let last = matches!(part, ResponsePart::Http(_) | ResponsePart::HttpFinish | ResponsePart::HttpAbort);
         match part {
-            ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => {
-                socket.send(&response.body, last)
-            }
-            ResponsePart::HttpChunk { len } => socket.begin_line(len),
-            ResponsePart::HttpPart(bytes) => socket.send(&bytes, false),
-            ResponsePart::HttpFinish => socket.send(b"", true),
+            ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => socket.send(&response.body),
+            ResponsePart::HttpPart(bytes) => socket.send(&bytes),
             _ => {}
         }
         self.flush(client);

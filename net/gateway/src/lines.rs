@@ -13,9 +13,6 @@ use std::{collections::VecDeque, sync::Arc};
 const LINE_START: &[u8] = b"{\"result\":";
 const LINE_END: &[u8] = b"}\n";
 
-/// The text of a watch response after its head, apart from the events.
-const AROUND_EVENTS: &[u8] = b",\"events\":[}";
-
 #[derive(Debug)]
 enum Part {
     /// A whole message, or the start of one; see [`call::ResponsePart::Head`]. No other stream has these bytes, so printing
@@ -31,11 +28,21 @@ enum Part {
     },
 }
 
+/// A message whose length is announced, and whose text is not complete yet.
 #[derive(Debug)]
-struct OpenLine {
-    printer: Printer,
-    /// The bytes of the line that are not in an earlier piece.
-    left: usize,
+pub(crate) struct OpenMessage {
+    pub(crate) printer: Printer,
+    /// The announced bytes that are not counted yet.
+    pub(crate) left: usize,
+}
+
+impl OpenMessage {
+    /// Counts newly printed text. Returns false if the message cannot have its announced length, as with a row that no etcd has encoded.
+    pub(crate) fn count(&mut self, text: &[u8], is_last: bool) -> bool {
+        let Some(left) = self.left.checked_sub(text.len()) else { return false };
+        self.left = left;
+        is_last == (left == 0)
+    }
 }
 
 /// A line, or a piece of one.
@@ -51,7 +58,7 @@ pub(crate) struct Piece {
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
     parts: VecDeque<Part>,
-    open: Option<OpenLine>,
+    open: Option<OpenMessage>,
 }
 
 impl Lines {
@@ -72,8 +79,8 @@ impl Lines {
         self.parts.push_back(Part::Events { bytes, printed: 0 });
     }
 
-    /// Prints more of the next message, with up to `bytes_max` bytes of its events. Returns `None` if the line does not have the
-    /// announced length, as with a row that no etcd has encoded. The line then stays open.
+    /// Prints more of the next message, with up to `bytes_max` bytes of its events. Returns `None` if [`OpenMessage::count`] fails.
+    /// The line then stays open.
     pub(crate) fn print(&mut self, message: &MessageDescriptor, bytes_max: usize) -> Option<Piece> {
         let mut piece = Piece::default();
         if self.open.is_none() {
@@ -97,13 +104,12 @@ impl Lines {
         }
 
         if !line.printer.is_finished() {
-            line.left = line.left.saturating_sub(piece.text.len());
             let has_ended = matches!(self.parts.front(), Some(Part::Head { .. }));
-            return (line.left > 0 && !has_ended).then_some(piece);
+            return (line.count(&piece.text, false) && !has_ended).then_some(piece);
         }
 
         piece.text.extend_from_slice(LINE_END);
-        self.open.take_if(|line| line.left == piece.text.len())?;
+        self.open.take_if(|line| line.count(&piece.text, true))?;
         Some(Piece { line_len: None, ..piece })
     }
 
@@ -114,10 +120,10 @@ impl Lines {
         let mut printer = Printer::new(message, bytes.len() + remaining, Escape::Html, &mut piece.text);
         printer.push(&bytes, &mut piece.text);
 
-        let events_len = if remaining == 0 { 0 } else { AROUND_EVENTS.len() + json_len };
-        let left = piece.text.len() + events_len + LINE_END.len();
+        let left =
+            LINE_END.len() + if remaining == 0 { piece.text.len() } else { LINE_START.len() + json_len };
         piece.protobuf_bytes = bytes.len();
         piece.line_len = Some(left);
-        self.open = Some(OpenLine { printer, left });
+        self.open = Some(OpenMessage { printer, left });
     }
 }

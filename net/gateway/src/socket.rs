@@ -41,8 +41,6 @@ pub(crate) struct Socket {
     /// Bytes of an incomplete message that tungstenite has buffered.
     partial_bytes: usize,
     charge: RequestCharge,
-    /// An outgoing message still lacks its final frame.
-    open_text: bool,
     /// The bytes that the open outgoing frame still lacks.
     frame_left: usize,
     /// The replies to control frames that are not in `output` yet.
@@ -136,7 +134,6 @@ impl Socket {
             pipe: Pipe::default(),
             partial_bytes: 0,
             charge: RequestCharge::new(budget),
-            open_text: false,
             frame_left: 0,
             replies: Vec::new(),
             output: Vec::new(),
@@ -188,7 +185,7 @@ impl Socket {
     }
 
     fn release_replies(&mut self) {
-        if self.frame_left == 0 && !self.open_text {
+        if self.frame_left == 0 {
             self.output.append(&mut std::mem::take(&mut self.replies));
         }
     }
@@ -197,45 +194,27 @@ impl Socket {
         self.partial_bytes > 0
     }
 
-    /// Begins the frame of a line that has `len` bytes with its newline. [`Socket::send`] fills it.
-    pub(crate) fn begin_line(&mut self, len: usize) {
-        self.begin_frame(len - 1, true);
+    /// Begins a message of `len` bytes, which [`Socket::send`] fills. It bypasses tungstenite's buffer, which would keep the
+    /// size of the largest frame for good.
+    pub(crate) fn begin_frame(&mut self, len: usize) {
+        let header = FrameHeader { opcode: OpCode::Data(Data::Text), ..FrameHeader::default() };
+        header.format(len as u64, &mut self.output).expect("a vector grows");
+        self.frame_left = len;
     }
 
-    /// Sends each line as one message. An unterminated line continues in the next call, unless `last` is set.
-    pub(crate) fn send(&mut self, lines: &[u8], last: bool) {
-        for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            match line.strip_suffix(b"\n") {
-                Some(line) => self.send_part(line, true),
-                None => self.send_part(line, last),
-            }
-        }
-        if last {
-            self.send_part(b"", true);
-        }
-    }
-
-    fn send_part(&mut self, part: &[u8], ends: bool) {
+    /// Continues the open frame, or else sends a whole line as one message.
+    pub(crate) fn send(&mut self, text: &[u8]) {
+        let text = text.strip_suffix(b"\n").unwrap_or(text);
         if self.frame_left == 0 {
-            // No message is empty, or follows a Close frame.
-            if !self.open_text && (part.is_empty() || self.is_closed) {
+            if text.is_empty() || self.is_closed {
                 return;
             }
-            self.begin_frame(part.len(), ends);
+            self.begin_frame(text.len());
         }
 
-        self.output.extend_from_slice(part);
-        self.frame_left = self.frame_left.checked_sub(part.len()).expect("a part fits into its frame");
+        self.output.extend_from_slice(text);
+        self.frame_left = self.frame_left.checked_sub(text.len()).expect("the text fits into its frame");
         self.release_replies();
-    }
-
-    /// The frame bypasses tungstenite's buffer, which would keep the size of the largest one for good.
-    fn begin_frame(&mut self, len: usize, is_final: bool) {
-        let kind = if self.open_text { Data::Continue } else { Data::Text };
-        let header = FrameHeader { is_final, opcode: OpCode::Data(kind), ..FrameHeader::default() };
-        header.format(len as u64, &mut self.output).expect("a vector grows");
-        self.open_text = !is_final;
-        self.frame_left = len;
     }
 
     /// Takes the bytes to send to the client.
@@ -315,9 +294,11 @@ mod tests {
         let received = socket.receive(&bytes[5..]);
         assert_eq!(received.texts, ["{\"a\":1}", "x"]);
         assert!(!received.closed);
-        socket.send(b"one\ntwo\nth", false);
-        socket.send(b"r", false);
-        socket.send(b"ee", true);
+        socket.send(b"one\n");
+        socket.send(b"two");
+        socket.begin_frame(5);
+        socket.send(b"thr");
+        socket.send(b"ee\n");
         client.1.received.extend_from_slice(&socket.output());
         for text in ["one", "two", "three"] {
             assert_eq!(client.0.read(&mut client.1).unwrap(), Message::text(text));
@@ -331,15 +312,16 @@ mod tests {
     fn few_replies_wait_for_the_end_of_a_frame() {
         let mut client = (WebSocketContext::new(Role::Client, None), Pipe::default());
         let mut socket = Socket::new(100, &Budget::new(usize::MAX));
-        socket.begin_line(4);
-        socket.send(b"o", false);
+        socket.begin_frame(3);
+        socket.send(b"o");
         let pings = (0..=1000).map(|n| Message::Ping(format!("{n:50}").into()));
         for message in pings.chain([Message::Close(None)]) {
             client.0.write(&mut client.1, message).unwrap();
             client.0.flush(&mut client.1).unwrap();
             socket.receive(&std::mem::take(&mut client.1.sent));
         }
-        socket.send(b"ne\ntwo\n", false);
+        socket.send(b"ne\n");
+        socket.send(b"two\n");
 
         let output = socket.output();
         assert!(output.starts_with(b"\x81\x03one\x8a"));

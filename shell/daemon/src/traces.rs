@@ -186,7 +186,7 @@ impl Tracer {
                 }
 
                 let kind = match part {
-                    ResponsePart::Chunk { len, remaining: 0 } => {
+                    ResponsePart::Chunk { len, remaining: 0, .. } => {
                         EventKind::Responded { bytes: *len, response: Vec::new() }
                     }
                     ResponsePart::Message { len } | ResponsePart::Chunk { len, .. }

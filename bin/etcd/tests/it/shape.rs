@@ -134,6 +134,51 @@ fn late_and_resuming_watchers_get_whole_messages() {
     }
 }
 
+/// Draws a read of the keys that begin with a zero, as an operation of a transaction.
+fn draw_read(random: &mut Xorshift) -> Value {
+    if random.below(5) == 0 {
+        let compare = [json!({"key": "Ag==", "version": random.below(2)})];
+        return json!({"request_txn": {"compare": compare, "success": [draw_read(random)]}});
+    }
+
+    json!({"request_range": {
+        "key": zeros(1 + random.below(8)),
+        "range_end": "AQ==",
+        "limit": random.below(4),
+        "sort_order": random.below(3),
+        "sort_target": random.below(5),
+        "keys_only": random.below(3) == 0,
+        "count_only": random.below(8) == 0,
+    }})
+}
+
+#[test]
+fn a_long_reply_is_one_chunk() {
+    let node = Node::start("replies", free_ports(), "");
+    let mut random = Xorshift::new(1);
+    for key in 1..7 {
+        node.post("kv/put", &json!({"key": zeros(key), "value": zeros(random.below(100))}).to_string());
+    }
+    for key in ["AQ==", "AQE="] {
+        node.post("kv/put", &format!(r#"{{"key":"{key}","value":"{}"}}"#, zeros(300_000)));
+    }
+
+    let large = json!({"key": "AQ==", "range_end": "Ag==", "prev_kv": true});
+    let mut operations = Vec::from_iter((0..100).map(|_| draw_read(&mut random)));
+    operations.push(json!({"request_range": large}));
+    operations.push(json!({"request_put": {"key": zeros(1), "prev_kv": true}}));
+    operations.push(json!({"request_put": {"key": zeros(2)}}));
+    operations.push(json!({"request_delete_range": {"key": "Aw=="}}));
+    let txn = json!({"success": operations});
+
+    assert_eq!(Json::upgrade(node.ports[0], "kv/range", &large.to_string()).message().unwrap()["count"], "2");
+    for (path, request) in [("kv/range", &large), ("kv/txn", &txn), ("kv/deleterange", &large)] {
+        let mut reply = Json::post(node.ports[0], path, "", &request.to_string());
+        assert!(reply.message().unwrap()["header"].is_object());
+        assert_eq!(reply.message(), None);
+    }
+}
+
 #[test]
 fn calls_end_as_in_go() {
     let node = Node::start("ends", free_ports(), "");

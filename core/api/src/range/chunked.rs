@@ -44,7 +44,8 @@ struct Response {
 impl ChunkedResponses {
     pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
         let header = headers::fields(env.member);
-        let sent = env.outbox.chunk(id, rest.remaining(), |out| first.encode(header, out));
+        let json_len = mvcc::json_len::message(header.json_len(first.revision) + rest.json_len());
+        let sent = env.outbox.chunk(id, rest.remaining(), json_len, |out| first.encode(header, out));
 
         let charge = env.budget.charge_for(Purpose::Lists, rest.bytes());
         self.responses
@@ -56,7 +57,7 @@ impl ChunkedResponses {
 
     pub fn send_next(&mut self, id: CallId, rest: Box<ChunkedResponse>, chunk: &[u8], env: &mut Env<'_>) {
         let Some(response) = self.responses.get_mut(&id) else { return };
-        let sent = env.outbox.chunk(id, rest.remaining(), |out| out.extend_from_slice(chunk));
+        let sent = env.outbox.chunk(id, rest.remaining(), 0, |out| out.extend_from_slice(chunk));
         if rest.remaining() == 0 {
             self.responses.remove(&id);
             env.backlogs.close(id);

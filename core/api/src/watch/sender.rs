@@ -7,7 +7,10 @@ use super::encodings::Encodings;
 use crate::{env::Env, headers, range::MESSAGE_BYTES_MAX, status};
 use bytes::BytesMut;
 use call::{CallId, ResponsePart, SharedBytes, Status};
-use mvcc::watch::{Event, Length, Part, SHARED_BYTES_MIN, StoredEvents};
+use mvcc::{
+    Length, json_len,
+    watch::{Event, Part, SHARED_BYTES_MIN, StoredEvents},
+};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use std::{collections::VecDeque, sync::Arc};
@@ -33,6 +36,15 @@ impl Address {
                 .encode_raw(out);
         }
     }
+
+    fn json_len(self, events: usize, is_fragment: bool, env: &Env<'_>) -> usize {
+        json_len::message(
+            headers::fields(env.member).json_len(self.revision)
+                + json_len::number("watch_id", self.watch_id)
+                + json_len::flag("fragment", is_fragment)
+                + json_len::list("events", events),
+        )
+    }
 }
 
 #[derive(Debug)]
@@ -40,7 +52,8 @@ enum Held {
     /// The start of a message, with `remaining` shared bytes to follow.
     Message {
         bytes: BytesMut,
-        remaining: Length,
+        remaining: usize,
+        json_len: usize,
     },
     Shared(Arc<SharedBytes>),
     Stored {
@@ -64,8 +77,6 @@ impl Held {
 #[derive(Debug)]
 pub struct Sender {
     pub call: CallId,
-    /// See [`call::Metadata::is_json`].
-    is_json: bool,
     /// The first item is always [`Held::Stored`].
     held: VecDeque<Held>,
     held_weight: usize,
@@ -74,8 +85,8 @@ pub struct Sender {
 }
 
 impl Sender {
-    pub fn new(call: CallId, is_json: bool) -> Sender {
-        Sender { call, is_json, held: VecDeque::new(), held_weight: 0, had_room: true }
+    pub fn new(call: CallId) -> Sender {
+        Sender { call, held: VecDeque::new(), held_weight: 0, had_room: true }
     }
 
     pub fn is_holding(&self) -> bool {
@@ -102,7 +113,7 @@ impl Sender {
     }
 
     pub fn send_response(&mut self, response: &pb::WatchResponse, env: &mut Env<'_>) {
-        self.message(Length::default(), |out| response.encode_raw(out), env);
+        self.message(0, 0, |out| response.encode_raw(out), env);
     }
 
     /// Sends the events of one delivery in fragments below `limit` bytes. An event is never split.
@@ -125,18 +136,18 @@ impl Sender {
             let (fragment, rest) = events.split_at(count);
             events = rest;
 
-            let head = address.head(!rest.is_empty(), env);
             if bytes < SHARED_BYTES_MIN {
+                let head = address.head(!rest.is_empty(), env);
                 let encode = |out: &mut BytesMut| {
                     head(out);
                     for event in fragment {
                         event.encode(out);
                     }
                 };
-                self.message(Length::default(), encode, env);
+                self.message(0, 0, encode, env);
             } else {
-                let json = if self.is_json { fragment.iter().map(Event::json_len).sum() } else { 0 };
-                self.message(Length { protobuf: bytes, json }, head, env);
+                let json = if self.call.is_json() { fragment.iter().map(Event::json_len).sum() } else { 0 };
+                self.begin(address, Length { protobuf: bytes, json }, !rest.is_empty(), env);
                 for piece in encodings.pieces(fragment, env.budget) {
                     self.shared(piece, env);
                 }
@@ -180,8 +191,8 @@ impl Sender {
         while let Some(held) = queue.pop_front() {
             self.held_weight -= held.weight();
             match held {
-                Held::Message { bytes, remaining } => {
-                    self.message(remaining, |out| out.extend_from_slice(&bytes), env)
+                Held::Message { bytes, remaining, json_len } => {
+                    self.message(remaining, json_len, |out| out.extend_from_slice(&bytes), env)
                 }
                 Held::Shared(bytes) => self.shared(bytes, env),
                 Held::Stored { address, mut events } => {
@@ -218,7 +229,7 @@ impl Sender {
             }
             Part::Begin { length, is_fragment, cut_after } => {
                 let address = Address { revision: cut_after.unwrap_or(address.revision), ..address };
-                self.message(length, address.head(is_fragment, env), env);
+                self.begin(address, length, is_fragment, env);
             }
             Part::Events(events) => {
                 env.member.times_mut().watched(events.len());
@@ -230,17 +241,29 @@ impl Sender {
         Ok(())
     }
 
+    /// Begins a message whose events follow as shared bytes.
+    fn begin(&mut self, address: Address, events: Length, is_fragment: bool, env: &mut Env<'_>) {
+        let json_len = if self.call.is_json() { address.json_len(events.json, is_fragment, env) } else { 0 };
+        self.message(events.protobuf, json_len, address.head(is_fragment, env), env);
+    }
+
     /// Sends a whole message, or the start of one that has `remaining` shared bytes.
     #[inline]
-    fn message(&mut self, remaining: Length, encode: impl FnOnce(&mut BytesMut), env: &mut Env<'_>) {
+    fn message(
+        &mut self,
+        remaining: usize,
+        json_len: usize,
+        encode: impl FnOnce(&mut BytesMut),
+        env: &mut Env<'_>,
+    ) {
         if self.is_holding() {
             let mut bytes = BytesMut::new();
             encode(&mut bytes);
-            self.hold(Held::Message { bytes, remaining });
+            self.hold(Held::Message { bytes, remaining, json_len });
             return;
         }
 
-        let len = env.outbox.begin(self.call, remaining.protobuf, remaining.json, encode);
+        let len = env.outbox.begin(self.call, remaining, json_len, encode);
         self.had_room = env.backlogs.add(self.call, len);
     }
 

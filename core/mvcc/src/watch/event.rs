@@ -3,8 +3,7 @@
 //! It encodes as one of the `events` of a `WatchResponse`: the type (field 1, absent for PUT), the stored `KeyValue`
 //! (field 2), and for some watchers the previous `KeyValue` (field 3). Rows are already encoded.
 
-use super::length::{Length, event_json_len};
-use crate::{Change, Revision};
+use crate::{Change, Length, Revision, json_len};
 use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 
@@ -52,16 +51,19 @@ impl Event {
     pub(super) fn measure(change: &Change, prev: Option<Length>) -> Length {
         Length {
             protobuf: field_len(body_len(change, prev.map(|row| row.protobuf))),
-            json: event_json_len(&change.kv, change.tombstone.then_some(change.revision.main), prev),
+            json: event_json_len(
+                &change.kv,
+                change.tombstone.then_some(change.revision.main),
+                prev.map(|row| row.json),
+            ),
         }
     }
 
-    /// See [`Length::json`].
     pub fn json_len(&self) -> usize {
         event_json_len(
             &self.kv,
             self.is_delete.then_some(self.at.main),
-            self.prev.as_deref().map(Length::of_row),
+            self.prev.as_deref().map(json_len::row),
         )
     }
 
@@ -105,6 +107,13 @@ fn body_len(change: &Change, prev_len: Option<usize>) -> usize {
         field_len(change.kv.len())
     };
     type_and_kv + prev_len.map_or(0, field_len)
+}
+
+/// `deleted_at` is the revision of a tombstone.
+fn event_json_len(row: &[u8], deleted_at: Option<i64>, prev_len: Option<usize>) -> usize {
+    let kind = deleted_at.map_or(0, |_| json_len::quoted("type", "DELETE".len()));
+    let kv = json_len::row(row) + json_len::number("mod_revision", deleted_at.unwrap_or(0));
+    json_len::object(kind + json_len::field("kv", kv) + json_len::field("prev_kv", prev_len.unwrap_or(0)))
 }
 
 /// A tombstone's row stores only the key, so its event adds the mod revision.

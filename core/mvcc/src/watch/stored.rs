@@ -3,8 +3,8 @@
 //! A message begins with its length, so the rows are walked twice: to measure a message, and to send it. Both walks
 //! must see the same rows. A view guarantees that, and so does any later view until a compaction reaches them.
 
-use super::{Event, Length, selection::Selection};
-use crate::{Change, Error, Mvcc, Revision, history, store::scan::missing};
+use super::{Event, selection::Selection};
+use crate::{Change, Error, Length, Mvcc, Revision, history, json_len, store::scan::missing};
 use backend::{RowCursor, View};
 use bytes::Bytes;
 use std::sync::{
@@ -53,7 +53,7 @@ impl PreviousRow {
     }
 
     fn measure(&self, row: &[u8]) -> Length {
-        let length = Length::of_row(row);
+        let length = Length { protobuf: row.len(), json: json_len::row(row) };
         self.protobuf_len.store(length.protobuf.try_into().unwrap_or(0), Relaxed);
         self.json_len.store(length.json.try_into().unwrap_or(0), Relaxed);
         length

@@ -1,8 +1,9 @@
 //! The hub leaves large revisions and cold previous values to a reader thread, which finds the same events.
 
 use crate::watch::{STREAM, Watched, create, decode};
+use mvcc::Length;
 use mvcc::watch::{
-    Allowance, Create, Delivery, Event, Events, Filters, LOADED_EVENTS_MAX, Length, Part, RESPONSE_BYTES_MAX,
+    Allowance, Create, Delivery, Event, Events, Filters, LOADED_EVENTS_MAX, Part, RESPONSE_BYTES_MAX,
 };
 use proptest::{prelude::*, sample::select};
 

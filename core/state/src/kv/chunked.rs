@@ -7,7 +7,7 @@ use super::{backward::Tag, stored_row};
 use crate::Error;
 use backend::View;
 use bytes::Bytes;
-use mvcc::Revision;
+use mvcc::{Length, Revision};
 use proto::put_varint;
 use std::collections::VecDeque;
 
@@ -30,6 +30,7 @@ pub struct ChunkedResponse {
     /// Bytes of the next row that are already encoded.
     row_offset: usize,
     remaining: usize,
+    json_len: usize,
     /// The target size of the next chunk.
     chunk_bytes: usize,
 }
@@ -44,12 +45,12 @@ pub(super) struct Section {
 }
 
 impl ChunkedResponse {
-    /// `len` is the total encoded size of the skeleton and the rows.
+    /// `length` covers the skeleton and the rows.
     pub(super) fn new(
         view: View,
         skeleton: Vec<Bytes>,
         sections: Vec<Section>,
-        len: usize,
+        length: Length,
     ) -> ChunkedResponse {
         ChunkedResponse {
             view,
@@ -58,7 +59,8 @@ impl ChunkedResponse {
             sections: sections.into(),
             encoded_rows: 0,
             row_offset: 0,
-            remaining: len,
+            remaining: length.protobuf,
+            json_len: length.json,
             chunk_bytes: CHUNK_BYTES,
         }
     }
@@ -66,6 +68,11 @@ impl ChunkedResponse {
     /// Bytes still to come.
     pub fn remaining(&self) -> usize {
         self.remaining
+    }
+
+    /// The length of all fields after the header; see [`super::RangeFetch::measure_json`].
+    pub fn json_len(&self) -> usize {
+        self.json_len
     }
 
     /// Stored rows still to come.

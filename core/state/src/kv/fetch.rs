@@ -6,12 +6,13 @@
 use super::{
     chunked::{CHUNK_BYTES, ChunkedResponse},
     draft::Draft,
-    reply::{EncodeError, KvReply, row_len},
+    reply::{EncodeError, KvReply, measure_row},
     stored_row,
     writer::{self, Bounds, Writer, Written},
 };
 use crate::Error;
 use backend::View;
+use mvcc::Length;
 use std::cell::Cell;
 
 /// A response with fewer rows counts as small, until its first job finds otherwise.
@@ -45,10 +46,11 @@ pub struct RangeFetch {
     view: View,
     bytes: usize,
     is_small: bool,
+    is_json: bool,
     first_chunk_bytes: usize,
     stage: FetchStage,
     /// The encoded bytes of each of the draft's lists of stored rows, as far as they are measured.
-    lengths: Vec<usize>,
+    lengths: Vec<Length>,
     /// The list at which measuring continues.
     next_list: usize,
     /// The first row of that list that is not measured yet.
@@ -82,6 +84,7 @@ impl RangeFetch {
             draft,
             view,
             is_small,
+            is_json: false,
             first_chunk_bytes: CHUNK_BYTES,
             stage,
             lengths: Vec::new(),
@@ -104,6 +107,11 @@ impl RangeFetch {
         if self.has_only_stored_rows() {
             self.first_chunk_bytes = SMALL_BYTES / SHORT_CHUNKS;
         }
+    }
+
+    /// Makes a chunked response know its length as JSON too. Call it before the first job.
+    pub fn measure_json(&mut self) {
+        self.is_json = true;
     }
 
     /// True if all rows can be read as their chunks are sent.
@@ -173,8 +181,8 @@ impl RangeFetch {
     /// Returns true once all stored rows are measured.
     fn measure_slice(&mut self, bounds: Bounds) -> Result<bool, EncodeError> {
         let lists = self.draft.stored_rows();
-        self.lengths.resize(lists.len(), 0);
-        let before: usize = self.lengths.iter().sum();
+        self.lengths.resize(lists.len(), Length::default());
+        let before: usize = self.lengths.iter().map(|length| length.protobuf).sum();
         let mut bytes: usize = 0;
 
         while let Some(rows) = lists.get(self.next_list) {
@@ -186,10 +194,10 @@ impl RangeFetch {
                     return Ok(false);
                 }
 
-                let len = row_len(&stored_row(&self.view, *at)?);
-                self.lengths[self.next_list] += len;
+                let length = measure_row(&stored_row(&self.view, *at)?, self.is_json);
+                self.lengths[self.next_list] = self.lengths[self.next_list] + length;
                 self.next_row += 1;
-                bytes += len;
+                bytes += length.protobuf;
             }
             self.next_list += 1;
             self.next_row = 0;
@@ -200,10 +208,10 @@ impl RangeFetch {
     /// Encodes the first chunk, or everything if the caller cannot take chunks.
     fn encode_measured(&self, bounds: Bounds) -> Result<Fetched, EncodeError> {
         let row = |at| Ok(stored_row(&self.view, at)?);
-        let Written { skeleton, sections, len } =
-            Writer::new(bounds, &row).skip_rows(&self.lengths).write(&self.draft.part)?;
+        let Written { skeleton, sections, length } =
+            Writer::new(bounds, &row).skip_rows(&self.lengths, self.is_json).write(&self.draft.part)?;
 
-        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, len));
+        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length));
         rest.limit_chunks(self.first_chunk_bytes);
         if bounds.chunked.is_none() {
             rest.disable_chunking();

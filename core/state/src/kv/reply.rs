@@ -4,7 +4,7 @@
 use super::backward::Tag;
 use crate::Error;
 use bytes::{BufMut, Bytes, BytesMut};
-use mvcc::KeyInfo;
+use mvcc::{KeyInfo, Length, json_len};
 use prost::{DecodeError, encoding::encoded_len_varint};
 use proto::{Message, etcdserverpb::ResponseHeader, mvccpb::KeyValue, put_varint};
 use units::{MemberId, Term};
@@ -21,6 +21,15 @@ impl HeaderFields {
     pub fn with_revision(self, revision: i64) -> ResponseHeader {
         let HeaderFields { cluster_id, member_id: MemberId(member_id), raft_term: Term(raft_term) } = self;
         ResponseHeader { cluster_id, member_id, revision, raft_term }
+    }
+
+    /// The length of the `header` field as JSON.
+    pub fn json_len(self, revision: i64) -> usize {
+        let fields = json_len::unsigned("cluster_id", self.cluster_id)
+            + json_len::unsigned("member_id", self.member_id.0)
+            + json_len::number("revision", revision)
+            + json_len::unsigned("raft_term", self.raft_term.0);
+        json_len::field("header", json_len::object(fields))
     }
 
     /// Appends the `header` field of a response, several times faster than prost. The other fields follow it.
@@ -146,8 +155,12 @@ fn put_field(tag: Tag, row: &[u8], out: &mut impl BufMut) {
 }
 
 /// Bytes [`put_field`] appends for a row.
-pub(super) fn row_len(row: &[u8]) -> usize {
+fn row_len(row: &[u8]) -> usize {
     1 + encoded_len_varint(row.len() as u64) + row.len()
+}
+
+pub(super) fn measure_row(row: &[u8], is_json: bool) -> Length {
+    Length { protobuf: row_len(row), json: if is_json { json_len::row(row) } else { 0 } }
 }
 
 /// Appends the `more` and `count` fields, which follow the KeyValues.

@@ -7,11 +7,11 @@ use super::{
     chunked::Section,
     decode_row,
     draft::{Draft, Part, Rows},
-    reply::{EncodeError, KVS, KvReply, key_only, row_len},
+    reply::{EncodeError, HeaderFields, KVS, KvReply, key_only, measure_row},
     select,
 };
 use bytes::Bytes;
-use mvcc::Revision;
+use mvcc::{Length, Revision, json_len};
 use proto::{Message, etcdserverpb::RangeRequest};
 
 /// Size limits for a response, in bytes.
@@ -36,8 +36,8 @@ pub(super) struct Written {
     pub skeleton: Vec<Bytes>,
     /// The skipped rows, in the order of the response.
     pub sections: Vec<Section>,
-    /// The encoded bytes of both together.
-    pub len: usize,
+    /// The length of both together.
+    pub length: Length,
 }
 
 /// Encodes one response. The field numbers in its methods come from `rpc.proto`.
@@ -48,57 +48,86 @@ pub(super) struct Writer<'a> {
     /// The sections of skipped rows, last one first; `None` if rows are written inline.
     skipped_rows: Option<Vec<Section>>,
     /// The encoded bytes of the lists of stored rows that are still to be skipped.
-    lengths: &'a [usize],
+    lengths: &'a [Length],
+    /// The length as JSON of the fields so far, if it is wanted.
+    json_len: Option<usize>,
 }
 
 impl<'a> Writer<'a> {
     pub fn new(bounds: Bounds, row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>) -> Writer<'a> {
-        Writer { out: Backward::default(), bounds, row, skipped_rows: None, lengths: &[] }
+        Writer { out: Backward::default(), bounds, row, skipped_rows: None, lengths: &[], json_len: None }
     }
 
     /// Makes the writer leave stored rows out. `lengths` has the encoded bytes of each list of [`Draft::stored_rows`].
-    pub fn skip_rows(self, lengths: &'a [usize]) -> Writer<'a> {
-        Writer { skipped_rows: Some(Vec::new()), lengths, ..self }
+    pub fn skip_rows(self, lengths: &'a [Length], is_json: bool) -> Writer<'a> {
+        Writer { skipped_rows: Some(Vec::new()), lengths, json_len: is_json.then_some(0), ..self }
     }
 
     pub fn write(mut self, part: &Part) -> Result<Written, EncodeError> {
         self.part(part)?;
         self.check()?;
 
-        let len = self.out.len();
+        let length = Length { protobuf: self.out.len(), json: self.json_len.unwrap_or(0) };
         let mut sections = self.skipped_rows.unwrap_or_default();
         sections.reverse();
-        Ok(Written { skeleton: self.out.finish(), sections, len })
+        Ok(Written { skeleton: self.out.finish(), sections, length })
+    }
+
+    /// Completes the count of a piece of JSON. `whole` gets the bytes that were counted since `json_len` was `end`.
+    #[inline]
+    fn wrap_json(&mut self, end: Option<usize>, whole: impl FnOnce(usize) -> usize) {
+        if let (Some(len), Some(end)) = (&mut self.json_len, end) {
+            *len = end + whole(*len - end);
+        }
     }
 
     fn part(&mut self, part: &Part) -> Result<(), EncodeError> {
+        let json_end = self.json_len;
         match part {
             Part::Deferred(..) | Part::Found(..) => unreachable!("read and selected before it is encoded"),
-            Part::Range { rows, more, count } => self.range(rows, *more, *count),
-            Part::Put { previous } => self.stored(Tag::bytes(2), previous.as_slice()),
+            Part::Range { rows, more, count } => {
+                let more = self.range(rows, *more, *count)?;
+                self.wrap_json(json_end, |rows| {
+                    json_len::list("kvs", rows)
+                        + json_len::flag("more", more)
+                        + json_len::number("count", *count)
+                });
+            }
+            Part::Put { previous } => {
+                self.stored(Tag::bytes(2), previous.as_slice())?;
+                self.wrap_json(json_end, |row| json_len::field("prev_kv", row));
+            }
             Part::DeleteRange { deleted, previous } => {
                 self.stored(Tag::bytes(3), previous)?;
                 self.out.number(Tag::varint(2), *deleted as u64);
-                Ok(())
+                self.wrap_json(json_end, |rows| {
+                    json_len::number("deleted", *deleted) + json_len::list("prev_kvs", rows)
+                });
             }
             Part::Txn { succeeded, responses } => {
                 for response in responses.iter().rev() {
                     let end = self.out.len();
+                    let json_end = self.json_len;
                     if let Some(response) = response {
                         self.nested(response)?;
                     }
                     self.out.wrap(Tag::bytes(3), end);
+                    self.wrap_json(json_end, json_len::object);
                 }
 
                 self.out.number(Tag::varint(2), u64::from(*succeeded));
-                Ok(())
+                self.wrap_json(json_end, |responses| {
+                    json_len::flag("succeeded", *succeeded) + json_len::list("responses", responses)
+                });
             }
         }
+        Ok(())
     }
 
     /// Encodes the response of one operation within a transaction, including that response's own header.
     fn nested(&mut self, draft: &Draft) -> Result<(), EncodeError> {
         let end = self.out.len();
+        let json_end = self.json_len;
         self.part(&draft.part)?;
 
         let header = self.out.len();
@@ -106,17 +135,21 @@ impl<'a> Writer<'a> {
         self.out.wrap(Tag::bytes(1), header);
 
         // The response's field in `ResponseOp`.
-        let field = match draft.part {
-            Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => 1,
-            Part::Put { .. } => 2,
-            Part::DeleteRange { .. } => 3,
-            Part::Txn { .. } => 4,
+        let (field, name) = match draft.part {
+            Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => (1, "response_range"),
+            Part::Put { .. } => (2, "response_put"),
+            Part::DeleteRange { .. } => (3, "response_delete_range"),
+            Part::Txn { .. } => (4, "response_txn"),
         };
         self.out.wrap(Tag::bytes(field), end);
+        self.wrap_json(json_end, |fields| {
+            json_len::field(name, json_len::object(HeaderFields::default().json_len(draft.revision) + fields))
+        });
         Ok(())
     }
 
-    fn range(&mut self, rows: &Rows, mut more: bool, count: i64) -> Result<(), EncodeError> {
+    /// Returns the response's `more`, which sorting may change.
+    fn range(&mut self, rows: &Rows, mut more: bool, count: i64) -> Result<bool, EncodeError> {
         self.out.number(Tag::varint(4), count as u64);
         match rows {
             Rows::Keys(keys) => {
@@ -127,11 +160,11 @@ impl<'a> Writer<'a> {
                         None => decode_row((self.row)(info.modified)?)?.lease,
                     };
                     self.row(KVS, &key_only(info, lease).encode_to_vec())
-                })
+                })?;
             }
             Rows::Stored(rows) => {
                 self.out.number(Tag::varint(3), u64::from(more));
-                self.stored(KVS, rows)
+                self.stored(KVS, rows)?;
             }
             Rows::Decoded(request, rows) => {
                 let mut rows = rows.clone();
@@ -141,15 +174,17 @@ impl<'a> Writer<'a> {
                 self.out.number(Tag::varint(3), u64::from(more));
 
                 if !request.keys_only {
-                    return self.rows(KVS, &rows, None);
+                    self.rows(KVS, &rows, None)?;
+                    return Ok(more);
                 }
                 rows.iter().rev().try_for_each(|at| {
                     let mut kv = decode_row((self.row)(*at)?)?;
                     kv.value.clear();
                     self.row(KVS, &kv.encode_to_vec())
-                })
+                })?;
             }
         }
+        Ok(more)
     }
 
     fn stored(&mut self, tag: Tag, rows: &[Revision]) -> Result<(), EncodeError> {
@@ -159,7 +194,7 @@ impl<'a> Writer<'a> {
     }
 
     /// `length` is given if the rows are measured already.
-    fn rows(&mut self, tag: Tag, rows: &[Revision], length: Option<usize>) -> Result<(), EncodeError> {
+    fn rows(&mut self, tag: Tag, rows: &[Revision], length: Option<Length>) -> Result<(), EncodeError> {
         let read = self.row;
         let Some(sections) = &mut self.skipped_rows else {
             return rows.iter().rev().try_for_each(|at| self.row(tag, &read(*at)?));
@@ -168,14 +203,20 @@ impl<'a> Writer<'a> {
         sections.push(Section { tag, rows: rows.to_vec(), skeleton_after: self.out.stored_len() });
         let length = match length {
             Some(length) => length,
-            None => rows.iter().map(|at| read(*at).map(|row| row_len(&row))).sum::<Result<usize, _>>()?,
+            None => rows.iter().try_fold(Length::default(), |sum, at| {
+                read(*at).map(|row| sum + measure_row(&row, self.json_len.is_some()))
+            })?,
         };
-        self.out.skip(length);
+        self.out.skip(length.protobuf);
+        self.json_len = self.json_len.map(|len| len + length.json);
         self.check()
     }
 
     fn row(&mut self, tag: Tag, row: &[u8]) -> Result<(), EncodeError> {
         self.out.bytes(tag, row);
+        if let Some(len) = &mut self.json_len {
+            *len += json_len::row(row);
+        }
         self.check()
     }
 

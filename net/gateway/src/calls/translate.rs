@@ -3,6 +3,7 @@
 use super::{Announced, Gateway, Unsent};
 use crate::{
     json::{Escape, Printer},
+    lines::OpenMessage,
     response,
 };
 use call::{Batch, CallId, Event, ResponsePart, SENT_REPORT_BYTES, SharedBytes, Status, code};
@@ -62,8 +63,8 @@ impl Gateway {
                 self.end(id, code::OK, ResponsePart::Http(Box::new(response)));
                 return;
             }
-            ResponsePart::Chunk { remaining, .. } => {
-                self.translate_chunk(id, message, remaining);
+            ResponsePart::Chunk { remaining, json_len, .. } => {
+                self.translate_chunk(id, message, remaining, json_len);
                 return;
             }
             ResponsePart::Message { .. } => begin_line(0, 0),
@@ -83,27 +84,45 @@ impl Gateway {
         if call.lines.is_empty() { self.end_if_due(id) } else { self.schedule(id) }
     }
 
-    fn translate_chunk(&mut self, id: CallId, message: &[u8], remaining: usize) {
+    fn translate_chunk(&mut self, id: CallId, message: &[u8], remaining: usize, json_len: usize) {
         let Some(call) = self.calls.get_mut(&id) else { return };
         let length = message.len() + remaining;
+        let is_first = call.long_reply.is_none();
         // The metrics count the whole message with its first chunk.
-        if call.printer.is_none()
-            && let Some(Announced { method, .. }) = call.announced
-        {
+        if is_first && let Some(Announced { method, .. }) = call.announced {
             self.counts.sent(method, length);
         }
 
         let mut text = Vec::with_capacity(message.len() / 2 * 3);
-        let begin = || Printer::new(&call.route.response, length, Escape::Needed, &mut text);
-        let mut printer = call.printer.take().unwrap_or_else(begin);
-        printer.push(message, &mut text);
-        call.printer = Some(printer);
+        let reply = call.long_reply.get_or_insert_with(|| OpenMessage {
+            printer: Printer::new(&call.route.response, length, Escape::Needed, &mut text),
+            left: json_len,
+        });
+        reply.printer.push(message, &mut text);
+        if !reply.count(&text, remaining == 0) {
+            self.give_up(id, &malformed_row());
+            return;
+        }
 
         call.unsent.json_bytes += text.len();
         call.unsent.protobuf_bytes += message.len();
+        if is_first {
+            self.begin_chunk(id, json_len);
+        }
         self.send(id, text);
         if remaining == 0 {
             self.end(id, code::OK, ResponsePart::HttpFinish);
+        }
+    }
+
+    /// Announces that the next `len` bytes of the response are one chunk, or one frame.
+    fn begin_chunk(&mut self, id: CallId, len: usize) {
+        self.send(id, Vec::new());
+        let Some(call) = self.calls.get(&id) else { return };
+        match self.sockets.get_mut(&call.client) {
+            // A frame lacks the newline that ends a line of a stream.
+            Some(socket) => socket.begin_frame(len - usize::from(call.route.server_stream)),
+            None => self.turn.responses.push((call.client, ResponsePart::HttpChunk { len })),
         }
     }
 
@@ -129,7 +148,7 @@ impl Gateway {
 
                 let bytes_max = (unsent_max - call.unsent.json_bytes).max(SENT_REPORT_BYTES);
                 let Some(piece) = call.lines.print(&call.route.response, bytes_max) else {
-                    self.give_up(id, &Status { code: code::INTERNAL, message: "malformed event".into() });
+                    self.give_up(id, &malformed_row());
                     break;
                 };
                 call.unsent.json_bytes += piece.text.len();
@@ -137,9 +156,7 @@ impl Gateway {
                 printed += piece.text.len();
 
                 if let Some(len) = piece.line_len {
-                    let client = call.client;
-                    self.send(id, Vec::new());
-                    self.respond(client, ResponsePart::HttpChunk { len });
+                    self.begin_chunk(id, len);
                 }
                 self.send(id, piece.text);
                 self.end_if_due(id);
@@ -172,4 +189,8 @@ impl Gateway {
             }
         }
     }
+}
+
+fn malformed_row() -> Status {
+    Status { code: code::INTERNAL, message: "a stored row is malformed".into() }
 }

@@ -251,7 +251,7 @@ fn a_half_close_cancels_the_call() {
 }
 
 #[test]
-fn a_long_response_is_chunked() {
+fn a_long_response_is_one_chunk() {
     let mut harness = Harness::new();
     let pair = KeyValue { key: "a".into(), ..KeyValue::default() };
     let bytes = RangeResponse { kvs: vec![pair; 2], count: 2, ..RangeResponse::default() }.encode_to_vec();
@@ -259,15 +259,15 @@ fn a_long_response_is_chunked() {
         let client = harness.request("POST", "kv/range", "", false);
         let Event::Call { id, .. } = harness.event() else { panic!("a call") };
         // The first chunk holds the first key-value pair and a part of the second.
-        harness.outbox.chunk(id, bytes.len() - 6, |out| out.extend_from_slice(&bytes[..6]));
-        assert_eq!(harness.responses(), [r#"open 200 {"kvs":[{"key":"YQ=="}"#]);
+        harness.outbox.chunk(id, bytes.len() - 6, 51, |out| out.extend_from_slice(&bytes[..6]));
+        assert_eq!(harness.responses(), ["open 200 ", "chunk 51 ", r#"part {"kvs":[{"key":"YQ=="}"#]);
         harness.gateway.event(Event::Sent { id: client, bytes: usize::MAX });
         assert!(matches!(harness.event(), Event::Sent { bytes: 6, .. }));
         if fails {
             harness.outbox.fail(id, &Status { code: 8, message: String::new() });
             assert_eq!(harness.responses(), ["abort"]);
         } else {
-            harness.outbox.chunk(id, 0, |out| out.extend_from_slice(&bytes[6..]));
+            harness.outbox.chunk(id, 0, 0, |out| out.extend_from_slice(&bytes[6..]));
             assert_eq!(harness.responses(), [r#"part ,{"key":"YQ=="}],"count":"2"}"#, "finish"]);
         }
     }
@@ -317,13 +317,16 @@ impl LargeEvent {
         let kv = KeyValue { value: vec![0; 900_001].into(), lease: 1, ..KeyValue::default() };
         let events = vec![proto::mvccpb::Event { kv: Some(kv), ..Default::default() }];
         let bytes = WatchResponse { events, ..WatchResponse::default() }.encode_to_vec();
-        let json = format!(r#"{{"kv":{{"value":"{}==","lease":"1"}}}}]"#, "A".repeat(1_200_002));
+        let json = format!(
+            r#"{{"watch_id":"1","events":[{{"kv":{{"value":"{}==","lease":"1"}}}}]}}"#,
+            "A".repeat(1_200_002)
+        );
         let head = WatchResponse { watch_id: 1, ..WatchResponse::default() };
         harness
             .outbox
             .begin(id, bytes.len(), json.len().saturating_add_signed(error), |out| head.encode(out).unwrap());
 
-        let line = format!("{{\"result\":{{\"watch_id\":\"1\",\"events\":[{json}}}}}\n");
+        let line = format!("{{\"result\":{json}}}\n");
         LargeEvent { harness, client, id, bytes, expected: format!("open 200 chunk {} {line}", line.len()) }
     }
 

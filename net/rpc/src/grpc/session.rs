@@ -91,7 +91,7 @@ impl Call {
     /// Takes the call's metadata and marks the call as announced.
     fn announce(&mut self, peer: Option<SocketAddr>, common_name: &Option<Arc<str>>) -> Metadata {
         let headers = self.headers.take().unwrap_or_default();
-        Metadata { headers, timeout: self.timeout, peer, common_name: common_name.clone(), is_json: false }
+        Metadata { headers, timeout: self.timeout, peer, common_name: common_name.clone() }
     }
 
     /// Bytes received of an incomplete message.
