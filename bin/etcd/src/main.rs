@@ -6,6 +6,7 @@ use std::process::ExitCode;
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
+    platform::prepare();
     daemon::set_commit(env!("QUORATE_COMMIT"));
     daemon::main()
 }

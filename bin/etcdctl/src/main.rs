@@ -1,5 +1,6 @@
 //! The `etcdctl` program; `cli/ctl` has its code.
 
 fn main() {
+    platform::prepare();
     ctl::main();
 }

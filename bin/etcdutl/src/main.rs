@@ -1,5 +1,6 @@
 //! The `etcdutl` program; `cli/utl` has its code.
 
 fn main() {
+    platform::prepare();
     utl::main();
 }

@@ -7,7 +7,9 @@ use std::{ffi::OsString, path::Path, process::ExitCode};
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
+    platform::prepare();
     daemon::set_commit(env!("QUORATE_COMMIT"));
+
     let called: OsString = std::env::args_os().next().unwrap_or_default();
     match Path::new(&called).file_name().and_then(|name| name.to_str()) {
         Some("etcdctl") => ctl::main(),

@@ -21,7 +21,7 @@ use std::{
     os::fd::AsRawFd,
     os::unix::{
         ffi::OsStrExt,
-        fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown},
+        fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt},
     },
     path::PathBuf,
     sync::Mutex,
@@ -117,7 +117,8 @@ impl Disk for RealDisk {
         let file = fs::OpenOptions::new().read(true).custom_flags(libc::O_NOFOLLOW).open(to);
         let file = file.map_err(failed("open", to))?;
 
-        match fchown(&file, Some(model.uid()), Some(model.gid())) {
+        // With another user or group, the old mode could open the file to other readers.
+        match platform::filter::copy_owner(&model, &file) {
             Ok(()) => {
                 file.set_permissions(model.permissions()).or_else(ignore_refusal).map_err(failed("chmod", to))
             }
@@ -126,7 +127,8 @@ impl Disk for RealDisk {
     }
 }
 
-/// Only root may give a file away, a user namespace maps only some owners, and some file systems have none.
+/// Only root may give a file away, a filter may forbid it, a user namespace maps only some owners, and some file
+/// systems have none.
 fn ignore_refusal(error: io::Error) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) { Ok(()) } else { Err(error) }

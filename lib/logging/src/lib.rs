@@ -29,13 +29,11 @@ use outputs::Outputs;
 use queue::Entry;
 use sampling::Sampler;
 use std::{
-    backtrace::{Backtrace, BacktraceStatus},
     panic,
     sync::{
         Arc, OnceLock, RwLock,
         atomic::{AtomicU8, Ordering},
     },
-    thread,
     time::{SystemTime, UNIX_EPOCH},
 };
 use zap::{Line, console, json};
@@ -123,17 +121,12 @@ pub fn flush() {
     }
 }
 
-/// Makes a panic write its message after the queued lines. The default hook would wait for a blocked stderr for good.
+/// Makes a panic write its message and stack after the queued lines. A direct write would wait for a blocked stderr for good.
 pub fn flush_on_panic() {
-    let default_hook = panic::take_hook();
+    let previous_hook = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
-        let mut text = format!("\nthread '{}' {panic}\n", thread::current().name().unwrap_or("<unnamed>"));
-        let stack = Backtrace::capture();
-        if stack.status() == BacktraceStatus::Captured {
-            text += &format!("stack backtrace:\n{stack}");
-        }
-
-        if outputs::write_to_stderr(Level::Panic, text.into()) { flush() } else { default_hook(panic) }
+        let text = platform::describe_panic(panic);
+        if outputs::write_to_stderr(Level::Panic, text.into()) { flush() } else { previous_hook(panic) }
     }));
 }
 

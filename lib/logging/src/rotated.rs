@@ -10,7 +10,7 @@ use jiff::{Timestamp, Zoned, civil::DateTime, tz::TimeZone};
 use std::{
     fs::{self, DirBuilder, File, Metadata, OpenOptions},
     io::{self, Write},
-    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::mpsc::{SyncSender, sync_channel},
     thread,
@@ -121,7 +121,7 @@ fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| notation::os_context(format!("{operation} {}", path.display()))(error)
 }
 
-/// Creates an empty file with the mode and owner of `like`.
+/// Creates an empty file with the mode of `like`, and with its owner if this process may set that.
 fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
     let mode = like.map_or(FILE_MODE, |metadata| metadata.permissions().mode() & 0o777);
     let file = OpenOptions::new()
@@ -133,7 +133,8 @@ fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
         .map_err(failed("open", path))?;
 
     if let Some(like) = like {
-        fchown(&file, Some(like.uid()), Some(like.gid())).map_err(failed("chown", path))?;
+        // A file with another owner is better than a lost line.
+        let _ = platform::filter::copy_owner(like, &file);
     }
     Ok(file)
 }

@@ -44,7 +44,7 @@ pub fn sample_cpu(duration: Duration) -> io::Result<HashMap<Vec<usize>, u64>> {
         Some(_) => return Err(io::Error::other("cpu profiling already in use")),
         unused => {
             *unused = Some(sampler);
-            set_handler(on_signal as *const () as usize).and_then(|()| set_timer(CPU_SAMPLE_PERIOD))
+            set_handler().and_then(|()| set_timer(CPU_SAMPLE_PERIOD))
         }
     };
 
@@ -55,10 +55,10 @@ pub fn sample_cpu(duration: Duration) -> io::Result<HashMap<Vec<usize>, u64>> {
     stopped.and(counts)
 }
 
-/// Stops sampling for good. The timer would survive an `exec`, and its next signal would end the new program.
+/// Stops sampling for good. The timer would survive an `exec`, and keep interrupting the new program.
 pub fn stop_before_exec() -> io::Result<()> {
     mem::forget(lock());
-    set_timer(Duration::ZERO).and_then(|()| set_handler(libc::SIG_IGN))
+    set_timer(Duration::ZERO)
 }
 
 fn lock() -> MutexGuard<'static, Option<Sampler>> {
@@ -79,11 +79,11 @@ fn count_stacks(duration: Duration) -> HashMap<Vec<usize>, u64> {
     counts
 }
 
-/// `handler` is [`on_signal`] or `SIG_IGN`. The default is never restored: a pending signal would then end the process.
-fn set_handler(handler: libc::sighandler_t) -> io::Result<()> {
+/// Installs [`on_signal`]. The default is never restored: a pending signal would then end the process.
+fn set_handler() -> io::Result<()> {
     // SAFETY: zero is valid for every field, and gives an empty signal mask.
     let mut action: libc::sigaction = unsafe { mem::zeroed() };
-    action.sa_sigaction = handler;
+    action.sa_sigaction = on_signal as *const () as usize;
     action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
     // SAFETY: `on_signal` has the signature that `SA_SIGINFO` requires, and is async-signal-safe.
     check(unsafe { libc::sigaction(libc::SIGPROF, &action, ptr::null_mut()) })

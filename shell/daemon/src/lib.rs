@@ -188,6 +188,7 @@ fn start(mut config: Config) -> ExitCode {
     config.repeat_warnings();
     config.choose_local_address();
 
+    os::priority::probe();
     os::descriptors::raise_limit();
     if let Err(code) = os::memory::lock(&config) {
         return code;

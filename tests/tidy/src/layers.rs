@@ -27,13 +27,14 @@ const LAYERS: &[Layer] = &[
     layer("kit", "tests/kit", &["arguments"]),
     layer("allocator", "lib/allocator", &[]),
     layer("sampler", "lib/sampler", &[]),
+    layer("platform", "lib/platform", &[]),
     layer("units", "core/units", &[]),
     layer("notation", "core/notation", &[]),
     layer("call", "core/call", &["units", "notation"]),
     layer("seeded", "core/seeded", &[]),
     layer("proto", "core/proto", &["units"]),
     layer("messages", "core/messages", &["units"]),
-    layer("disk", "core/disk", &["seeded", "notation"]),
+    layer("disk", "core/disk", &["seeded", "notation", "platform"]),
     layer("bolt", "core/bolt", &["disk"]),
     layer("wal", "core/wal", &["units", "disk", "proto"]),
     layer("backend", "core/backend", &["bolt", "disk", "proto"]),
@@ -119,11 +120,11 @@ const LAYERS: &[Layer] = &[
         "cli/ctl",
         &[
             "units", "utl", "member", "state", "wal", "disk", "client", "tls", "proto", "notation", "cobra",
-            "terminal", "zap", "messages",
+            "terminal", "zap", "messages", "platform",
         ],
     ),
     layer("otlp", "net/otlp", &[]),
-    layer("logging", "lib/logging", &["notation", "zap"]),
+    layer("logging", "lib/logging", &["notation", "zap", "platform"]),
     layer(
         "config",
         "shell/config",
@@ -196,6 +197,7 @@ const LAYERS: &[Layer] = &[
             "sampler",
             "telemetry",
             "messages",
+            "platform",
         ],
     ),
     layer(
@@ -209,7 +211,10 @@ const LAYERS: &[Layer] = &[
     layer(
         "backup",
         "tools/backup",
-        &["units", "follow", "ctl", "member", "client", "tls", "cobra", "terminal", "proto", "notation"],
+        &[
+            "units", "follow", "ctl", "member", "client", "tls", "cobra", "terminal", "proto", "notation",
+            "platform",
+        ],
     ),
     layer(
         "restore",
@@ -253,7 +258,7 @@ const LAYERS: &[Layer] = &[
         ],
     ),
     layer("demo", "tools/demo", &["console", "ctl", "client", "cobra", "terminal", "proto", "notation"]),
-    layer("secret", "tools/secret", &["tls", "cobra", "terminal", "notation"]),
+    layer("secret", "tools/secret", &["tls", "cobra", "terminal", "notation", "platform"]),
     layer(
         "toolbox",
         "tools/toolbox",
@@ -262,10 +267,10 @@ const LAYERS: &[Layer] = &[
             "pod", "daemon", "config", "proxy", "ctl", "utl", "cobra", "state",
         ],
     ),
-    layer("etcd", "bin/etcd", &["daemon", "allocator"]),
-    layer("etcdctl", "bin/etcdctl", &["ctl"]),
-    layer("etcdutl", "bin/etcdutl", &["utl"]),
-    layer("quorate", "bin/quorate", &["toolbox", "daemon", "ctl", "utl", "allocator"]),
+    layer("etcd", "bin/etcd", &["daemon", "allocator", "platform"]),
+    layer("etcdctl", "bin/etcdctl", &["ctl", "platform"]),
+    layer("etcdutl", "bin/etcdutl", &["utl", "platform"]),
+    layer("quorate", "bin/quorate", &["toolbox", "daemon", "ctl", "utl", "allocator", "platform"]),
     layer("history", "tests/history", &[]),
     layer(
         "sim",

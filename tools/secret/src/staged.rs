@@ -4,7 +4,7 @@ use cobra::exit::{self, Failure, Outcome};
 use std::{
     fs::{File, Permissions},
     io::{self, Write},
-    os::unix::fs::{MetadataExt, PermissionsExt, fchown},
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 use tempfile::NamedTempFile;
@@ -27,7 +27,7 @@ impl Staged {
             directory(path).metadata()?;
             let file = NamedTempFile::new_in(directory(path)).map_err(|error| error.kind())?;
             if let Some(old) = &old {
-                fchown(&file, Some(old.uid()), Some(old.gid()))?;
+                platform::filter::copy_owner(old, file.as_file())?;
             }
             file.as_file()
                 .set_permissions(Permissions::from_mode(old.as_ref().map_or(mode, MetadataExt::mode)))?;

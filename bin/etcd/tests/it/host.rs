@@ -3,7 +3,7 @@
 use crate::{ETCD, Start, etcd, flags, free_ports, url};
 use kit::{
     Invocation,
-    Signal::{SIGCONT, SIGINT, SIGSTOP, SIGTERM},
+    Signal::{SIGALRM, SIGCONT, SIGINT, SIGSTOP, SIGTERM, SIGUSR1, SIGUSR2},
 };
 use std::{
     os::{
@@ -72,11 +72,15 @@ fn a_member_serves_when_the_notify_socket_is_missing() {
 }
 
 #[test]
-fn a_signal_before_serving_ends_the_process_at_once() {
+fn only_a_stop_signal_before_serving_ends_the_process_at_once() {
     let others = format!(",b={}", url(free_ports::<1>()[0]));
     let mut call = etcd(&flags("a", free_ports(), &others));
     let mut member = call.start();
     member.until("now serving peer/client/metrics");
+    for harmless in [SIGUSR1, SIGUSR2, SIGALRM] {
+        member.signal(harmless);
+    }
+
     // Use SIGTERM: the process may have inherited an ignored SIGINT, as a shell's background jobs do.
     member.signal(SIGTERM);
     let (messages, status) = member.end();

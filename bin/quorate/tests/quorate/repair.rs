@@ -67,7 +67,7 @@ fn a_damaged_database_does_not_cost_the_quorum() {
 
 /// The scrub runs on a lowered thread.
 #[test]
-fn a_member_that_restarts_itself_keeps_its_priority() {
+fn a_member_that_restarts_itself_keeps_its_priority_and_its_signals() {
     let mut site = filled(3);
     site.kill(&[3]);
     site.start(3, "--quorate-scrub-interval=1s");
@@ -75,6 +75,14 @@ fn a_member_that_restarts_itself_keeps_its_priority() {
     let stat = format!("/proc/{}/stat", site.member(3).pid().unwrap());
     let niceness = || fs::read_to_string(&stat).unwrap().split(' ').nth(18).unwrap().to_owned();
     let before = niceness();
+
+    let status = stat.replace("stat", "status");
+    let masks = || {
+        let is_mask = |line: &&str| line.starts_with("SigBlk") || line.starts_with("SigIgn");
+        fs::read_to_string(&status).unwrap().lines().filter(is_mask).collect::<String>()
+    };
+    let masks_before = masks();
+
     spoil(&file(&site, 3, DATABASE));
     site.member(3).wait_for_log("found damage").unwrap();
     let is_repaired = |member: &kit::Member| {
@@ -83,6 +91,7 @@ fn a_member_that_restarts_itself_keeps_its_priority() {
     };
     site.member(3).wait_for(is_repaired).unwrap();
     assert_eq!(niceness(), before);
+    assert_eq!(masks(), masks_before);
 }
 
 #[test]

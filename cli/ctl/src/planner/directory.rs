@@ -3,6 +3,7 @@
 use disk::{Disk, RealDisk, error::failed};
 use member::restart::Layout;
 use member::restart::recover::{self, Error, Prepared, Recovered};
+use platform::filter::CHOWN;
 use proto::etcdserverpb::Metadata;
 use std::os::unix::fs::{MetadataExt, chown, lchown};
 use std::path::{Path, PathBuf};
@@ -136,7 +137,10 @@ fn hand_over_if_private(dir: &Path, owner: &fs::Metadata) -> io::Result<()> {
     if found.uid() != 0 || found.mode() & SHARED_WRITE != 0 {
         return Ok(());
     }
-    chown(dir, Some(owner.uid()), Some(owner.gid())).map_err(|error| failed("chown", dir, error))
+    CHOWN
+        .check()
+        .and_then(|()| chown(dir, Some(owner.uid()), Some(owner.gid())))
+        .map_err(|error| failed("chown", dir, error))
 }
 
 /// Gives a tree to the owner of the old data, so that the member can open the files that root has written.
@@ -151,5 +155,8 @@ fn set_owner(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
             set_owner(&path.join(name), owner)?;
         }
     }
-    lchown(path, Some(owner.uid()), Some(owner.gid())).map_err(|error| failed("chown", path, error))
+    CHOWN
+        .check()
+        .and_then(|()| lchown(path, Some(owner.uid()), Some(owner.gid())))
+        .map_err(|error| failed("chown", path, error))
 }

@@ -45,6 +45,7 @@ pub fn wait_for_end() {
 
     sampler::stop_before_exec().unwrap_or_else(|error| fault::die(&error));
     log::logger().flush();
+    platform::signals::block_before_exec();
 
     let mut arguments = env::args_os();
     let error = Command::new(PROGRAM).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();

@@ -119,10 +119,12 @@ impl Host for Machine {
         let ended =
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().and_then(
                 |child| {
-                    let _as_before = rustix::process::setpriority_process(
-                        Some(rustix::process::Pid::from_child(&child)),
-                        CHILD_NICENESS,
-                    );
+                    if platform::filter::SET_PRIORITY.check().is_ok() {
+                        let _as_before = rustix::process::setpriority_process(
+                            Some(rustix::process::Pid::from_child(&child)),
+                            CHILD_NICENESS,
+                        );
+                    }
                     let _as_before =
                         std::fs::write(format!("/proc/{}/oom_score_adj", child.id()), CHILD_OOM_SCORE);
                     child.wait_with_output()

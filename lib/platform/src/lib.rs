@@ -1,0 +1,29 @@
+//! Makes a process behave like a Go program on its host: it survives the same signals and filters of system calls, and a
+//! panic prints its stack.
+
+pub mod filter;
+pub mod signals;
+
+use std::{
+    backtrace::Backtrace,
+    io::{self, Write},
+    panic::{self, PanicHookInfo},
+    thread,
+};
+
+/// Every program calls this first, before it starts a thread. It does not return in the child process of a [`filter`] probe.
+pub fn prepare() {
+    signals::discard_harmless();
+    filter::enable_probes();
+
+    panic::set_hook(Box::new(|panic| {
+        let _ = io::stderr().write_all(describe_panic(panic).as_bytes());
+    }));
+}
+
+/// Returns a panic's message and the calling thread's stack, whatever `RUST_BACKTRACE` says.
+pub fn describe_panic(panic: &PanicHookInfo) -> String {
+    let thread = thread::current();
+    let name = thread.name().unwrap_or("<unnamed>");
+    format!("\nthread '{name}' {panic}\nstack backtrace:\n{}", Backtrace::force_capture())
+}
