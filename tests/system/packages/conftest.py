@@ -6,6 +6,11 @@ from . import MACHINE, SCRIPTS, SHARED, SYSTEM_PATH
 
 
 @pytest.fixture
+def native(host):
+    return f"*_{host.run('dpkg', '--print-architecture').stdout.strip()}.deb"
+
+
+@pytest.fixture
 def machine(host):
     """Starts the machine. Returns a function that runs a script in it, with copies of the given files as arguments."""
     directory = host.directory / "machine"

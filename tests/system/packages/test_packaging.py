@@ -9,11 +9,6 @@ from . import SCRIPTS, SYSTEM_PATH, package
 pytestmark = pytest.mark.packaging
 
 
-@pytest.fixture
-def native(host):
-    return f"*_{host.run('dpkg', '--print-architecture').stdout.strip()}.deb"
-
-
 @pytest.mark.timeout(2400)
 def test_operation(host, machine, programs):
     """The image, the tarball and the units serve, restart and back up; the runbook and the Compose file keep the data."""
