@@ -395,7 +395,8 @@ impl ConnectionWorker {
         }
     }
 
-    /// Starts a graceful shutdown of every connection. Returns true once no call is open, or may be on its way.
+    /// Starts a graceful shutdown of every connection. Returns true once no call is open or may be on its way, and all
+    /// responses are written.
     pub(crate) fn drain(&mut self) -> bool {
         let now = Instant::now();
         if self.draining_since.is_none() {
@@ -408,8 +409,9 @@ impl ConnectionWorker {
         }
 
         let is_early = self.draining_since.is_some_and(|since| now < since + GOAWAY_WAIT);
-        let is_busy =
-            |connection: &Connection| connection.calls() > 0 || (is_early && connection.may_get_calls());
+        let is_busy = |connection: &Connection| {
+            connection.calls() > 0 || connection.can_write() || (is_early && connection.may_get_calls())
+        };
         !self.connections.iter().any(|(_, connection)| is_busy(connection))
     }
 

@@ -275,3 +275,20 @@ fn the_calls_of_a_closed_connection_are_reported_in_slices() {
     assert!(closed.into_iter().eq(calls(2 * ABANDONED_PER_TURN + 1)));
     assert_eq!(harness.worker.timeout(None, true), None);
 }
+
+#[test]
+fn a_shutdown_waits_for_a_finished_response_to_be_written() {
+    let mut harness = Harness::new();
+    let id = harness.stalled(0);
+    let mut outbox = Outbox::new(1);
+    outbox.push(id, ResponsePart::HttpFinish);
+    harness.worker.deliver(&mut outbox.batches_mut()[0]);
+    assert!(!harness.worker.drain());
+
+    let is_drained = |_| {
+        harness.read(0, RESPONSE_BYTES);
+        harness.sweep_at(0);
+        harness.worker.drain()
+    };
+    assert!((0..1000).any(is_drained));
+}
