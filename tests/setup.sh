@@ -114,6 +114,14 @@ unpack_docker() {
     for package in "$1"/*.deb; do dpkg --extract "$package" "$1"; done
 }
 
+# RabbitMQ's package has the Erlang client eetcd, and its installation would start a server.
+unpack_eetcd() {
+    from_archive "$1" rabbitmq-server
+    dpkg --extract "$1/rabbitmq-server.deb" "$1/package"
+    mv "$1"/package/usr/lib/rabbitmq/lib/*/plugins/{cowlib,eetcd,gun}-* "$1"
+    rm -r "$1/package" "$1/rabbitmq-server.deb"
+}
+
 link_chromium() {
     mkdir -p "$1/bin"
     if grep -qx ID=debian /etc/os-release; then
@@ -197,9 +205,13 @@ part_browser() {
 }
 
 part_clients() {
-    distribution postgresql
+    distribution erlang-base erlang-ssl postgresql
     python_environment etcd3 tests/conformance/python/requirements.txt
     python_environment patroni tests/conformance/patroni/requirements.txt
+    python_environment watchers tests/conformance/watchers/requirements.txt
+    provide eetcd unpack_eetcd
+    provide node from_conda nodejs=24
+    provide npm-etcd3 from_npm etcd3@1.1.2 @grpc/grpc-js@1.14.7
     provide kubeadm-1.33 from_conda --no-deps kubernetes-node=1.33.4
     provide kubeadm-1.34 from_conda --no-deps "kubernetes-node=$KUBERNETES"
 }
