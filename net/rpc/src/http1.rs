@@ -213,6 +213,8 @@ impl Exchange {
     /// Starts a streaming response with `response.body` as its first chunk.
     pub(crate) fn open(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(mode) = self.state {
+            // Without chunked encoding, only the end of the connection ends an HTTP/1.0 response.
+            let mode = if mode.is_http10 { mode.with_close() } else { mode };
             let framing = if mode.is_http10 { Framing::UntilClose } else { Framing::Chunked };
             put_response_head(out, response.status, &response.headers, mode, framing);
             self.state = State::Streaming(mode);
@@ -280,8 +282,6 @@ impl Exchange {
             out.extend_from_slice(b"0\r\n\r\n");
         }
 
-        // Without chunked encoding, only the end of the connection ends an HTTP/1.0 response.
-        self.state =
-            if mode.close || mode.is_http10 || self.has_open_body() { State::Closed } else { State::Idle };
+        self.state = if mode.close || self.has_open_body() { State::Closed } else { State::Idle };
     }
 }

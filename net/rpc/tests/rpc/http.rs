@@ -91,7 +91,7 @@ fn requests_and_responses() {
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n4\r\none,\r\n4\r\ntwo,\r\n5\r\nthree\r\n0\r\n\r\n".into(),
         ),
         (
-            "GET /parts HTTP/1.0\r\n\r\n",
+            "GET /parts HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
             "HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\none,two,three".into(),
         ),
         (
