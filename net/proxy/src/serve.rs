@@ -46,8 +46,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
 /// The HTTP/2 receive window of each stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
-/// The HTTP/2 receive window of a whole connection, in bytes.
-const CONNECTION_WINDOW: u32 = 4 << 20;
+/// The HTTP/2 receive window of a whole connection, in bytes. h2 ends a connection once its unread small frames, at up to 256
+/// bytes each, take half of this. Each renewal of a lease has its own frame, so this is many times a stream's window.
+const CONNECTION_WINDOW: u32 = 128 << 20;
 
 /// The settings for accepted connections.
 #[derive(Clone, Debug)]
