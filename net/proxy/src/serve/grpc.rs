@@ -5,7 +5,12 @@ use crate::metrics;
 use client::{CallOptions, Error, EtcdError, Raw};
 use notation::split_grpc_timeout;
 use prost::Message;
-use std::{marker::PhantomData, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    marker::PhantomData,
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tonic::{
@@ -23,6 +28,11 @@ const RESPONSES_MAX: usize = 1024;
 /// Limit on the total size of a stream's queued responses, in bytes. A response larger than this is queued alone, once
 /// the queue is empty.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+/// A response waits at least this long for room in the queue, as in Go's proxy.
+const SEND_WAIT_MIN: Duration = Duration::from_millis(50);
+/// A client that takes no response for this long has stopped. It covers the pause between two window updates of a busy client.
+const STOPPED_AFTER: Duration = Duration::from_millis(500);
 
 /// Added to a client's timeout, so that the client reaches its deadline first and reports its own error.
 const DEADLINE_GRACE: Duration = Duration::from_millis(100);
@@ -136,10 +146,14 @@ where
         let requests = Requests { stream: request.into_inner(), call: Arc::clone(&call) };
         let work = work.take().expect("a service is called once");
         let options = caller.call;
+        let taken_at = Arc::clone(&outbox.taken_at);
         crate::task::spawn(run(work(caller, requests, outbox.clone()), options, outbox));
 
         // Dropping a response's permit frees its bytes in the outbox.
-        let responses = ReceiverStream::new(responses).map(|(response, _)| response);
+        let responses = ReceiverStream::new(responses).map(move |(response, _)| {
+            *taken_at.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+            response
+        });
         async move { Ok::<_, Status>(tonic::Response::new(responses)) }
     });
 
@@ -191,20 +205,40 @@ pub struct Outbox<T> {
     queue: mpsc::Sender<Queued<T>>,
     /// The free space in the queue, as one permit per byte.
     capacity: Arc<Semaphore>,
+    /// The time at which the connection last took a response.
+    taken_at: Arc<Mutex<Instant>>,
     call: Arc<metrics::Call>,
 }
 
 impl<T> Clone for Outbox<T> {
     fn clone(&self) -> Outbox<T> {
-        let Outbox { queue, capacity, call } = self;
-        Outbox { queue: queue.clone(), capacity: Arc::clone(capacity), call: Arc::clone(call) }
+        let Outbox { queue, capacity, taken_at, call } = self;
+        Outbox {
+            queue: queue.clone(),
+            capacity: Arc::clone(capacity),
+            taken_at: Arc::clone(taken_at),
+            call: Arc::clone(call),
+        }
     }
 }
 
 impl<T: Message> Outbox<T> {
     fn new(call: Arc<metrics::Call>) -> (Outbox<T>, mpsc::Receiver<Queued<T>>) {
         let (queue, responses) = mpsc::channel(RESPONSES_MAX);
-        (Outbox { queue, capacity: Arc::new(Semaphore::new(RESPONSE_BYTES_MAX)), call }, responses)
+        let capacity = Arc::new(Semaphore::new(RESPONSE_BYTES_MAX));
+        (Outbox { queue, capacity, taken_at: Arc::new(Mutex::new(Instant::now())), call }, responses)
+    }
+
+    /// Like [`Outbox::send`], but drops the response and returns false if the client has stopped reading. The length of the
+    /// wait does not show that, since a thousand watchers may wait in line for a client that reads.
+    pub async fn send_unless_stopped(&self, response: T) -> bool {
+        let mut sending = std::pin::pin!(self.send(response));
+        while tokio::time::timeout(SEND_WAIT_MIN, &mut sending).await.is_err() {
+            if self.taken_at.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= STOPPED_AFTER {
+                return false;
+            }
+        }
+        true
     }
 
     /// Queues a response, waiting for space. The response is discarded if the client has disconnected.
@@ -263,6 +297,24 @@ mod tests {
         ] {
             assert_eq!(timeout(text), expected, "{text}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_full_outbox_drops_a_response_only_if_its_client_has_stopped() {
+        let (outbox, mut responses) =
+            Outbox::<()>::new(Arc::new(metrics::Call::begin("/a.A/B", "bidi_stream")));
+        for _ in 0..RESPONSES_MAX {
+            outbox.send(()).await;
+        }
+        *outbox.taken_at.lock().unwrap() -= STOPPED_AFTER;
+        assert!(!outbox.send_unless_stopped(()).await);
+
+        *outbox.taken_at.lock().unwrap() += Duration::from_secs(3600);
+        let take_late = async {
+            tokio::time::sleep(2 * SEND_WAIT_MIN).await;
+            responses.recv().await
+        };
+        assert!(tokio::join!(outbox.send_unless_stopped(()), take_late).0);
     }
 
     #[test]

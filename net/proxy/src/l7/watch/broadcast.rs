@@ -4,7 +4,7 @@
 //! catches up with another broadcast, its watchers move there, and skip events that they have already sent.
 //!
 //! Each key range has its own lock, held during delivery. A slow client therefore delays only watchers of the same
-//! range. The delay is bounded, because sending to a client has a timeout.
+//! range. A client that stops reading loses its stream.
 
 use super::{Range, watcher::Watcher};
 use crate::{

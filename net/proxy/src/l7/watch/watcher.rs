@@ -7,17 +7,11 @@ use proto::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse, watch_create_request::FilterType},
     mvccpb::{Event, event::EventType},
 };
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
-use tokio::{sync::Notify, time::timeout};
-
-/// How long a response may wait for space in the outbox before the stream is closed.
-const SEND_TIMEOUT: Duration = Duration::from_millis(50);
+use tokio::sync::Notify;
 
 /// A client's watch stream, shared by all of its watchers.
 #[derive(Debug)]
@@ -38,13 +32,13 @@ impl Stream {
         Arc::as_ptr(self).addr()
     }
 
-    /// Queues a response. If the client is too slow, closes the stream and returns false.
+    /// Queues a response. If the client has stopped reading, closes the stream and returns false.
     pub async fn send(&self, response: WatchResponse) -> bool {
         if self.has_gap.load(Ordering::Relaxed) {
             return false;
         }
 
-        let sent = timeout(SEND_TIMEOUT, self.outbox.send(response)).await.is_ok();
+        let sent = self.outbox.send_unless_stopped(response).await;
         if !sent {
             self.has_gap.store(true, Ordering::Relaxed);
             log::error!(
