@@ -183,12 +183,22 @@ fn a_half_closed_client_is_answered() {
 #[test]
 fn a_disconnect_during_a_response_is_reported() {
     let echo = Echo::start();
-    let mut stream = connect(&echo);
-    stream.write_all(b"GET /endless HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-    let mut first = [0; 1000];
-    assert_ne!(stream.read(&mut first).unwrap(), 0);
-    drop(stream);
-    echo.wait("the exchange gone", |seen| seen.closed.len() == 1 && seen.connections == 0);
+    let [mut half_closing, resetting] = [(); 2].map(|()| {
+        let mut stream = connect(&echo);
+        stream.write_all(b"GET /endless HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
+        stream.read_exact(&mut [0]).unwrap();
+        stream
+    });
+
+    // The handler ends its response when it learns of the half-close.
+    half_closing.shutdown(Shutdown::Write).unwrap();
+    let mut rest = String::new();
+    half_closing.read_to_string(&mut rest).unwrap();
+    assert!(rest.ends_with("it begins\r\n0\r\n\r\n"));
+
+    // With unread bytes, closing resets the connection.
+    drop((half_closing, resetting));
+    echo.wait("the exchanges gone", |seen| seen.closed.len() == 1 && seen.connections == 0);
 }
 
 #[test]
