@@ -91,6 +91,9 @@ pub(crate) struct Flags {
     pub(crate) dead: bool,
     /// The connection closes once its output is written.
     pub(crate) closing: bool,
+    /// The connection lingers after HTTP/2, whose client sends frames as it reads. A closed socket would answer them with a
+    /// reset, and drop the output that is still in the kernel.
+    pub(crate) awaits_close: bool,
 }
 
 impl Connection {
@@ -380,6 +383,7 @@ impl Connection {
         match self.stream.shutdown_write() {
             Ok(()) => {
                 self.flags.closing = false;
+                self.flags.awaits_close = matches!(self.protocol, Protocol::Grpc(_));
                 self.protocol = Protocol::Lingering;
                 self.tail = BytesMut::new();
                 self.since = now;

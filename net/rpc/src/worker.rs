@@ -410,7 +410,8 @@ impl ConnectionWorker {
 
         let is_early = self.draining_since.is_some_and(|since| now < since + GOAWAY_WAIT);
         let is_busy = |connection: &Connection| {
-            connection.calls() > 0 || connection.can_write() || (is_early && connection.may_get_calls())
+            let is_sending = connection.can_write() || connection.flags.awaits_close;
+            connection.calls() > 0 || is_sending || (is_early && connection.may_get_calls())
         };
         !self.connections.iter().any(|(_, connection)| is_busy(connection))
     }

@@ -292,3 +292,15 @@ fn a_shutdown_waits_for_a_finished_response_to_be_written() {
     };
     assert!((0..1000).any(is_drained));
 }
+
+#[test]
+fn a_shutdown_waits_for_a_grpc_client_to_close() {
+    let mut harness = Harness::new();
+    harness.connect(Protocols::Grpc, crate::http2::PREFACE, 0);
+    harness.worker.flush();
+    harness.worker.connections[0].linger(harness.start);
+    assert!(!harness.worker.drain());
+
+    harness.sweep_at(1000);
+    assert!(harness.worker.drain());
+}
