@@ -30,9 +30,7 @@ const RESPONSES_MAX: usize = 1024;
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// A response waits at least this long for room in the queue, as in Go's proxy.
-const SEND_WAIT_MIN: Duration = Duration::from_millis(50);
-/// A client that takes no response for this long has stopped. It covers the pause between two window updates of a busy client.
-const STOPPED_AFTER: Duration = Duration::from_millis(500);
+pub const SEND_WAIT_MIN: Duration = Duration::from_millis(50);
 
 /// Added to a client's timeout, so that the client reaches its deadline first and reports its own error.
 const DEADLINE_GRACE: Duration = Duration::from_millis(100);
@@ -229,12 +227,12 @@ impl<T: Message> Outbox<T> {
         (Outbox { queue, capacity, taken_at: Arc::new(Mutex::new(Instant::now())), call }, responses)
     }
 
-    /// Like [`Outbox::send`], but drops the response and returns false if the client has stopped reading. The length of the
-    /// wait does not show that, since a thousand watchers may wait in line for a client that reads.
-    pub async fn send_unless_stopped(&self, response: T) -> bool {
+    /// Like [`Outbox::send`], but drops the response and returns false if the client has taken none for `patience`. The length of the
+    /// wait proves nothing, since a thousand watchers may wait in line for a client that reads.
+    pub async fn send_unless_stopped(&self, response: T, patience: Duration) -> bool {
         let mut sending = std::pin::pin!(self.send(response));
         while tokio::time::timeout(SEND_WAIT_MIN, &mut sending).await.is_err() {
-            if self.taken_at.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= STOPPED_AFTER {
+            if self.taken_at.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= patience {
                 return false;
             }
         }
@@ -306,15 +304,14 @@ mod tests {
         for _ in 0..RESPONSES_MAX {
             outbox.send(()).await;
         }
-        *outbox.taken_at.lock().unwrap() -= STOPPED_AFTER;
-        assert!(!outbox.send_unless_stopped(()).await);
+        assert!(!outbox.send_unless_stopped((), SEND_WAIT_MIN).await);
 
         *outbox.taken_at.lock().unwrap() += Duration::from_secs(3600);
         let take_late = async {
             tokio::time::sleep(2 * SEND_WAIT_MIN).await;
             responses.recv().await
         };
-        assert!(tokio::join!(outbox.send_unless_stopped(()), take_late).0);
+        assert!(tokio::join!(outbox.send_unless_stopped((), SEND_WAIT_MIN), take_late).0);
     }
 
     #[test]
