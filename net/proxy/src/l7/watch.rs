@@ -4,6 +4,7 @@
 //! As in etcd's proxy, progress requests get no response.
 
 mod broadcast;
+mod feed;
 mod watcher;
 
 use super::store::Store;

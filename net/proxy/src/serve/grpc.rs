@@ -227,6 +227,11 @@ impl<T: Message> Outbox<T> {
         (Outbox { queue, capacity, taken_at: Arc::new(Mutex::new(Instant::now())), call }, responses)
     }
 
+    /// True if the queue has an eighth of its responses, about as many as a Go member queues before it batches events.
+    pub fn is_behind(&self) -> bool {
+        RESPONSES_MAX - self.queue.capacity() >= RESPONSES_MAX / 8
+    }
+
     /// Like [`Outbox::send`], but drops the response and returns false if the client has taken none for `patience`. The length of the
     /// wait proves nothing, since a thousand watchers may wait in line for a client that reads.
     pub async fn send_unless_stopped(&self, response: T, patience: Duration) -> bool {

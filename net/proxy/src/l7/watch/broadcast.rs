@@ -6,7 +6,7 @@
 //! Each key range has its own lock, held during delivery. A slow client therefore delays only watchers of the same
 //! range. It loses its stream if it pauses for longer than [`Group::patience`].
 
-use super::{Range, watcher::Watcher};
+use super::{Range, feed::Feed, watcher::Watcher};
 use crate::{
     l7::{namespace::Namespace, upstream::Upstream},
     metrics,
@@ -137,7 +137,13 @@ impl Broadcasts {
             log::warn!(error:% = error; "failed to watch");
         }
 
-        while let Some((_, mut notification)) = watch.next().await {
+        let mut feed = Feed::new(watch);
+        while let Some(mut notification) = feed.next().await {
+            let mut group = shared.lock().await;
+            if group.has_client_behind(number) {
+                feed.join_waiting(&mut notification);
+            }
+
             for event in &mut notification.events {
                 self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
             }
@@ -147,7 +153,6 @@ impl Broadcasts {
                 notification.header.revision = last.mod_revision;
             }
 
-            let mut group = shared.lock().await;
             if !group.deliver(number, &notification).await {
                 return;
             }
@@ -227,6 +232,12 @@ impl Group {
             self.homes.remove(key);
         }
         Some(broadcast)
+    }
+
+    fn has_client_behind(&self, number: u64) -> bool {
+        self.broadcasts
+            .get(&number)
+            .is_some_and(|broadcast| broadcast.watchers.values().any(|watcher| watcher.stream.is_behind()))
     }
 
     /// The time for which a client with a full queue may take no response.

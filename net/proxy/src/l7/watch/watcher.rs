@@ -54,6 +54,10 @@ impl Stream {
         sent
     }
 
+    pub fn is_behind(&self) -> bool {
+        self.outbox.is_behind()
+    }
+
     /// Resolves once a send has timed out.
     pub async fn timed_out(&self) {
         self.timed_out.notified().await;
