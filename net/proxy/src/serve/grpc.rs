@@ -24,13 +24,17 @@ use tower::service_fn;
 /// The maximum request size, which is grpc-go's default.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Limit on the number of a stream's queued responses.
-const RESPONSES_MAX: usize = 1024;
+const RESPONSES_MAX: usize = 64 << 10;
+/// A client is behind once this many responses are queued. Go's proxy queues no more.
+const BEHIND_RESPONSES: usize = 1024;
 /// Limit on the total size of a stream's queued responses, in bytes. A response larger than this is queued alone, once
 /// the queue is empty.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// A response waits at least this long for room in the queue, as in Go's proxy.
-pub const SEND_WAIT_MIN: Duration = Duration::from_millis(50);
+/// The time for which one client may hold up an event for others, as in Go's proxy.
+pub const SEND_WAIT: Duration = Duration::from_millis(50);
+/// A client that is behind and takes no response for this long has stopped. A busy client opens its window sooner.
+const STOPPED_AFTER: Duration = Duration::from_secs(1);
 
 /// Added to a client's timeout, so that the client reaches its deadline first and reports its own error.
 const DEADLINE_GRACE: Duration = Duration::from_millis(100);
@@ -227,21 +231,28 @@ impl<T: Message> Outbox<T> {
         (Outbox { queue, capacity, taken_at: Arc::new(Mutex::new(Instant::now())), call }, responses)
     }
 
-    /// True if the queue has an eighth of its responses, about as many as a Go member queues before it batches events.
     pub fn is_behind(&self) -> bool {
-        RESPONSES_MAX - self.queue.capacity() >= RESPONSES_MAX / 8
+        RESPONSES_MAX - self.queue.capacity() >= BEHIND_RESPONSES
     }
 
-    /// Like [`Outbox::send`], but drops the response and returns false if the client has taken none for `patience`. The length of the
-    /// wait proves nothing, since a thousand watchers may wait in line for a client that reads.
-    pub async fn send_unless_stopped(&self, response: T, patience: Duration) -> bool {
-        let mut sending = std::pin::pin!(self.send(response));
-        while tokio::time::timeout(SEND_WAIT_MIN, &mut sending).await.is_err() {
-            if self.taken_at.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= patience {
+    fn has_stopped(&self) -> bool {
+        self.is_behind()
+            && self.taken_at.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= STOPPED_AFTER
+    }
+
+    /// Like [`Outbox::send`], but drops the response and returns false if the client has stopped, or its queue stays full.
+    pub async fn send_promptly(&self, response: T) -> bool {
+        // After an idle time, the connection may not yet have seen the first response of a burst.
+        if self.has_stopped() {
+            tokio::time::sleep(SEND_WAIT).await;
+            if self.has_stopped() {
                 return false;
             }
         }
-        true
+
+        // Without this, tokio makes a busy task yield although there is room, and its wait for a thread would count.
+        let sending = tokio::task::unconstrained(self.send(response));
+        tokio::time::timeout(SEND_WAIT, sending).await.is_ok()
     }
 
     /// Queues a response, waiting for space. The response is discarded if the client has disconnected.
@@ -303,20 +314,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_outbox_drops_a_response_only_if_its_client_has_stopped() {
-        let (outbox, mut responses) =
-            Outbox::<()>::new(Arc::new(metrics::Call::begin("/a.A/B", "bidi_stream")));
-        for _ in 0..RESPONSES_MAX {
-            outbox.send(()).await;
-        }
-        assert!(!outbox.send_unless_stopped((), SEND_WAIT_MIN).await);
+    async fn a_client_that_reads_may_fall_further_behind_than_one_that_has_stopped() {
+        let now = Instant::now();
+        for (taken_at, limit) in
+            [(now - STOPPED_AFTER, BEHIND_RESPONSES), (now + Duration::from_secs(3600), RESPONSES_MAX)]
+        {
+            let (outbox, _responses) =
+                Outbox::<()>::new(Arc::new(metrics::Call::begin("/a.A/B", "bidi_stream")));
+            *outbox.taken_at.lock().unwrap() = taken_at;
+            for _ in 1..limit {
+                outbox.send(()).await;
+            }
 
-        *outbox.taken_at.lock().unwrap() += Duration::from_secs(3600);
-        let take_late = async {
-            tokio::time::sleep(2 * SEND_WAIT_MIN).await;
-            responses.recv().await
-        };
-        assert!(tokio::join!(outbox.send_unless_stopped((), SEND_WAIT_MIN), take_late).0);
+            assert!(outbox.send_promptly(()).await);
+            assert!(!outbox.send_promptly(()).await);
+        }
     }
 
     #[test]

@@ -4,13 +4,13 @@
 //! catches up with another broadcast, its watchers move there, and skip events that they have already sent.
 //!
 //! Each key range has its own lock, held during delivery. A slow client therefore delays only watchers of the same
-//! range. It loses its stream if it pauses for longer than [`Group::patience`].
+//! range. The delay is bounded, because sending to a client has a timeout.
 
 use super::{Range, feed::Feed, watcher::Watcher};
 use crate::{
     l7::{namespace::Namespace, upstream::Upstream},
     metrics,
-    serve::grpc::{Caller, SEND_WAIT_MIN},
+    serve::grpc::Caller,
 };
 use client::{
     Client,
@@ -23,15 +23,11 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 use tokio::task::AbortHandle;
 
 /// A broadcast with at least this many watchers is not merged into another.
 const UNMERGED_WATCHERS_MIN: usize = 5;
-
-/// A client that delays nobody else may pause this long. That covers the time between two window updates of a busy client.
-const LONE_PATIENCE: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub struct Broadcasts {
@@ -53,7 +49,7 @@ struct Group {
     /// The `next_revision` and the number of each broadcast.
     by_revision: BTreeSet<(i64, u64)>,
     /// The number of each watcher's broadcast.
-    homes: BTreeMap<WatcherKey, u64>,
+    homes: HashMap<WatcherKey, u64>,
     /// Watchers whose upstream watch has ended. They stay here until their clients cancel them.
     ended: BTreeMap<WatcherKey, Watcher>,
     /// True once the group has become empty and was removed from `Broadcasts::ranges`. No watcher may join it then.
@@ -138,12 +134,11 @@ impl Broadcasts {
         }
 
         let mut feed = Feed::new(watch);
+        let mut has_client_behind = false;
         while let Some(mut notification) = feed.next().await {
-            let mut group = shared.lock().await;
-            if group.has_client_behind(number) {
-                feed.join_waiting(&mut notification);
+            if has_client_behind {
+                feed.gather(&mut notification).await;
             }
-
             for event in &mut notification.events {
                 self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
             }
@@ -153,6 +148,8 @@ impl Broadcasts {
                 notification.header.revision = last.mod_revision;
             }
 
+            let mut group = shared.lock().await;
+            has_client_behind = group.has_client_behind(number);
             if !group.deliver(number, &notification).await {
                 return;
             }
@@ -240,17 +237,8 @@ impl Group {
             .is_some_and(|broadcast| broadcast.watchers.values().any(|watcher| watcher.stream.is_behind()))
     }
 
-    /// The time for which a client with a full queue may take no response.
-    fn patience(&self) -> Duration {
-        let mut streams = self.homes.keys().map(|(stream, _)| stream);
-        let first = streams.next();
-        let is_shared = streams.next_back().is_some_and(|last| Some(last) != first);
-        if is_shared { SEND_WAIT_MIN } else { LONE_PATIENCE }
-    }
-
     /// Delivers a notification to a broadcast's watchers. Returns false if the broadcast was removed or merged.
     async fn deliver(&mut self, number: u64, notification: &Notification) -> bool {
-        let patience = self.patience();
         let Some(broadcast) = self.broadcasts.get_mut(&number) else { return false };
         // Keep `next_revision` on the `created` response of a watch with an explicit start revision. Events older than
         // that response's revision may still follow.
@@ -262,7 +250,7 @@ impl Group {
         broadcast.started = true;
 
         for watcher in broadcast.watchers.values_mut() {
-            watcher.deliver(notification, patience).await;
+            watcher.deliver(notification).await;
         }
         metrics::EVENTS_COALESCING.add(broadcast.watchers.len() as i64 - 1);
         notification.canceled || !self.merge(number)
@@ -294,7 +282,7 @@ impl Group {
         if !cancel_sent {
             let canceled = Notification { canceled: true, ..Notification::default() };
             for watcher in watchers.values_mut() {
-                watcher.deliver(&canceled, SEND_WAIT_MIN).await;
+                watcher.deliver(&canceled).await;
             }
         }
         self.ended.extend(watchers);
@@ -303,20 +291,5 @@ impl Group {
     fn update_metric(&mut self) {
         let coalescing = (self.homes.len() - self.broadcasts.len()) as i64;
         metrics::WATCHERS_COALESCING.add(coalescing - std::mem::replace(&mut self.coalescing, coalescing));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_client_gets_more_time_only_while_no_other_watches_its_range() {
-        let mut group = Group::default();
-        for (watcher, expected) in [((1, 0), LONE_PATIENCE), ((1, 1), LONE_PATIENCE), ((2, 0), SEND_WAIT_MIN)]
-        {
-            group.homes.insert(watcher, 0);
-            assert_eq!(group.patience(), expected);
-        }
     }
 }

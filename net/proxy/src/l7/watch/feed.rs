@@ -3,6 +3,7 @@
 //! A member batches the events of a slow stream. But the proxy's receive windows hide a slow client from the member, and a
 //! response for each event would cost both the proxy and that client several times the work.
 
+use crate::serve::grpc::SEND_WAIT;
 use client::watch::{Notification, Watcher};
 use prost::Message;
 use std::{
@@ -31,8 +32,16 @@ impl Feed {
         }
     }
 
-    /// Appends the events that have already arrived to `first`, the last result of [`Feed::next`].
-    pub fn join_waiting(&mut self, first: &mut Notification) {
+    /// Appends further events to `first`, the last result of [`Feed::next`]. If few have arrived, it waits a moment for more.
+    pub async fn gather(&mut self, first: &mut Notification) {
+        self.join_waiting(first);
+        if self.held.is_none() {
+            tokio::time::sleep(SEND_WAIT).await;
+            self.join_waiting(first);
+        }
+    }
+
+    fn join_waiting(&mut self, first: &mut Notification) {
         let waiting =
             std::iter::from_fn(|| match pin!(self.next()).poll(&mut Context::from_waker(Waker::noop())) {
                 Poll::Ready(next) => next,

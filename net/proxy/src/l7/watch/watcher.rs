@@ -1,7 +1,7 @@
 //! A client's watcher, which filters the notifications of a shared upstream watch. If a client stops reading, its
 //! stream is closed.
 
-use crate::serve::grpc::{Outbox, SEND_WAIT_MIN};
+use crate::serve::grpc::Outbox;
 use client::watch::Notification;
 use proto::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse, watch_create_request::FilterType},
@@ -11,7 +11,6 @@ use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
-use std::time::Duration;
 use tokio::sync::Notify;
 
 /// A client's watch stream, shared by all of its watchers.
@@ -33,17 +32,13 @@ impl Stream {
         Arc::as_ptr(self).addr()
     }
 
-    /// Queues a response. If the client has stopped reading, closes the stream and returns false.
+    /// Queues a response. If the client is too slow, closes the stream and returns false.
     pub async fn send(&self, response: WatchResponse) -> bool {
-        self.send_with(response, SEND_WAIT_MIN).await
-    }
-
-    async fn send_with(&self, response: WatchResponse, patience: Duration) -> bool {
         if self.has_gap.load(Ordering::Relaxed) {
             return false;
         }
 
-        let sent = self.outbox.send_unless_stopped(response, patience).await;
+        let sent = self.outbox.send_promptly(response).await;
         if !sent {
             self.has_gap.store(true, Ordering::Relaxed);
             log::error!(
@@ -91,9 +86,9 @@ impl Watcher {
     }
 
     /// Filters a notification by this watcher's revision and options, and sends the client whatever remains.
-    pub async fn deliver(&mut self, notification: &Notification, patience: Duration) {
+    pub async fn deliver(&mut self, notification: &Notification) {
         if let Some(response) = self.select(notification) {
-            self.stream.send_with(response, patience).await;
+            self.stream.send(response).await;
         }
     }
 
