@@ -29,6 +29,7 @@ mod secure;
 mod storm;
 mod streams;
 mod subject;
+mod workloads;
 
 use arguments::Syntax;
 use load::Load;
@@ -47,6 +48,7 @@ bench kubernetes ...                    either form, with the load of Kubernetes
 bench capacity ...                      either form: finds the highest rates of that load that three members hold
 bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
 bench costs ...                         either form: the CPU time of calls, of a quiet member and of a restart
+bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
   --loads A,B,...   NAME-CONNECTIONS-CLIENTS with NAME one of
@@ -105,6 +107,10 @@ bench costs runs --pairs (3) of each row, without TLS. The row quiet measures tw
   --benchmark FILE  etcd's tools/benchmark, which the row calls needs
   --calls N         calls of each load with 1,000 clients; a lone client makes a twentieth (30000)
   --keys N          keys of the member that restarts (500000)
+
+bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
+  --first-seed N    the first seed (0)
+  --seeds N         how many seeds (10)
 ";
 
 const CAPACITY_OPTIONS: [&str; 10] = [
@@ -127,6 +133,7 @@ enum Task {
     Capacity(Box<capacity::Plan>),
     Records(records::Plan),
     Costs(Vec<costs::Row>),
+    Workloads(std::ops::Range<u64>),
 }
 
 impl Task {
@@ -246,6 +253,11 @@ fn run_task(arguments: &Arguments) -> bool {
                 .filter(|row| !print(&row.to_string(), arguments.pairs, &mut |setup| row.run(setup)));
             failed.count() == 0
         }
+        Task::Workloads(seeds) => {
+            let go = arguments.setup(arguments.go.as_ref().expect("parse has demanded it"));
+            let outcome = workloads::run(&arguments.setup(&arguments.ours), &go, seeds.clone());
+            outcome.inspect_err(|error| eprintln!("{error}")).unwrap_or(false)
+        }
     }
 }
 
@@ -280,14 +292,15 @@ fn measure(arguments: &Arguments, name: &str, pairs: usize, run: Run) -> Result<
 /// Returns `None` for `--help`.
 fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, String> {
     let mut words = words.peekable();
-    let command =
-        words.next_if(|word| ["kubernetes", "capacity", "records", "costs"].contains(&word.as_str()));
+    let command = words
+        .next_if(|word| ["kubernetes", "capacity", "records", "costs", "workloads"].contains(&word.as_str()));
     let (own, pairs, seconds, members) = match command.as_deref() {
         Some("kubernetes") => {
             ([&kubernetes::Model::OPTIONS[..], &["members", "pairs"]].concat(), 1, 1200.0, 1)
         }
         Some("records") => (records::Plan::OPTIONS.to_vec(), 1, 600.0, 3),
         Some("costs") => ([&costs::OPTIONS[..], &["pairs"]].concat(), 3, 8.0, 3),
+        Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
         None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
     };
@@ -327,6 +340,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let task = match command.as_deref() {
         Some("records") => Task::Records(records::Plan::parse(&given, length)?),
         Some("costs") => Task::Costs(costs::parse(&given, length)?),
+        Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),
         None => Task::Loads(

@@ -25,6 +25,8 @@ pub const PATHS: &[&str] = &[
     "/etcdserverpb.KV/RangeStream",
     "/etcdserverpb.Maintenance/HashKV",
     "/etcdserverpb.Lease/LeaseTimeToLive",
+    "/etcdserverpb.Lease/LeaseRevoke",
+    "/etcdserverpb.Maintenance/Status",
 ];
 
 pub mod path {
@@ -45,6 +47,8 @@ pub mod path {
     pub const RANGE_STREAM: usize = 14;
     pub const HASH_KV: usize = 15;
     pub const LEASE_TIME_TO_LIVE: usize = 16;
+    pub const LEASE_REVOKE: usize = 17;
+    pub const STATUS: usize = 18;
 }
 
 pub const VALUE_BYTES: usize = 256;

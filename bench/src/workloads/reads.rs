@@ -1,0 +1,98 @@
+//! The kinds of read that a workload may end with.
+
+use super::{
+    run::{Call, Client},
+    shape::Shape,
+    writes::{OBJECTS, object_key},
+};
+use crate::{
+    request::path,
+    response::{KeyValue, field, fields},
+};
+use prost::Message;
+use proto::etcdserverpb::{self as pb, range_request::SortTarget};
+use seeded::Rng;
+use std::{fmt, io};
+
+/// Each read is repeated, so that it meets both a cold and a warm cache.
+const REPEATS: usize = 3;
+const GETS: usize = 1000;
+/// Field numbers of `RangeResponse`.
+const KVS: u64 = 2;
+const MORE: u64 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Read {
+    List,
+    Pages(i64),
+    Stream,
+    Gets,
+    Keys,
+    Count,
+    ByRevision,
+    ByValue,
+}
+
+impl Read {
+    pub const LISTS: [Read; 4] = [Read::List, Read::Pages(500), Read::Pages(10_000), Read::Stream];
+    pub const OTHERS: [Read; 5] = [Read::Gets, Read::Keys, Read::Count, Read::ByRevision, Read::ByValue];
+
+    /// True if it needs the values of all objects.
+    pub fn is_list(self) -> bool {
+        !matches!(self, Read::Gets | Read::Keys | Read::Count)
+    }
+
+    pub fn run(self, client: &mut Client, shape: &Shape) -> io::Result<()> {
+        let mut all =
+            pb::RangeRequest { key: OBJECTS[0].into(), range_end: OBJECTS[1].into(), ..Default::default() };
+        match self {
+            Read::Pages(limit) => all.limit = limit,
+            Read::Keys => all.keys_only = true,
+            Read::Count => all.count_only = true,
+            Read::ByRevision => all.set_sort_target(SortTarget::Mod),
+            Read::ByValue => all.set_sort_target(SortTarget::Value),
+            Read::List | Read::Stream | Read::Gets => {}
+        }
+
+        let mut rng = Rng::new(shape.seed);
+        (0..REPEATS).try_for_each(|_| match self {
+            Read::Gets => client.complete((0..GETS).map(|_| get(shape, &mut rng)).collect()),
+            Read::Pages(_) => read_pages(client, all.clone()),
+            Read::Stream => client.complete(vec![(path::RANGE_STREAM, all.encode_to_vec())]),
+            _ => client.complete(vec![(path::RANGE, all.encode_to_vec())]),
+        })
+    }
+}
+
+fn get(shape: &Shape, rng: &mut Rng) -> Call {
+    let key = object_key(shape, rng.below(shape.objects));
+    (path::RANGE, pb::RangeRequest { key, ..Default::default() }.encode_to_vec())
+}
+
+fn read_pages(client: &mut Client, mut request: pb::RangeRequest) -> io::Result<()> {
+    loop {
+        let page = client.ask(path::RANGE, &request.encode_to_vec())?;
+        if field(&page, &[MORE]).integer == 0 {
+            return Ok(());
+        }
+
+        let last = fields(&page).filter(|field| field.number == KVS).last();
+        let last = last.ok_or_else(|| io::Error::other("an empty page announces more keys"))?;
+        request.key = [KeyValue::read(last.bytes).key, &[0]].concat().into();
+    }
+}
+
+impl fmt::Display for Read {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str(match self {
+            Read::Pages(limit) => return write!(f, "pages of {limit}"),
+            Read::List => "a list",
+            Read::Stream => "a RangeStream",
+            Read::Gets => "gets",
+            Read::Keys => "a list of keys",
+            Read::Count => "a count",
+            Read::ByRevision => "a list by revision",
+            Read::ByValue => "a list by value",
+        })
+    }
+}
