@@ -1,8 +1,8 @@
-//! The kinds of read that a workload may end with.
+//! Makes the reads that a workload ends with.
 
 use super::{
-    run::{Call, Client},
-    shape::Shape,
+    client::{Call, Client},
+    shape::{Read, Shape},
     writes::{OBJECTS, object_key},
 };
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 use prost::Message;
 use proto::etcdserverpb::{self as pb, range_request::SortTarget};
 use seeded::Rng;
-use std::{fmt, io};
+use std::io;
 
 /// Each read is repeated, so that it meets both a cold and a warm cache.
 const REPEATS: usize = 3;
@@ -21,27 +21,7 @@ const GETS: usize = 1000;
 const KVS: u64 = 2;
 const MORE: u64 = 3;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Read {
-    List,
-    Pages(i64),
-    Stream,
-    Gets,
-    Keys,
-    Count,
-    ByRevision,
-    ByValue,
-}
-
 impl Read {
-    pub const LISTS: [Read; 4] = [Read::List, Read::Pages(500), Read::Pages(10_000), Read::Stream];
-    pub const OTHERS: [Read; 5] = [Read::Gets, Read::Keys, Read::Count, Read::ByRevision, Read::ByValue];
-
-    /// True if it needs the values of all objects.
-    pub fn is_list(self) -> bool {
-        !matches!(self, Read::Gets | Read::Keys | Read::Count)
-    }
-
     pub fn run(self, client: &mut Client, shape: &Shape) -> io::Result<()> {
         let mut all =
             pb::RangeRequest { key: OBJECTS[0].into(), range_end: OBJECTS[1].into(), ..Default::default() };
@@ -79,20 +59,5 @@ fn read_pages(client: &mut Client, mut request: pb::RangeRequest) -> io::Result<
         let last = fields(&page).filter(|field| field.number == KVS).last();
         let last = last.ok_or_else(|| io::Error::other("an empty page announces more keys"))?;
         request.key = [KeyValue::read(last.bytes).key, &[0]].concat().into();
-    }
-}
-
-impl fmt::Display for Read {
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str(match self {
-            Read::Pages(limit) => return write!(f, "pages of {limit}"),
-            Read::List => "a list",
-            Read::Stream => "a RangeStream",
-            Read::Gets => "gets",
-            Read::Keys => "a list of keys",
-            Read::Count => "a count",
-            Read::ByRevision => "a list by revision",
-            Read::ByValue => "a list by value",
-        })
     }
 }

@@ -1,27 +1,21 @@
 //! Runs one workload on a single member, and measures what it costs.
 
 use super::{
+    client::Client,
     shape::{Compaction, Shape},
     writes::Writes,
 };
 use crate::{
-    driver::{self, Driver, Request, STALL_TIMEOUT},
     process::{self, Setup},
     request::{self, path},
     run::ready,
     subject::Subject,
 };
 use kit::usage;
-use prost::Message;
-use proto::etcdserverpb as pb;
 use std::{io, ops::Range, thread, time::Duration};
 
-const CALLS_IN_FLIGHT: usize = 16;
 /// The kernel keeps no peak of anonymous memory, so it is sampled at this interval.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
-
-/// A method from [`path`], and its request.
-pub type Call = (usize, Vec<u8>);
 
 /// Sizes are in bytes.
 #[derive(Debug, Default)]
@@ -37,81 +31,33 @@ pub struct Costs {
     pub reads_ms: Vec<f64>,
 }
 
-pub struct Client(Driver);
+/// Returns the largest size of the file.
+fn write(client: &mut Client, shape: &Shape, writes: &mut Writes, rounds: Range<u64>) -> io::Result<i64> {
+    let mut file = 0;
+    for round in rounds {
+        let start = client.revision()?;
+        client.complete(writes.leases(round))?;
+        client.complete(writes.round(round))?;
 
-impl Client {
-    fn connect(subject: &Subject) -> io::Result<Client> {
-        Driver::connect(&subject.target(), 1).map(Client)
+        let revision = match shape.compaction {
+            Compaction::Trailing => start,
+            Compaction::AtHead => client.revision()?,
+            Compaction::AtEnd if round + 1 == shape.rounds => client.revision()?,
+            Compaction::AtEnd | Compaction::Never => continue,
+        };
+        let mut compaction = Vec::new();
+        request::compact(revision, &mut compaction);
+        client.ask(path::COMPACT, &compaction)?;
+        file = file.max(client.status()?.db_size);
     }
-
-    /// Makes calls that must all succeed.
-    pub fn complete(&mut self, calls: Vec<Call>) -> io::Result<()> {
-        let mut calls = calls.into_iter();
-        driver::complete(&mut self.0, CALLS_IN_FLIGHT, calls.len() as u64, &mut |body| {
-            let (path, request) = calls.next().expect("as many as were counted");
-            *body = request;
-            Request { path, response_bytes_min: 1 }
-        })
-    }
-
-    pub fn ask(&mut self, path: usize, request: &[u8]) -> io::Result<Vec<u8>> {
-        let mut response = None;
-        self.0.connections[0].call_with_response(path, request, 0);
-        loop {
-            self.0.turn(STALL_TIMEOUT, &mut |_, message| response = Some(message.to_vec()))?;
-            if !self.0.done.is_empty() {
-                return response.ok_or_else(|| io::Error::other(format!("{} failed", request::PATHS[path])));
-            }
-        }
-    }
-
-    fn status(&mut self) -> io::Result<pb::StatusResponse> {
-        Ok(pb::StatusResponse::decode(&self.ask(path::STATUS, &[])?[..])?)
-    }
-
-    fn revision(&mut self) -> io::Result<u64> {
-        Ok(self.status()?.header.unwrap_or_default().revision.cast_unsigned())
-    }
-
-    /// Waits until the sizes are current. Go counts freed pages only some commits later, and Quorate commits once a second.
-    fn settle(&mut self) -> io::Result<()> {
-        let mut put = Vec::new();
-        request::put(0, &mut put);
-        for _ in 0..6 {
-            self.ask(path::PUT, &put)?;
-            thread::sleep(Duration::from_millis(200));
-        }
-        Ok(())
-    }
-
-    /// Returns the largest size of the file.
-    fn write(&mut self, shape: &Shape, writes: &mut Writes, rounds: Range<u64>) -> io::Result<i64> {
-        let mut file = 0;
-        for round in rounds {
-            let start = self.revision()?;
-            self.complete(writes.leases(round))?;
-            self.complete(writes.round(round))?;
-
-            let revision = match shape.compaction {
-                Compaction::Trailing => start,
-                Compaction::AtHead => self.revision()?,
-                Compaction::AtEnd if round + 1 == shape.rounds => self.revision()?,
-                Compaction::AtEnd | Compaction::Never => continue,
-            };
-            let mut compaction = Vec::new();
-            request::compact(revision, &mut compaction);
-            self.ask(path::COMPACT, &compaction)?;
-            file = file.max(self.status()?.db_size);
-        }
-        Ok(file)
-    }
+    Ok(file)
 }
 
 pub fn measure(setup: &Setup, go: &Setup, shape: &Shape) -> io::Result<Costs> {
     let mut writes = Writes::new(shape);
     let mut subject = Subject::new(if shape.go_rounds > 0 { go } else { setup }, ready)?;
     if shape.go_rounds > 0 {
-        Client::connect(&subject)?.write(shape, &mut writes, 0..shape.go_rounds)?;
+        write(&mut Client::connect(&subject)?, shape, &mut writes, 0..shape.go_rounds)?;
         let member = &mut subject.cluster.members[0];
         member.stop()?;
         member.program.clone_from(&setup.binary);
@@ -135,7 +81,7 @@ fn work(mut client: Client, pid: u32, shape: &Shape, mut writes: Writes) -> io::
     let cpu_ms = || process::cpu_time(pid).map(|time| time.as_secs_f64() * 1000.0);
     let cpu_before = cpu_ms()?;
     let written_before = usage::written(pid)?;
-    let file = client.write(shape, &mut writes, shape.go_rounds..shape.rounds)?;
+    let file = write(&mut client, shape, &mut writes, shape.go_rounds..shape.rounds)?;
     client.settle()?;
 
     let status = client.status()?;

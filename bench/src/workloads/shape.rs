@@ -3,7 +3,6 @@
 //! A workload creates *objects*, which mostly stay, among *heartbeats*, which overwrite a few hot keys. A compaction then
 //! leaves holes between the objects, as under Kubernetes.
 
-use super::reads::Read;
 use seeded::Rng;
 use std::fmt;
 
@@ -29,6 +28,28 @@ pub enum Compaction {
     /// After each round, up to its start.
     Trailing,
     AtEnd,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Read {
+    List,
+    Pages(i64),
+    Stream,
+    Gets,
+    Keys,
+    Count,
+    ByRevision,
+    ByValue,
+}
+
+impl Read {
+    pub const LISTS: [Read; 4] = [Read::List, Read::Pages(500), Read::Pages(10_000), Read::Stream];
+    pub const OTHERS: [Read; 5] = [Read::Gets, Read::Keys, Read::Count, Read::ByRevision, Read::ByValue];
+
+    /// True if it needs the values of all objects.
+    pub fn is_list(self) -> bool {
+        !matches!(self, Read::Gets | Read::Keys | Read::Count)
+    }
 }
 
 #[derive(Debug)]
@@ -135,6 +156,21 @@ impl Shape {
             compaction: *rng.weighted(&rhythms),
             reads: [*rng.pick(&Read::LISTS), *rng.pick(&Read::OTHERS)],
         }
+    }
+}
+
+impl fmt::Display for Read {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str(match self {
+            Read::Pages(limit) => return write!(f, "pages of {limit}"),
+            Read::List => "a list",
+            Read::Stream => "a RangeStream",
+            Read::Gets => "gets",
+            Read::Keys => "a list of keys",
+            Read::Count => "a count",
+            Read::ByRevision => "a list by revision",
+            Read::ByValue => "a list by value",
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Turns the shape of a workload into its writes, round by round. They depend on nothing but the seed.
 
-use super::{run::Call, shape::Shape};
+use super::{client::Call, shape::Shape};
 use crate::request::{self, path};
 use prost::{Message, bytes::Bytes};
 use proto::etcdserverpb::{self as pb, request_op::Request};
