@@ -162,7 +162,7 @@ fn a_changed_value_in_a_copy_of_our_database_is_refused() {
     let disk = std::sync::Arc::new(disk::RealDisk);
     let mut store = bolt::Store::open(disk, &dir.join("db"), bolt::Options::default()).unwrap();
     let mut tx = store.begin();
-    tx.put(b"meta", b"filler", &[b'~'; 9000], false).unwrap();
+    tx.put(b"meta", b"filler", &[b'~'; 9000]).unwrap();
     tx.commit().unwrap();
     let size = store.reader().size() as usize;
     drop(store);

@@ -157,15 +157,14 @@ fn write(batch: &Batch, tx: &mut WriteTx<'_>, wanted: impl Fn(&[u8], &[u8]) -> b
         let bucket = Bucket::Key.name();
         let key = row.at.encode(&mut bytes);
         if wanted(bucket, key) {
-            // Row keys are revisions, which only ascend, so pass bolt's append hint to get fuller pages.
-            tx.put(bucket, key, &row.value, true)?;
+            tx.put(bucket, key, &row.value)?;
         }
     }
 
     for op in &batch.ops {
         match op {
             Op::Put { bucket, key, value } if wanted(bucket.name(), key) => {
-                tx.put(bucket.name(), key, value, false)?;
+                tx.put(bucket.name(), key, value)?;
             }
             Op::Delete { bucket, key } if wanted(bucket.name(), key) => tx.delete(bucket.name(), key)?,
             _ => {}

@@ -1,14 +1,16 @@
 //! Inserts, deletes and finds keys in the trees of a write transaction.
 
 pub mod node;
+mod pack;
 mod rebalance;
+mod repack;
 mod spill;
 
 use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
     commit::Commit,
-    file::{Keep, LARGE_BYTES, corrupt},
+    file::{Keep, corrupt},
     flaw::Flaw,
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
@@ -20,8 +22,6 @@ use std::sync::Arc;
 const LEAF_ITEMS_MAX: usize = 512;
 /// An in-memory branch with more children than this is split in half.
 const BRANCH_CHILDREN_MAX: usize = 1024;
-/// Minimum number of keys per page when a node is split into pages.
-pub const KEYS_PER_PAGE_MIN: usize = 2;
 
 /// State shared by all trees of one write transaction.
 #[derive(Debug)]
@@ -39,9 +39,6 @@ pub struct Edit {
 struct Put<'a> {
     key: &'a [u8],
     item: Item,
-    /// The size in bytes at which a leaf counts as full. If appending the key would take a leaf beyond this size, the
-    /// key starts a new leaf. `None` unless the caller expects ascending keys.
-    append_at: Option<usize>,
 }
 
 pub enum Opened<'a> {
@@ -58,11 +55,6 @@ impl Edit {
         self.base.meta.page_size
     }
 
-    /// Bytes to which a page is filled when a node is split. `append` is the caller's hint that keys mostly ascend.
-    pub fn fill(&self, append: bool) -> usize {
-        if append { self.page_size() * 9 / 10 } else { self.page_size() / 2 }
-    }
-
     /// Loads a page as a mutable node. The old page is freed when the transaction commits.
     pub fn open<'a>(&mut self, node: &'a mut Node) -> Result<Opened<'a>> {
         if let Node::Page(id) = *node {
@@ -77,10 +69,14 @@ impl Edit {
     }
 
     fn replace(&mut self, id: u64, page: &Page) -> Node {
+        self.free(id, page);
+        self.sources.node(page)
+    }
+
+    fn free(&mut self, id: u64, page: &Page) {
         let len = (page.bytes().len() / self.page_size()) as u64;
         self.freed.push(Extent { start: id, len });
         self.freed_unchecked += u64::from(page.lacks_checksum());
-        self.sources.node(page)
     }
 
     /// The node of an inline bucket's page.
@@ -89,7 +85,7 @@ impl Edit {
     }
 
     /// Inserts or replaces a key. Fails if a bucket would replace a plain value, or a plain value a bucket.
-    pub fn put(&mut self, root: &mut Node, key: &[u8], value: &[u8], flags: u32, append: bool) -> Result<()> {
+    pub fn put(&mut self, root: &mut Node, key: &[u8], value: &[u8], flags: u32) -> Result<()> {
         if key.is_empty() || key.len() > KEY_MAX {
             return Err(Error::Invalid(format!("a key of {} bytes", key.len())));
         }
@@ -98,8 +94,7 @@ impl Edit {
         }
 
         let item = self.sources.copy(key, value, flags);
-        let append_at = append.then(|| self.fill(true));
-        let Some(right) = self.put_below(root, &Put { key, item, append_at })? else { return Ok(()) };
+        let Some(right) = self.put_below(root, &Put { key, item })? else { return Ok(()) };
 
         // The root has split, so the tree grows by one level. `Page(0)` is only a placeholder.
         let left = std::mem::replace(root, Node::Page(0));
@@ -141,26 +136,16 @@ impl Edit {
             if old.is_bucket() != put.item.is_bucket() {
                 return Err(Error::Invalid("a bucket and a value under one key".into()));
             }
-            leaf.size = leaf.size - old.size() + put.item.size();
             *old = put.item;
             return Ok(None);
         }
 
-        // A large value gets a leaf of its own, so that reading its neighbours stays cheap.
-        let keys_min = if leaf.size.max(put.item.size()) > LARGE_BYTES { 1 } else { KEYS_PER_PAGE_MIN };
-        let is_append = index == leaf.items.len();
-        let is_full = |append_at| leaf.size + put.item.size() > append_at;
-        let right = if is_append && index >= keys_min && put.append_at.is_some_and(is_full) {
-            Leaf::new(vec![put.item])
-        } else {
-            leaf.items.insert(index, put.item);
-            leaf.size += put.item.size();
-            if leaf.items.len() <= LEAF_ITEMS_MAX {
-                return Ok(None);
-            }
-            leaf.split_off(leaf.items.len() / 2)
-        };
+        leaf.items.insert(index, put.item);
+        if leaf.items.len() <= LEAF_ITEMS_MAX {
+            return Ok(None);
+        }
 
+        let right = Leaf { items: leaf.items.split_off(leaf.items.len() / 2) };
         let Item { at, key_len, .. } = right.items[0];
         Ok(Some(Child { at, key_len, node: Node::Leaf(Box::new(right)) }))
     }
@@ -238,8 +223,7 @@ impl Edit {
                         break;
                     }
 
-                    leaf.size -= leaf.items.remove(index).size();
-                    leaf.shrunk = true;
+                    leaf.items.remove(index);
                     return Ok(true);
                 }
                 Node::Branch(branch) => {

@@ -13,8 +13,8 @@ use std::{io::ErrorKind, sync::Arc};
 
 /// Maximum bytes of adjacent pages in one write call. A buffer of this size stays in the processor's cache.
 const WRITE_RUN_BYTES: usize = 256 << 10;
-/// A value or page is *large* above this many bytes. A large value gets a leaf of its own, so that reading its
-/// neighbours stays cheap. The unused end of that leaf is a small share of it.
+/// A row or page is *large* above this many bytes. A large row gets a leaf of its own unless that wastes much, so that
+/// reading its neighbours stays cheap.
 pub const LARGE_BYTES: usize = 16 << 10;
 /// Maximum bytes of a page that [`PagedFile::page_without_waiting`] reads, which bounds the time spent copying.
 const WITHOUT_WAITING_BYTES_MAX: usize = 128 << 10;
@@ -97,6 +97,18 @@ impl PagedFile {
             self.cache.insert_read(id, &page);
         }
         Some(page)
+    }
+
+    /// The number of pages that a branch or leaf spans. It reads only the header, so the result is not verified.
+    pub fn pages_of(&self, id: u64, meta: &Meta) -> Result<u64> {
+        check_number(id, meta.high_water)?;
+        if let Some(page) = self.cache.get(id) {
+            return Ok(Header::decode(page.bytes()).pages());
+        }
+
+        let mut header = [0; PAGE_HEADER];
+        self.read_exact(&mut header, id, 0)?;
+        Ok(Header::decode(&header).pages())
     }
 
     /// Reads and parses a page. `extend` must append the page's next bytes to a buffer, up to the given length.

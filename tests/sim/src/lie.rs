@@ -173,7 +173,7 @@ pub fn change_value(disk: &SimDisk, draw: &mut Rng) -> bolt::Result<bool> {
     let Some((row, mut kv)) = draw.try_pick(&values).cloned() else { return Ok(false) };
     kv.value = format!("wrong {}", draw.number()).into();
     let mut write = store.begin();
-    write.put(Bucket::Key.name(), &row, &kv.encode_to_vec(), false)?;
+    write.put(Bucket::Key.name(), &row, &kv.encode_to_vec())?;
     write.commit().map(|()| true)
 }
 

@@ -54,11 +54,11 @@ impl Source {
                 let key = format!("{sub}/{}", self.rng.below(150)).into();
                 let value = vec![row.main as u8; *self.rng.pick(&[10, 500, 900, 5000])].into();
                 let kv = KeyValue { key, value, mod_revision: row.main, ..KeyValue::default() };
-                tx.put(b"key", row.encode(&mut Default::default()), &kv.encode_to_vec(), true).unwrap();
+                tx.put(b"key", row.encode(&mut Default::default()), &kv.encode_to_vec()).unwrap();
                 self.history.insert(row, kv);
             }
         }
-        tx.put(b"meta", meta::CONSISTENT_INDEX, &self.revision.to_be_bytes(), false).unwrap();
+        tx.put(b"meta", meta::CONSISTENT_INDEX, &self.revision.to_be_bytes()).unwrap();
         tx.commit().unwrap();
     }
 
@@ -73,7 +73,7 @@ impl Source {
             }
         }
         for mark in [meta::SCHEDULED_COMPACT, meta::FINISHED_COMPACT] {
-            tx.put(b"meta", mark, &row_key::encode_put(revision, 0), false).unwrap();
+            tx.put(b"meta", mark, &row_key::encode_put(revision, 0)).unwrap();
         }
         tx.commit().unwrap();
     }

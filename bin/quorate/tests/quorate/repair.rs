@@ -194,7 +194,7 @@ fn the_data_of_a_newer_release_is_left_alone() {
     let mut store =
         bolt::Store::open(Arc::new(RealDisk), &file(&site, 3, DATABASE), bolt::Options::default()).unwrap();
     let mut tx = store.begin();
-    tx.put(b"meta", b"storageVersion", b"3.8.0", false).unwrap();
+    tx.put(b"meta", b"storageVersion", b"3.8.0").unwrap();
     tx.commit().unwrap();
     drop(store);
     // A record of the newer release looks like damage.

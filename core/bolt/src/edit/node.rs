@@ -144,7 +144,7 @@ impl Sources {
                 flags: element.flags as u16,
             }
         };
-        Node::Leaf(Box::new(Leaf::new((0..page.count()).map(item).collect())))
+        Node::Leaf(Box::new(Leaf { items: (0..page.count()).map(item).collect() }))
     }
 }
 
@@ -160,15 +160,12 @@ pub enum Node {
 #[derive(Debug, Default)]
 pub struct Leaf {
     pub items: Vec<Item>,
-    /// Encoded size in bytes, as a single page without a checksum.
-    pub size: usize,
-    /// Whether an item was removed, which makes the leaf a candidate for merging.
-    pub shrunk: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct Branch {
     pub children: Vec<Child>,
+    /// Whether it has lost a child, which makes it a candidate for merging.
     pub shrunk: bool,
 }
 
@@ -180,17 +177,9 @@ pub struct Child {
 }
 
 impl Leaf {
-    pub fn new(items: Vec<Item>) -> Leaf {
-        let size = PAGE_HEADER + items.iter().map(|item| item.size()).sum::<usize>();
-        Leaf { items, size, shrunk: false }
-    }
-
-    /// Moves the items from `at` on to a new leaf.
-    pub fn split_off(&mut self, at: usize) -> Leaf {
-        let mut right = Leaf::new(self.items.split_off(at));
-        self.size -= right.size - PAGE_HEADER;
-        right.shrunk = self.shrunk;
-        right
+    /// Encoded size in bytes, as a single page without a checksum.
+    pub fn size(&self) -> usize {
+        PAGE_HEADER + self.items.iter().map(|item| item.size()).sum::<usize>()
     }
 }
 

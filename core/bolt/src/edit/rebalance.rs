@@ -1,9 +1,9 @@
-//! Rebalances a tree before a commit. Empty nodes are removed, and small nodes are merged with a sibling. If the root
-//! has only one child, that child becomes the root.
+//! Rebalances a tree before a commit. Changed leaves are packed anew, empty branches are removed, and small branches are merged
+//! with a sibling. If the root has only one child, that child becomes the root.
 
 use super::{
     Edit, Opened,
-    node::{Branch, Child, Leaf, Node},
+    node::{Branch, Child, Node},
 };
 use crate::{Result, file::corrupt, flaw::Flaw};
 
@@ -17,7 +17,7 @@ impl Edit {
 
         while let Node::Branch(branch) = root {
             match branch.children.len() {
-                0 => *root = Node::Leaf(Box::new(Leaf::new(Vec::new()))),
+                0 => *root = Node::Leaf(Box::default()),
                 1 => {
                     let only = branch.children.pop().expect("one child");
                     *root = only.node;
@@ -38,11 +38,10 @@ impl Edit {
 
     fn merge_children(&mut self, branch: &mut Branch) -> Result<()> {
         let before = branch.children.len();
-        branch.children.retain(|child| match &child.node {
-            Node::Page(_) => true,
-            Node::Leaf(leaf) => !leaf.items.is_empty(),
-            Node::Branch(branch) => !branch.children.is_empty(),
-        });
+        self.repack_leaves(branch)?;
+        branch
+            .children
+            .retain(|child| !matches!(&child.node, Node::Branch(below) if below.children.is_empty()));
 
         let mut index = 0;
         while index < branch.children.len() && branch.children.len() > 1 {
@@ -61,27 +60,15 @@ impl Edit {
         Ok(())
     }
 
-    /// Whether deletions have shrunk a node to a quarter of a page or less, or a branch to a single child.
+    /// Whether deletions have shrunk a branch to a quarter of a page or less, or to a single child.
     fn is_small(&self, node: &Node) -> bool {
-        let small = self.page_size() / 4;
-        match node {
-            Node::Page(_) => false,
-            Node::Leaf(leaf) => leaf.shrunk && leaf.size <= small,
-            Node::Branch(branch) => {
-                branch.shrunk && (branch.children.len() < CHILDREN_MIN || branch.size() <= small)
-            }
-        }
+        let Node::Branch(branch) = node else { return false };
+        branch.shrunk && (branch.children.len() < CHILDREN_MIN || branch.size() <= self.page_size() / 4)
     }
 
     /// Appends `right` to its left neighbour.
     fn merge(&mut self, left: &mut Child, mut right: Child) -> Result<()> {
         match (self.open(&mut left.node)?, self.open(&mut right.node)?) {
-            (Opened::Leaf(left), Opened::Leaf(right)) => {
-                *left =
-                    Leaf::new([std::mem::take(&mut left.items), std::mem::take(&mut right.items)].concat());
-                left.shrunk = true;
-                Ok(())
-            }
             (Opened::Branch(left), Opened::Branch(right)) => {
                 left.children.append(&mut right.children);
                 left.shrunk = true;

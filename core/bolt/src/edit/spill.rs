@@ -1,8 +1,9 @@
 //! Encodes changed nodes as pages, children first. A node that is too large for one page is split into several.
 
 use super::{
-    Edit, KEYS_PER_PAGE_MIN,
-    node::{At, Branch, Child, Item, Leaf, Node},
+    Edit,
+    node::{At, Branch, Child, Item, Node},
+    pack::pack,
 };
 use crate::{
     Error, Result,
@@ -11,10 +12,12 @@ use crate::{
 };
 use std::ops::Range;
 
+/// Minimum number of children per page when a branch is split.
+const KEYS_PER_PAGE_MIN: usize = 2;
+
 impl Edit {
-    /// Encodes the changed nodes of a tree as pages, and returns the ID of its root page. With `append`, keys are
-    /// expected to ascend, and pages are filled to 90 % instead of 50 %.
-    pub fn spill_root(&self, root: Node, append: bool, placement: &mut Placement<'_>) -> Result<u64> {
+    /// Encodes the changed nodes of a tree as pages, and returns the ID of its root page.
+    pub fn spill_root(&self, root: Node, placement: &mut Placement<'_>) -> Result<u64> {
         let mut node = root;
         loop {
             if let Node::Page(id) = node {
@@ -22,7 +25,7 @@ impl Edit {
             }
 
             let mut pages = Vec::new();
-            self.spill(node, append, placement, &mut pages)?;
+            self.spill(node, placement, &mut pages)?;
 
             // A root that has split needs a new root above its pages, which may split in turn.
             node = if pages.len() == 1 {
@@ -35,23 +38,18 @@ impl Edit {
 
     /// Encodes a node and its changed descendants as pages. For each page that the node is split into, appends an entry
     /// to `above`, the children of the node's parent.
-    fn spill(
-        &self,
-        node: Node,
-        append: bool,
-        placement: &mut Placement<'_>,
-        above: &mut Vec<Child>,
-    ) -> Result<()> {
+    fn spill(&self, node: Node, placement: &mut Placement<'_>, above: &mut Vec<Child>) -> Result<()> {
         match node {
             Node::Page(_) => unreachable!("an unchanged page keeps its place"),
+            Node::Leaf(leaf) if leaf.items.is_empty() => {
+                let id = self.spill_leaf(&[], placement)?;
+                above.push(Child { at: At::default(), key_len: 0, node: Node::Page(id) });
+            }
+            // Only a root is not packed yet. Any other leaf stays whole.
             Node::Leaf(leaf) => {
-                for range in self.split(leaf.items.len(), leaf.size, append, |index| leaf.items[index].size())
-                {
-                    let (at, key_len) = match leaf.items.get(range.start) {
-                        Some(first) => (first.at, first.key_len),
-                        None => (At::default(), 0),
-                    };
-                    let id = self.spill_leaf(&leaf, range, placement)?;
+                for packed in pack(&leaf.items, self.page_size()) {
+                    let Item { at, key_len, .. } = packed.items[0];
+                    let id = self.spill_leaf(packed.items, placement)?;
                     above.push(Child { at, key_len, node: Node::Page(id) });
                 }
             }
@@ -60,14 +58,12 @@ impl Edit {
                 for child in branch.children {
                     match child.node {
                         Node::Page(_) => children.push(child),
-                        node => self.spill(node, append, placement, &mut children)?,
+                        node => self.spill(node, placement, &mut children)?,
                     }
                 }
 
                 let branch = Branch { children, shrunk: false };
-                for range in
-                    self.split(branch.children.len(), branch.size(), append, |i| branch.children[i].size())
-                {
+                for range in self.split(&branch) {
                     let Child { at, key_len, .. } = branch.children[range.start];
                     let id = self.spill_branch(&branch, range, placement)?;
                     above.push(Child { at, key_len, node: Node::Page(id) });
@@ -77,21 +73,16 @@ impl Edit {
         Ok(())
     }
 
-    /// Divides a node's `count` elements into pages, and returns the index range of each page. `size` is the node's
-    /// encoded size in bytes, including one page header and no checksum. A page ends where the next element would exceed the fill
-    /// threshold. A remainder that fits in one page, or has too few keys for two pages, is not split.
-    fn split(
-        &self,
-        count: usize,
-        mut size: usize,
-        append: bool,
-        size_of: impl Fn(usize) -> usize,
-    ) -> Vec<Range<usize>> {
-        let fill = self.fill(append);
+    /// Divides a branch's children into pages, and returns the index range of each page. Most keys ascend, so pages are filled
+    /// to 90 %. A remainder that fits in one page, or has too few keys for two pages, is not split.
+    fn split(&self, branch: &Branch) -> Vec<Range<usize>> {
+        let fill = self.page_size() * 9 / 10;
+        let count = branch.children.len();
+        let size_of = |index: usize| branch.children[index].size();
         let mut ranges = Vec::new();
         let mut start = 0;
         // The checksum takes room in the page too.
-        size += PAGE_OVERHEAD - PAGE_HEADER;
+        let mut size = branch.size() + PAGE_OVERHEAD - PAGE_HEADER;
 
         while count - start > 2 * KEYS_PER_PAGE_MIN
             && (size >= self.page_size() || count - start >= COUNT_MAX)
@@ -116,8 +107,7 @@ impl Edit {
         ranges
     }
 
-    fn spill_leaf(&self, leaf: &Leaf, range: Range<usize>, placement: &mut Placement<'_>) -> Result<u64> {
-        let items = &leaf.items[range];
+    fn spill_leaf(&self, items: &[Item], placement: &mut Placement<'_>) -> Result<u64> {
         let size = PAGE_OVERHEAD + items.iter().map(|item| item.size()).sum::<usize>();
         let (id, pages) = self.place(size, placement)?;
         let encoder = Encoder::page(id, true, items.len(), pages, self.page_size(), placement.txid);
@@ -167,13 +157,13 @@ impl Edit {
     /// of at most a quarter page, without nested buckets.
     pub fn inline_value(&self, root: &Node, sequence: u64) -> Option<Vec<u8>> {
         let Node::Leaf(leaf) = root else { return None };
-        if leaf.size > self.page_size() / 4 || leaf.items.iter().any(|item| item.is_bucket()) {
+        if leaf.size() > self.page_size() / 4 || leaf.items.iter().any(|item| item.is_bucket()) {
             return None;
         }
 
         let mut value = Vec::new();
         BucketValue::encode_header(0, sequence, &mut value);
-        value.extend(self.encode_leaf(&leaf.items, Encoder::inline(leaf.items.len(), leaf.size)));
+        value.extend(self.encode_leaf(&leaf.items, Encoder::inline(leaf.items.len(), leaf.size())));
         Some(value)
     }
 }

@@ -307,7 +307,7 @@ fn write_chunk(copy: &mut Store, chunk: &Chunk, no_sync: bool) -> Result<()> {
     for BucketRows { name, sequence, rows } in &chunk.buckets {
         tx.create_bucket_with(name, *sequence)?;
         for (key, value) in rows {
-            tx.put(name, key, value, true)?;
+            tx.put(name, key, value)?;
         }
     }
     tx.commit()?;

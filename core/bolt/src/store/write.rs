@@ -5,10 +5,7 @@
 use crate::{
     Error, Result, Store,
     commit::Bucket,
-    edit::{
-        Edit,
-        node::{Leaf, Node},
-    },
+    edit::{Edit, node::Node},
     page::{BUCKET_FLAG, BUCKET_HEADER, BucketValue},
     placement::Placement,
 };
@@ -34,8 +31,6 @@ struct Tree {
     sequence: u64,
     root: Node,
     changed: bool,
-    /// Whether any put into this bucket set `append_hint` (see [`WriteTx::put`]).
-    append: bool,
 }
 
 impl Store {
@@ -69,21 +64,19 @@ impl<'a> WriteTx<'a> {
         // Insert a placeholder now, so that an invalid name fails here and not at the commit.
         let mut value = Vec::with_capacity(BUCKET_HEADER);
         BucketValue::encode_header(0, 0, &mut value);
-        self.edit.put(&mut self.root, name, &value, BUCKET_FLAG, false)?;
+        self.edit.put(&mut self.root, name, &value, BUCKET_FLAG)?;
 
-        let root = Node::Leaf(Box::new(Leaf::new(Vec::new())));
-        self.trees.push(Tree { name: name.to_vec(), sequence, root, changed: true, append: false });
+        let root = Node::Leaf(Box::default());
+        self.trees.push(Tree { name: name.to_vec(), sequence, root, changed: true });
         Ok(())
     }
 
-    /// Inserts or replaces a key. `append_hint` says that new keys of this bucket mostly ascend: leaves are then filled
-    /// to 90 % instead of 50 % when they split.
-    pub fn put(&mut self, bucket: &[u8], key: &[u8], value: &[u8], append_hint: bool) -> Result<()> {
+    /// Inserts or replaces a key.
+    pub fn put(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) -> Result<()> {
         let index = self.tree(bucket)?.ok_or_else(|| no_bucket(bucket))?;
         let tree = &mut self.trees[index];
         tree.changed = true;
-        tree.append |= append_hint;
-        self.edit.put(&mut tree.root, key, value, 0, append_hint)
+        self.edit.put(&mut tree.root, key, value, 0)
     }
 
     /// Removes a key; no error if it is missing.
@@ -128,7 +121,7 @@ impl<'a> WriteTx<'a> {
             Some(id) => Node::Page(id),
             None => self.edit.open_inline(&page),
         };
-        self.trees.push(Tree { name: name.to_vec(), sequence, root, changed: false, append: false });
+        self.trees.push(Tree { name: name.to_vec(), sequence, root, changed: false });
         self.last = self.trees.len() - 1;
         Ok(Some(self.last))
     }
@@ -169,18 +162,18 @@ fn write_out(
         let value = match edit.inline_value(&tree.root, tree.sequence) {
             Some(value) => value,
             None => {
-                let page = edit.spill_root(tree.root, tree.append, &mut placement)?;
+                let page = edit.spill_root(tree.root, &mut placement)?;
                 let mut value = Vec::with_capacity(BUCKET_HEADER);
                 BucketValue::encode_header(page, tree.sequence, &mut value);
                 value
             }
         };
-        edit.put(&mut root, &tree.name, &value, BUCKET_FLAG, false)?;
+        edit.put(&mut root, &tree.name, &value, BUCKET_FLAG)?;
     }
 
     // The tree of buckets comes last, because its values name the new root pages of the others.
     let unchanged = matches!(root, Node::Page(_));
-    let root = edit.spill_root(root, false, &mut placement)?;
+    let root = edit.spill_root(root, &mut placement)?;
     let Placement { pages, high_water, .. } = placement;
 
     on_phase(Phase::Write);

@@ -34,7 +34,7 @@ fn put(store: &mut Store, bucket: &[u8], rows: impl IntoIterator<Item = (u16, us
     let mut tx = store.begin();
     tx.create_bucket_if_missing(bucket).unwrap();
     for (number, len) in rows {
-        tx.put(bucket, &key(number), &vec![byte; len], true).unwrap();
+        tx.put(bucket, &key(number), &vec![byte; len]).unwrap();
     }
     tx.commit().unwrap();
 }
@@ -159,7 +159,7 @@ fn damage_is_not_copied_by_a_defragmentation_or_a_commit() {
     let mut store = open(&disk, 0).unwrap();
     overwrite(&disk, Path::new(PATH), in_a_value(&bytes), &[8]);
     let mut tx = store.begin();
-    assert!((0..30).any(|number| is_corrupt(tx.put(b"key", &key(number), b"", false))));
+    assert!((0..30).any(|number| is_corrupt(tx.put(b"key", &key(number), b""))));
     assert!(is_corrupt(bolt::Defragmentation::begin(&store, false).step(&mut store)));
     assert_eq!(disk.list(Path::new("")).unwrap(), [PATH]);
 }

@@ -38,7 +38,7 @@ fn reopened(disk: &SimDisk) -> Model {
     let mut store = open(disk, CACHE_BYTES).unwrap();
     let found = content(&store.reader());
     assert_consistent(&store.reader());
-    let change = Change::PutMany { bucket: 1, first: 100, count: 60, len: 30, append: false };
+    let change = Change::PutMany { bucket: 1, first: 100, count: 60, len: 30 };
     let step = Step { changes: vec![change], commit: true, after: After::Nothing };
     let mut model = found.clone();
     transact(&mut store, &mut model, &step, 77).unwrap();
@@ -88,7 +88,7 @@ fn killed_everywhere(history: &[Step], seed: u64) {
         let mut store = open(&point, CACHE_BYTES).unwrap();
         let found = content(&store.reader());
         let opened = point.changes();
-        let change = Change::PutMany { bucket: 1, first: 100, count: 60, len: 30, append: false };
+        let change = Change::PutMany { bucket: 1, first: 100, count: 60, len: 30 };
         let step = Step { changes: vec![change], commit: true, after: After::Nothing };
         let mut next = found.clone();
         transact(&mut store, &mut next, &step, 77).unwrap();
@@ -149,7 +149,7 @@ proptest! {
 #[test]
 fn what_a_restart_finds_after_a_failed_sync_is_durable() {
     let step = |first| {
-        let change = Change::PutMany { bucket: 1, first, count: 60, len: 30, append: false };
+        let change = Change::PutMany { bucket: 1, first, count: 60, len: 30 };
         Step { changes: vec![change], commit: true, after: After::Nothing }
     };
     let mut failures = 0;
@@ -172,7 +172,7 @@ fn a_full_disk_ends_a_defragmentation_and_nothing_else() {
     let disk = SimDisk::new();
     let mut store = open(&disk, CACHE_BYTES).unwrap();
     let mut model = Model::new();
-    let change = Change::PutMany { bucket: 0, first: 0, count: 500, len: 100, append: false };
+    let change = Change::PutMany { bucket: 0, first: 0, count: 500, len: 100 };
     let step = Step { changes: vec![change], commit: true, after: After::Nothing };
     transact(&mut store, &mut model, &step, 0).unwrap();
     disk.inject(Fault { on: FaultOn::Write, after: 3, error: io::ErrorKind::StorageFull, lasting: true });
@@ -189,7 +189,7 @@ fn a_store_refuses_writes_after_a_failed_commit() {
     let disk = SimDisk::new();
     let mut store = open(&disk, CACHE_BYTES).unwrap();
     let mut model = Model::new();
-    let change = Change::Put { bucket: 0, key: 1, len: 1, append: false };
+    let change = Change::Put { bucket: 0, key: 1, len: 1 };
     let step = Step { changes: vec![change], commit: true, after: After::Nothing };
     disk.inject(Fault { on: FaultOn::Sync, after: 0, error: io::ErrorKind::Other, lasting: false });
     assert!(matches!(transact(&mut store, &mut model, &step, 0), Err(bolt::Error::Io(_))));

@@ -28,7 +28,7 @@ fn exercise(store: &mut Store) -> bolt::Result<()> {
         let mut tx = store.begin();
         for key in keys.iter().step_by(2) {
             tx.delete(&bucket, key)?;
-            tx.put(&bucket, &[key, &b"x"[..]].concat(), b"value", false)?;
+            tx.put(&bucket, &[key, &b"x"[..]].concat(), b"value")?;
         }
         tx.commit()?;
     }
@@ -114,14 +114,14 @@ fn misuse_is_refused() {
     let disk = SimDisk::new();
     let mut store = open(&disk).unwrap();
     let mut tx = store.begin();
-    assert!(matches!(tx.put(b"none", b"k", b"v", false), Err(bolt::Error::NoBucket(name)) if name == "none"));
+    assert!(matches!(tx.put(b"none", b"k", b"v"), Err(bolt::Error::NoBucket(name)) if name == "none"));
     assert!(matches!(tx.delete(b"none", b"k"), Err(bolt::Error::NoBucket(_))));
     assert_eq!(tx.get(b"none", b"k").unwrap(), None);
     assert!(tx.create_bucket_if_missing(b"").is_err());
     tx.create_bucket_if_missing(b"b").unwrap();
-    assert!(tx.put(b"b", b"", b"v", false).is_err());
-    assert!(tx.put(b"b", &[1; 32769], b"v", false).is_err());
-    tx.put(b"b", &[1; 32768], b"v", false).unwrap();
+    assert!(tx.put(b"b", b"", b"v").is_err());
+    assert!(tx.put(b"b", &[1; 32769], b"v").is_err());
+    tx.put(b"b", &[1; 32768], b"v").unwrap();
     tx.commit().unwrap();
     assert_eq!(store.reader().get(b"b", &[1; 32768]).unwrap().as_deref(), Some(&b"v"[..]));
     assert_eq!(store.reader().cursor(b"none").unwrap().next().unwrap(), None);

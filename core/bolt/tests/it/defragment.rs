@@ -19,7 +19,7 @@ fn mirror(tx: &mut WriteTx<'_>, copied: &Copied, before: &Model, after: &Model) 
         let keys = before.into_iter().chain(after).flat_map(|rows| rows.keys());
         for key in keys.filter(|key| copied.covers(bucket, key)) {
             match after.and_then(|rows| rows.get(key)) {
-                Some(value) => tx.put(bucket, key, value, false)?,
+                Some(value) => tx.put(bucket, key, value)?,
                 None => tx.delete(bucket, key)?,
             }
         }
@@ -64,7 +64,7 @@ fn an_error_in_the_copy_leaves_the_store_usable() {
         let mut tx = store.begin();
         tx.create_bucket_if_missing(b"key").unwrap();
         for row in 0u16..2000 {
-            tx.put(b"key", &row.to_be_bytes(), b"value", true).unwrap();
+            tx.put(b"key", &row.to_be_bytes(), b"value").unwrap();
         }
         tx.commit().unwrap();
         let before = content(&store.reader());
@@ -94,7 +94,7 @@ fn a_copy_leaves_room_for_other_writers() {
     let mut tx = store.begin();
     tx.create_bucket_if_missing(b"key").unwrap();
     for row in 0u16..2000 {
-        tx.put(b"key", &row.to_be_bytes(), &[7; 100], true).unwrap();
+        tx.put(b"key", &row.to_be_bytes(), &[7; 100]).unwrap();
     }
     tx.commit().unwrap();
     let used = store.reader().size_in_use();
@@ -130,7 +130,7 @@ fn a_copy_that_has_missed_a_commit_does_not_replace_the_file() {
     let fill = |store: &mut bolt::Store, byte: u8| {
         let mut tx = store.begin();
         tx.create_bucket_if_missing(b"key").unwrap();
-        (0..200u8).for_each(|key| tx.put(b"key", &[key], &[byte; 100], true).unwrap());
+        (0..200u8).for_each(|key| tx.put(b"key", &[key], &[byte; 100]).unwrap());
         tx.commit().unwrap();
     };
     fill(&mut store, 1);

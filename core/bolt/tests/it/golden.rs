@@ -106,7 +106,7 @@ fn modifies_files_that_go_wrote() {
             for row in 0u8..200 {
                 let key = vec![round, row];
                 let value = vec![row; 40];
-                tx.put(b"key", &key, &value, round % 2 == 0).unwrap();
+                tx.put(b"key", &key, &value).unwrap();
                 rows.insert(key, value);
             }
             for key in rows.keys().step_by(3).cloned().collect::<Vec<_>>() {
@@ -136,14 +136,14 @@ fn an_image_opens() {
     let disk = disk_with(&load("synced"));
     let mut store = open(&disk).unwrap();
     let mut tx = store.begin();
-    tx.put(b"meta", b"k", b"v", false).unwrap();
+    tx.put(b"meta", b"k", b"v").unwrap();
     tx.commit().unwrap();
     let reader = store.reader();
     let copy = disk_with(&image(&reader));
     let mut copied = open(&copy).unwrap();
     assert_eq!(content(&copied.reader()), content(&reader));
     let mut tx = copied.begin();
-    tx.put(b"meta", b"k", b"w", false).unwrap();
+    tx.put(b"meta", b"k", b"w").unwrap();
     tx.commit().unwrap();
     drop(copied);
     let copied = open(&copy).unwrap();

@@ -16,8 +16,8 @@ pub const PAGE_SIZE: usize = 1024;
 
 #[derive(Clone, Debug)]
 pub enum Change {
-    Put { bucket: usize, key: u16, len: usize, append: bool },
-    PutMany { bucket: usize, first: u16, count: u16, len: usize, append: bool },
+    Put { bucket: usize, key: u16, len: usize },
+    PutMany { bucket: usize, first: u16, count: u16, len: usize },
     Delete { bucket: usize, key: u16 },
     DeleteMany { bucket: usize, first: u16, count: u16, step: u16 },
     Get { bucket: usize, key: u16 },
@@ -61,10 +61,10 @@ fn change() -> impl Strategy<Value = Change> {
     let bucket = || 0..BUCKETS.len();
     let len = || prop_oneof![8 => 0usize..60, 2 => 200usize..500, 1 => 1000usize..5000];
     prop_oneof![
-        3 => (bucket(), 0..KEYS, len(), any::<bool>())
-            .prop_map(|(bucket, key, len, append)| Change::Put { bucket, key, len, append }),
-        3 => (bucket(), 0..KEYS, 1u16..150, 0usize..60, any::<bool>())
-            .prop_map(|(bucket, first, count, len, append)| Change::PutMany { bucket, first, count, len, append }),
+        3 => (bucket(), 0..KEYS, len())
+            .prop_map(|(bucket, key, len)| Change::Put { bucket, key, len }),
+        3 => (bucket(), 0..KEYS, 1u16..150, 0usize..60)
+            .prop_map(|(bucket, first, count, len)| Change::PutMany { bucket, first, count, len }),
         2 => (bucket(), 0..KEYS).prop_map(|(bucket, key)| Change::Delete { bucket, key }),
         2 => (bucket(), 0..KEYS, 1u16..300, 1u16..4)
             .prop_map(|(bucket, first, count, step)| Change::DeleteMany { bucket, first, count, step }),
@@ -121,17 +121,17 @@ pub fn assert_consistent(reader: &ReadTx) {
 
 /// Applies one change to the transaction and the model alike. `salt` makes values differ between steps.
 pub fn apply(tx: &mut WriteTx<'_>, model: &mut Model, change: &Change, salt: usize) -> Result<()> {
-    let mut put = |tx: &mut WriteTx<'_>, bucket: usize, number: u16, len: usize, append: bool| {
+    let mut put = |tx: &mut WriteTx<'_>, bucket: usize, number: u16, len: usize| {
         let key = key(number);
         let value = value(number, len, salt);
-        tx.put(BUCKETS[bucket], &key, &value, append)?;
+        tx.put(BUCKETS[bucket], &key, &value)?;
         model.get_mut(BUCKETS[bucket]).unwrap().insert(key, value);
         Result::Ok(())
     };
     match *change {
-        Change::Put { bucket, key, len, append } => put(tx, bucket, key, len, append),
-        Change::PutMany { bucket, first, count, len, append } => {
-            (first..first + count).try_for_each(|number| put(tx, bucket, number, len, append))
+        Change::Put { bucket, key, len } => put(tx, bucket, key, len),
+        Change::PutMany { bucket, first, count, len } => {
+            (first..first + count).try_for_each(|number| put(tx, bucket, number, len))
         }
         Change::Delete { bucket, key: number } => {
             model.get_mut(BUCKETS[bucket]).unwrap().remove(&key(number));

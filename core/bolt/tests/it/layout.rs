@@ -17,11 +17,11 @@ fn key(number: u64) -> [u8; 17] {
     key
 }
 
-fn put(store: &mut Store, numbers: impl IntoIterator<Item = u64>, append: bool) {
+fn put(store: &mut Store, numbers: impl IntoIterator<Item = u64>) {
     let mut tx = store.begin();
     tx.create_bucket_if_missing(b"key").unwrap();
     for number in numbers {
-        tx.put(b"key", &key(number), &[7; 100], append).unwrap();
+        tx.put(b"key", &key(number), &[7; 100]).unwrap();
     }
     tx.commit().unwrap();
 }
@@ -36,15 +36,15 @@ fn pages_in_use(store: &Store) -> u64 {
 }
 
 #[test]
-fn growing_keys_fill_pages_to_nine_tenths() {
+fn growing_keys_fill_their_pages() {
     for batch in [1, 7, 1000, 10_000] {
         let mut store = open(&SimDisk::new());
         let rows = if batch == 1 { 2000 } else { 10_000 };
         for first in (0..rows).step_by(batch as usize) {
-            put(&mut store, first..first + batch.min(rows - first), true);
+            put(&mut store, first..first + batch.min(rows - first));
         }
         let used = pages_in_use(&store);
-        let wanted = leaves(rows, 9);
+        let wanted = leaves(rows, 10);
         // Besides the leaves, allow for a few branch pages, the two meta pages and the root page.
         assert!(
             (wanted..wanted + wanted / 40 + 8).contains(&used),
@@ -58,7 +58,9 @@ fn other_keys_fill_pages_at_least_by_half() {
     let mut store = open(&SimDisk::new());
     let rows = 10_000;
     // A stride that is coprime to the number of rows reaches all of them, out of order.
-    put(&mut store, (0..rows).map(|n| n * 7919 % rows), false);
+    for first in (0..rows).step_by(50) {
+        put(&mut store, (first..first + 50).map(|n| n * 7919 % rows));
+    }
     let used = pages_in_use(&store);
     let most = leaves(rows, 5);
     assert!((leaves(rows, 10)..most + most / 20 + 8).contains(&used), "{used}, at most {most} leaves");
@@ -69,7 +71,7 @@ fn other_keys_fill_pages_at_least_by_half() {
 fn small_rows_need_no_overflow() {
     for rows in 1..500 {
         let mut store = open(&SimDisk::new());
-        put(&mut store, 0..rows, false);
+        put(&mut store, 0..rows);
         let reader = store.reader();
         let mut image = reader.image();
         while image.remaining() > 0 {
@@ -82,7 +84,7 @@ fn small_rows_need_no_overflow() {
 #[test]
 fn removal_merges_pages() {
     let mut store = open(&SimDisk::new());
-    put(&mut store, 0..20_000, true);
+    put(&mut store, 0..20_000);
     let full = pages_in_use(&store);
     let mut tx = store.begin();
     (0..20_000).filter(|n| n % 20 != 0).for_each(|n| tx.delete(b"key", &key(n)).unwrap());
@@ -98,10 +100,10 @@ fn removal_merges_pages() {
 #[test]
 fn free_pages_are_used_again() {
     let mut store = open(&SimDisk::new());
-    put(&mut store, 0..1000, true);
+    put(&mut store, 0..1000);
     let size = store.reader().size();
     for round in 0..300 {
-        put(&mut store, [round, 999 - round], false);
+        put(&mut store, [round, 999 - round]);
     }
     assert!(store.reader().size() <= size + 20 * PAGE_SIZE);
 }
@@ -110,18 +112,18 @@ fn free_pages_are_used_again() {
 #[test]
 fn an_old_reader_does_not_stop_reuse() {
     let mut store = open(&SimDisk::new());
-    put(&mut store, 0..1000, true);
+    put(&mut store, 0..1000);
     let old = store.reader();
     let size = store.reader().size();
     for _ in 0..300 {
-        put(&mut store, [500], false);
+        put(&mut store, [500]);
     }
     assert!(store.reader().size() <= size + 20 * PAGE_SIZE);
     assert_eq!(old.check().unwrap(), Vec::<String>::new());
-    put(&mut store, 0..1000, false);
+    put(&mut store, 0..1000);
     drop(old);
     let grown = store.reader().size();
-    put(&mut store, 0..1000, false);
+    put(&mut store, 0..1000);
     assert_eq!(store.reader().size(), grown, "what the old reader kept is free now");
 }
 
@@ -129,7 +131,7 @@ fn an_old_reader_does_not_stop_reuse() {
 fn an_unchanged_transaction_writes_nothing() {
     let disk = SimDisk::new();
     let mut store = open(&disk);
-    put(&mut store, 0..10, true);
+    put(&mut store, 0..10);
     let changes = disk.changes();
     let mut tx = store.begin();
     tx.create_bucket_if_missing(b"key").unwrap();
@@ -146,7 +148,7 @@ fn metas_alternate() {
     let mut store = open(&disk);
     let file = disk.open(Path::new("db"), OpenMode::Read).unwrap();
     for txid in 2u64..7 {
-        put(&mut store, [txid], true);
+        put(&mut store, [txid]);
         let txids = [0, 1].map(|page| {
             let mut bytes = [0; 8];
             file.read_at(&mut bytes, page * PAGE_SIZE + 64).unwrap();
@@ -161,9 +163,9 @@ fn metas_alternate() {
 fn a_commit_makes_few_disk_calls() {
     let disk = SimDisk::new();
     let mut store = open(&disk);
-    put(&mut store, 0..1, true);
+    put(&mut store, 0..1);
     let changes = disk.changes();
-    put(&mut store, 1..5000, true);
+    put(&mut store, 1..5000);
     assert!(disk.changes() - changes <= 8, "{} calls", disk.changes() - changes);
 }
 
@@ -173,7 +175,7 @@ fn mixed_sizes(disk: Arc<dyn Disk>, path: &Path) -> bolt::ReadTx {
     let mut tx = store.begin();
     tx.create_bucket_if_missing(b"key").unwrap();
     for (number, bytes) in (0..6).zip([100, 55_000].into_iter().cycle()) {
-        tx.put(b"key", &key(number), &vec![number as u8; bytes], true).unwrap();
+        tx.put(b"key", &key(number), &vec![number as u8; bytes]).unwrap();
     }
     tx.commit().unwrap();
     drop(store);

@@ -44,7 +44,7 @@ fn readers_see_one_commit_each() {
             tx.create_bucket_if_missing(b"key").unwrap();
             for row in 0..ROWS {
                 let value = [&commit.to_le_bytes()[..], &[0; 60]].concat();
-                tx.put(b"key", &row.to_be_bytes(), &value, false).unwrap();
+                tx.put(b"key", &row.to_be_bytes(), &value).unwrap();
             }
             tx.commit().unwrap();
             is_shared(&store.reader());

@@ -160,7 +160,9 @@ fn action(usage: &Usage, config: SpaceConfig, member: &Member) -> String {
     let defragments = member.settings().free_bytes_min.is_some();
 
     let advice = if is_much(usage.data_bytes) {
-        "delete keys and compact, or raise --quota-backend-bytes on every member".into()
+        "delete keys and compact, or raise --quota-backend-bytes on every member; \
+         if Go etcd or Quorate up to 0.3.0 wrote the file, `etcdctl defrag` may be enough"
+            .into()
     } else if !is_much(usage.data_bytes + usage.history_bytes) && usage.free_bytes >= usage.history_bytes {
         if !defragments {
             return DEFRAGMENT.into();

@@ -211,7 +211,7 @@ fn compact(survey: &Survey, shell: &Shell) -> [Step; 1] {
     [command.only("If you can spare the history, which `quorate undo` and watchers that lag need:")]
 }
 
-/// Defragments a file that is half free, else discards history if there may be some, else raises the quota.
+/// Defragments a file that is half free, else discards history if there may be some, else defragments or raises the quota.
 fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> Vec<Step> {
     let mut defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
     if survey.members.iter().any(|member| member.answer.as_ref().is_none_or(|answer| answer.is_shared)) {
@@ -243,7 +243,11 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
     } else {
         let low = quotas(survey).filter(|(_, bytes)| *bytes < larger).map(|(member, _)| member);
         vec![
-            Step::note("A compaction would free little. Delete keys, or raise the quota:"),
+            Step::note(
+                "A compaction would free little. But half-empty pages count as in use, and a defragmentation fills them:",
+            ),
+            defragment,
+            Step::note("If that frees too little, delete keys, or raise the quota:"),
             Step::restart(low, quota_flag(larger)),
         ]
     }
