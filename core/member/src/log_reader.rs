@@ -29,6 +29,8 @@ pub enum SnapshotCause {
     Limited,
     #[error("it has no data of this cluster yet")]
     Empty,
+    #[error("it is Go etcd, which installs a snapshot sooner than it replays entries")]
+    GoFollower,
     #[error("it cannot compare its last entries with this member's")]
     Incomparable,
     #[error("it keeps rejecting an entry that it should have")]

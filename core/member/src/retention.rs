@@ -1,7 +1,7 @@
 //! Purges old files, except the WAL segments that other members may need.
 //!
 //! An absent member only gains time from them, so its segments yield to a defragmentation or a snapshot. The receiver of a
-//! snapshot would need the next one without its segments, so those stay until the disk is short.
+//! snapshot would need the next one without its segments, so those stay until the disk is short, or until that snapshot is far smaller.
 
 use crate::restart::Layout;
 use disk::{Disk, Space};
@@ -16,6 +16,9 @@ const MARGIN_BYTES_MAX: u64 = 512 << 20;
 const MARGINS_FOR_ABSENT: u64 = 2;
 /// An automatic defragmentation starts only if this many copies of the database would fit.
 const DATABASE_COPIES: u64 = 2;
+/// A receiver may lag by this many times the database, or by [`BACKLOG_BYTES_MIN`] if that is more.
+const BACKLOG_DATABASES: u64 = 2;
+const BACKLOG_BYTES_MIN: u64 = 256 << 20;
 
 /// The files that a purge spares beyond its counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -77,6 +80,7 @@ impl Retention {
     fn choose(&self, segments: &[SegmentSize], lacks: Lacks) -> Option<usize> {
         let first_needed =
             self.for_receiver.and_then(|index| segments.iter().rposition(|segment| segment.index <= index));
+        let backlog_bytes_max = BACKLOG_BYTES_MIN.max(BACKLOG_DATABASES * self.database_bytes);
 
         // The open segment may be nearly empty, whatever its size.
         let (_, closed) = segments.split_last()?;
@@ -87,7 +91,8 @@ impl Retention {
 
             let serves_absent = self.for_absent && later_bytes < self.database_bytes;
             let stays_for_absent = serves_absent && freed_bytes >= lacks.for_absent;
-            let stays_for_receiver = first_needed == Some(position) && freed_bytes >= lacks.for_receiver;
+            let serves_receiver = first_needed == Some(position) && later_bytes < backlog_bytes_max;
+            let stays_for_receiver = serves_receiver && freed_bytes >= lacks.for_receiver;
             if stays_for_absent || stays_for_receiver {
                 return Some(position);
             }
@@ -151,5 +156,17 @@ mod tests {
     fn a_receiver_keeps_all_that_it_needs_until_the_disk_is_short() {
         assert_eq!([99, 100, 850].map(|index| kept(false, Some(index), 200, 1000)), [10, 9, 2]);
         assert_eq!([90, 89].map(|free| kept(false, Some(100), free, 1000)), [9, 1]);
+    }
+
+    #[test]
+    fn a_receiver_may_lag_by_twice_the_database_or_256_mebibytes() {
+        let segments: Vec<_> =
+            (0..10).map(|n| SegmentSize { name: String::new(), index: Index(n), bytes: 64 << 20 }).collect();
+        for (needed, mebibytes, first) in [(5, 1, 5), (4, 1, 9), (3, 192, 3), (2, 192, 9)] {
+            let for_receiver = Some(Index(needed));
+            let retention =
+                Retention { for_receiver, database_bytes: mebibytes << 20, ..Retention::default() };
+            assert_eq!(retention.choose(&segments, Lacks::default()), Some(first));
+        }
     }
 }

@@ -179,13 +179,15 @@ impl World {
     }
 
     fn may_need_snapshot(&self, round: &Round) -> bool {
-        use Hardship::{Added, DamagedSegment, LongLog, ShortDisk};
+        use Hardship::{Added, DamagedSegment, GoFollower, LongLog, ShortDisk};
         let has_last_write = |member: &Member| {
             let node = member.consensus().node();
             node.entry(node.status().commit).is_some_and(|entry| !entry.data().is_empty())
         };
         !self.plan.common.limits.sends_from_wal
-            || [Added, DamagedSegment, LongLog, ShortDisk].into_iter().any(|hardship| round.has(hardship))
+            || [Added, DamagedSegment, GoFollower, LongLog, ShortDisk]
+                .into_iter()
+                .any(|hardship| round.has(hardship))
             || !self.env.member(round.slot).is_some_and(has_last_write)
     }
 

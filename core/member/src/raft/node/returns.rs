@@ -2,7 +2,8 @@
 //!
 //! Raft would send such a follower a snapshot. Instead the leader asks where the follower's log ends, and sends the missed
 //! entries from the WAL if it can. After a snapshot it asks again, and sends what was written meanwhile. All these are
-//! ordinary appends of committed entries, so the follower may be Go etcd.
+//! ordinary appends of committed entries, so the follower may be Go etcd. But Go replays far more slowly than it installs a
+//! snapshot, and commits once for each revoked lease. So it gets the WAL only after a snapshot.
 //!
 //! The raft crate needs every term at once, so it cannot read from a disk itself. It is made to wait for a snapshot that
 //! never ends, and still counts the acknowledgements. It takes over again when the entries reach those in memory.
@@ -64,25 +65,20 @@ pub(super) struct Returns {
     term: Term,
     peers: BTreeMap<MemberId, Peer>,
     reads_begun: u64,
-    /// For each member that this process has led or followed: a committed entry that their logs have had in common.
-    shared: BTreeMap<MemberId, Index>,
     /// This node's own return from a snapshot lasts until it has applied this index; see `remarks.rs`.
     pub absorbs_until: Option<Index>,
     /// See [`Node::set_room`].
     pub room: u64,
-    /// The least room that this process has had. It stands for that of a follower that does not tell its own.
-    least_room: u64,
 }
 
 impl Returns {
     pub fn new(files: Option<LogFiles>) -> Returns {
-        Returns { files, least_room: u64::MAX, ..Returns::default() }
+        Returns { files, ..Returns::default() }
     }
 
     /// A snapshot has replaced this node's own log.
     pub fn on_restored(&mut self) {
         self.absorbs_until = Some(Index::MAX);
-        self.shared.clear();
     }
 }
 
@@ -95,7 +91,6 @@ impl Node {
     /// Sets the bytes by which this member's database may grow until it reaches its quota.
     pub fn set_room(&mut self, bytes: u64) {
         self.returns.room = bytes;
-        self.returns.least_room = self.returns.least_room.min(bytes);
     }
 
     /// Takes over a follower for which raft has asked for a snapshot.
@@ -191,25 +186,7 @@ impl Node {
         peer.on_response(response, matched, self.raw.store().compacted());
     }
 
-    fn note_shared_entries(&mut self) {
-        let committed = self.commit();
-        let raft = &self.raw.raft;
-        let shared = &mut self.returns.shared;
-        shared.retain(|id, _| raft.prs().get(id.0).is_some());
-
-        if raft.state == StateRole::Leader {
-            for (id, peer) in raft.prs().iter() {
-                let index = shared.entry(MemberId(*id)).or_default();
-                *index = Index(peer.matched).min(committed).max(*index);
-            }
-        } else if raft.commit_to_current_term() {
-            shared.insert(MemberId(raft.leader_id), committed);
-        }
-    }
-
     pub(super) fn tick_returns(&mut self) {
-        self.note_shared_entries();
-
         let election_ticks = self.election_ticks();
         self.for_each_return(|node, id, peer| {
             peer.silent_ticks += 1;
@@ -253,18 +230,11 @@ impl Node {
         }
 
         if let Step::Answered(answer) = peer.step {
-            let shared = self.returns.shared.get(&id).map_or(matched, |index| matched.max(*index));
-            let start = peer.choose_start(answer, shared, compacted);
-            // The answer has shown that the snapshot arrived. The next one may not, if acknowledgements are lost meanwhile.
-            if let Some(index) = peer.snapshot {
-                self.returns.shared.insert(id, index.max(shared));
-            }
-
+            let start = peer.choose_start(answer, matched, compacted);
             if start >= compacted {
                 self.resume_probing(id, peer, start);
                 self.raw.raft.send_append(id.0);
             } else {
-                let policy = policy.within(answer.remarks.room.unwrap_or(self.returns.least_room));
                 peer.step = peer
                     .plan(answer, start, self.returns.files.as_ref(), policy)
                     .unwrap_or_else(Step::NeedsSnapshot);
@@ -354,7 +324,6 @@ impl Node {
     /// Begins a return anew, because the follower has lost its log. Returns false if raft serves that follower.
     pub(super) fn restart_return(&mut self, id: MemberId) -> bool {
         self.drop_stale_returns();
-        self.returns.shared.remove(&id);
 
         match self.returns.peers.get(&id).map(|peer| &peer.step) {
             None | Some(Step::InRaft) => return false,
@@ -373,6 +342,7 @@ impl Node {
         log::info!("remote-peer-id":% = hex(id), "last-index" = peer.position, reason:% = cause; "a member needs a snapshot");
         peer.step = Step::Transferring;
         peer.snapshot = Some(index);
+        peer.has_snapshot_arrived = false;
         true
     }
 

@@ -74,7 +74,7 @@ fn the_wal_serves_a_follower_unless_it_is_larger_than_the_database() {
 
 #[test]
 fn the_room_must_suffice_for_deleting_every_key() {
-    let (mut cluster, leader, behind) = start(|settings| settings.quota_bytes = Some(1_000_000));
+    let (mut cluster, leader, behind) = start(|settings| settings.quota_bytes = Some(900_000));
     for n in 0..3000 {
         let put = pb::PutRequest { key: format!("{n:0100}").into(), ..Default::default() };
         cluster.worlds[leader].member.propose(Payload::Put(&put.encode_to_vec())).unwrap();
@@ -82,7 +82,7 @@ fn the_room_must_suffice_for_deleting_every_key() {
     cluster.write(leader, 50);
 
     assert_eq!(cluster.snapshots_after(behind, |_| {}), 1);
-    assert!(cluster.worlds[behind].member.state().read_tx().size() < 900_000);
+    assert!(cluster.worlds[behind].member.state().read_tx().size() < 800_000);
 }
 
 #[test]
@@ -136,25 +136,10 @@ fn a_follower_that_has_nothing_to_compare_gets_a_snapshot() {
 }
 
 #[test]
-fn a_go_follower_gets_the_wal_only_from_a_member_that_has_shared_its_log() {
-    let (mut cluster, first, follower) = start(|_| {});
+fn a_go_follower_gets_a_snapshot_first() {
+    let (mut cluster, _, follower) = start(|_| {});
     cluster.answers_like_go = true;
-    assert_eq!(cluster.snapshots_after(follower, |_| {}), 0);
-
-    let next = (follower + 1) % NAMES.len();
-    let id = cluster.worlds[next].member.settings().member_id;
-    let hand_over = |c: &mut Cluster| {
-        c.worlds[first].member.transfer_leader(id);
-        c.until(|c| c.worlds[next].member.consensus().is_leader());
-    };
-    assert_eq!(cluster.snapshots_after(follower, hand_over), 1);
-
-    // The others have followed this one.
-    cluster.isolated = Some(next);
-    cluster.until(|c| {
-        c.worlds.iter().position(|w| w.member.consensus().is_leader()).is_some_and(|at| at != next)
-    });
-    assert_eq!(cluster.snapshots_after(next, |_| {}), 0);
+    assert_eq!([(); 2].map(|()| cluster.snapshots_after(follower, |_| {})), [1, 1]);
 }
 
 #[test]

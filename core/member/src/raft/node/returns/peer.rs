@@ -25,14 +25,6 @@ pub struct WalPolicy {
     pub chunk_bytes: usize,
 }
 
-impl WalPolicy {
-    /// A replay outruns the compactions in it, and misses the defragmentations. If it took the follower's file to its quota,
-    /// the alarm would stop the writes of the whole cluster.
-    pub(super) fn within(self, room: u64) -> WalPolicy {
-        WalPolicy { bytes_max: self.bytes_max.map(|bytes| bytes.min(room / GROWTH_FACTOR)), ..self }
-    }
-}
-
 /// A follower's rejection of the leader's last entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
@@ -82,6 +74,8 @@ pub(super) struct Peer {
     pub step: Step,
     /// The index of the snapshot that this leader has sent.
     pub snapshot: Option<Index>,
+    /// True once an answer has shown that. The next one may not, if acknowledgements are lost meanwhile.
+    pub has_snapshot_arrived: bool,
     /// True while the follower says that it absorbs a snapshot, which may be an earlier leader's.
     absorbs_snapshot: bool,
     /// The follower's last entry, as far as it has told.
@@ -142,20 +136,21 @@ impl Peer {
         }
     }
 
-    /// Chooses the entry after which sending begins. The follower is known to have had this log up to `shared`.
-    pub fn choose_start(&mut self, answer: Answer, shared: Index, compacted: Index) -> Index {
+    /// Chooses the entry after which sending begins. The follower is known to have had this log up to `matched`.
+    pub fn choose_start(&mut self, answer: Answer, matched: Index, compacted: Index) -> Index {
         // A snapshot may be delivered, and then lost in a crash.
         self.snapshot.take_if(|index| match answer.commit {
             Some(commit) => commit < *index,
-            None => shared < *index && answer.last != *index,
+            None if self.has_snapshot_arrived || matched >= *index => answer.last < *index,
+            None => answer.last != *index,
         });
+        self.has_snapshot_arrived = self.snapshot.is_some();
 
         let start = match answer.commit {
             Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
             Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
             // Go etcd compares no entries, and diverged logs often have the same terms. So its answer is not enough.
-            None if answer.last < shared => Index::ZERO,
-            None => shared.min(compacted.saturating_sub(1)),
+            None => matched.min(compacted.saturating_sub(1)),
         };
         start.max(self.snapshot.unwrap_or(Index::ZERO))
     }
@@ -172,6 +167,8 @@ impl Peer {
             None
         } else if answer.last == Index::ZERO {
             return Err(SnapshotCause::Empty);
+        } else if answer.commit.is_none() {
+            return Err(SnapshotCause::GoFollower);
         } else if start == Index::ZERO || answer.remarks.cannot_compare {
             return Err(SnapshotCause::Incomparable);
         } else if self.absorbs_snapshot {
@@ -179,7 +176,9 @@ impl Peer {
         } else if answer.commit.unwrap_or(start) < policy.floor {
             return Err(SnapshotCause::OtherChecks);
         } else {
-            Some(policy.bytes_max.ok_or(SnapshotCause::Limited)?)
+            // A replay outruns the compactions in it, and should not take the follower's file past its quota.
+            let room = answer.remarks.room.unwrap_or(0);
+            Some(policy.bytes_max.ok_or(SnapshotCause::Limited)?.min(room / GROWTH_FACTOR))
         };
 
         let files = files.ok_or(SnapshotCause::Purged)?.clone();
