@@ -25,4 +25,4 @@ pub use buffer::{Buffer, Ticket, Urgency};
 pub use committer::{Abandoned, Committer};
 pub use hash::{FileHash, HashScope, hash};
 pub use schema::{meta, row_key};
-pub use view::{RowCursor, View};
+pub use view::{RowCursor, RowReader, View};

@@ -23,10 +23,11 @@ impl View {
 
     /// One row of the `key` bucket.
     pub fn row(&self, at: RowKey) -> Result<Option<Bytes>> {
-        if let Some(value) = rows::find(&self.segments, at) {
-            return Ok(Some(value.clone()));
-        }
-        self.read_tx.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))
+        self.reader().row(at)
+    }
+
+    pub fn reader(&self) -> RowReader<'_> {
+        RowReader { view: self, last: bolt::LastLeaf::default(), row_bytes: 0 }
     }
 
     /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
@@ -35,6 +36,39 @@ impl View {
         let committed = self.read_tx.cursor_at(Bucket::Key.name(), from.encode(&mut [0; TOMBSTONE_BYTES]))?;
         let (segment, index) = rows::lower_bound(&self.segments, from);
         Ok(RowCursor { committed: Some(committed), segments: self.segments.clone(), segment, index })
+    }
+}
+
+/// Looks up many rows of a [`View`]. In the order of their revisions, they load each leaf once.
+#[derive(Debug)]
+pub struct RowReader<'a> {
+    view: &'a View,
+    last: bolt::LastLeaf,
+    row_bytes: usize,
+}
+
+impl RowReader<'_> {
+    pub fn row(&mut self, at: RowKey) -> Result<Option<Bytes>> {
+        let View { read_tx, segments } = self.view;
+        let row = match rows::find(segments, at) {
+            Some(value) => Some(value.clone()),
+            None => {
+                read_tx.get_near(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]), &mut self.last)?
+            }
+        };
+
+        self.row_bytes += row.as_ref().map_or(0, Bytes::len);
+        Ok(row)
+    }
+
+    /// The size of the leaf that the last row keeps alive. `None` for a row that is not committed.
+    pub fn leaf_bytes(&self, row: &[u8]) -> Option<usize> {
+        self.last.size_around(row)
+    }
+
+    /// A measure of the work so far: the bytes of the rows, and those of their leaves.
+    pub fn bytes_read(&self) -> usize {
+        self.row_bytes + self.last.bytes_read
     }
 }
 

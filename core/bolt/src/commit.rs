@@ -38,6 +38,8 @@ pub struct Inventory {
     pub heads: PageSet,
     /// Number of pages below the high-water mark that the commit does not reach.
     pub free_pages: u64,
+    /// Number of those that this commit could not reuse.
+    pub held_pages: u64,
     /// Number of branches and leaves that lack a checksum.
     pub unchecked_pages: u64,
 }
@@ -170,7 +172,7 @@ pub fn try_lookup(
     None
 }
 
-fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {
+pub fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {
     match page.lower_bound(key) {
         (index, true) => Some(page.element(index)),
         (_, false) => None,

@@ -53,6 +53,10 @@ impl FreePages {
         self.free + self.waiting
     }
 
+    pub fn blocked_count(&self) -> u64 {
+        self.waiting
+    }
+
     /// Adds pages that no commit reaches.
     pub fn insert(&mut self, extent: Extent) {
         let Extent { mut start, mut len } = extent;

@@ -31,7 +31,7 @@ pub use check::PROBLEMS_MAX;
 pub use flaw::Flaw;
 pub use image::Image;
 pub use page::KEY_MAX;
-pub use read::{Cursor, ReadTx, scrub::Slice};
+pub use read::{Cursor, LastLeaf, ReadTx, scrub::Slice};
 pub use store::{
     Store,
     defragment::{Copied, Defragmentation, Progress, ReplacedFile},

@@ -6,7 +6,7 @@ pub mod scrub;
 
 use crate::{
     Error, Image, Result, check,
-    commit::{Bucket, Commit, Seek, Walk, try_lookup},
+    commit::{Bucket, Commit, Seek, Walk, find_in_leaf, try_lookup},
     file::Keep,
     page::{Element, Page},
     runs::Sweep,
@@ -20,32 +20,56 @@ pub struct ReadTx {
     pub(crate) commit: Arc<Commit>,
 }
 
+/// The state of a series of [`ReadTx::get_near`] in one bucket of one transaction.
+#[derive(Debug, Default)]
+pub struct LastLeaf {
+    page: Option<Page>,
+    /// The size of all leaves that the series has moved to.
+    pub bytes_read: usize,
+}
+
+impl LastLeaf {
+    /// The size of the leaf, if `value` lies in it.
+    pub fn size_around(&self, value: &[u8]) -> Option<usize> {
+        let leaf = self.page.as_ref()?.bytes();
+        leaf.as_ptr_range().contains(&value.as_ptr()).then_some(leaf.len())
+    }
+}
+
 impl ReadTx {
     /// Looks up a key in a bucket. The returned value keeps its whole page in memory, so copy a value that is kept for
     /// long.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
-        self.find(bucket, key, Keep::Yes)
+        self.find(bucket, key, Keep::Yes).map(plain_value)
     }
 
     /// Like [`ReadTx::get`], for one of many lookups all over the file. See [`ReadTx::begin_pass`].
     pub fn get_in_pass(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
-        self.find(bucket, key, Keep::InPass)
+        self.find(bucket, key, Keep::InPass).map(plain_value)
     }
 
-    fn find(&self, bucket: &[u8], key: &[u8], keep: Keep) -> Result<Option<Bytes>> {
-        // `Commit::bucket` finds a cached bucket too, but clones it.
-        let found = match self.commit.cached(bucket) {
-            Some(bucket) => self.commit.lookup(&bucket.page, key, keep)?,
-            None => match self.commit.bucket(bucket)? {
-                Some(bucket) => self.commit.lookup(&bucket.page, key, keep)?,
-                None => None,
-            },
-        };
+    /// Like [`ReadTx::get`], but looks into the leaf of the previous key first. Keys in order then load each leaf once.
+    pub fn get_near(&self, bucket: &[u8], key: &[u8], last: &mut LastLeaf) -> Result<Option<Bytes>> {
+        if let Some(page) = &last.page
+            && let Some(element) = find_in_leaf(page, key)
+        {
+            return Ok(value_of(page, element));
+        }
 
-        Ok(match found {
-            Some((page, element)) if !element.is_bucket() => Some(page.bytes().slice(element.value())),
-            _ => None,
-        })
+        let Some((page, element)) = self.find(bucket, key, Keep::Yes)? else { return Ok(None) };
+        last.bytes_read += page.bytes().len();
+        Ok(value_of(last.page.insert(page), element))
+    }
+
+    fn find(&self, bucket: &[u8], key: &[u8], keep: Keep) -> Result<Option<(Page, Element)>> {
+        // `Commit::bucket` finds a cached bucket too, but clones it.
+        match self.commit.cached(bucket) {
+            Some(bucket) => self.commit.lookup(&bucket.page, key, keep),
+            None => match self.commit.bucket(bucket)? {
+                Some(bucket) => self.commit.lookup(&bucket.page, key, keep),
+                None => Ok(None),
+            },
+        }
     }
 
     /// Like [`ReadTx::get`], without I/O. The outer `None` means that the bucket or a page is not cached; the inner
@@ -65,12 +89,7 @@ impl ReadTx {
         key: &[u8],
         load: impl Fn(u64) -> Option<Page>,
     ) -> Option<Option<Bytes>> {
-        let found = try_lookup(&self.commit.cached(bucket)?.page, key, load)?;
-        Some(
-            found
-                .filter(|(_, element)| !element.is_bucket())
-                .map(|(page, element)| page.bytes().slice(element.value())),
-        )
+        try_lookup(&self.commit.cached(bucket)?.page, key, load).map(plain_value)
     }
 
     /// Announces that a job is going to read much of the file, which may have left the kernel's cache. It is then
@@ -134,6 +153,15 @@ impl ReadTx {
     pub fn size_in_use(&self) -> u64 {
         let free_pages = self.commit.inventory.as_ref().map_or(0, |inventory| inventory.free_pages);
         self.size() - free_pages * self.commit.meta.page_size as u64
+    }
+
+    /// Bytes of the free pages that this commit could not reuse: those that it has freed, and those that older readers held.
+    pub fn size_held(&self) -> u64 {
+        self.commit.inventory.as_ref().map_or(0, |inventory| inventory.held_pages) * self.page_size() as u64
+    }
+
+    pub fn has_same_file(&self, other: &ReadTx) -> bool {
+        Arc::ptr_eq(&self.commit.file, &other.commit.file)
     }
 
     /// Whether a build with page checksums made this commit. Go and earlier builds leave the root page without one.
@@ -223,6 +251,15 @@ impl Cursor {
             None => Ok(None),
         }
     }
+}
+
+fn plain_value(found: Option<(Page, Element)>) -> Option<Bytes> {
+    found.and_then(|(page, element)| value_of(&page, element))
+}
+
+/// `None` for a nested bucket.
+fn value_of(page: &Page, element: Element) -> Option<Bytes> {
+    (!element.is_bucket()).then(|| page.bytes().slice(element.value()))
 }
 
 fn shared((page, element): (&Page, Element)) -> (Bytes, Bytes) {

@@ -104,7 +104,7 @@ impl Store {
 
         let file = Arc::new(PagedFile::new(file, meta.page_size, options.cache_bytes));
         let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta)?;
-        let inventory = Inventory { heads, free_pages: free.count(), unchecked_pages };
+        let inventory = Inventory { heads, free_pages: free.count(), held_pages: 0, unchecked_pages };
         let commit = Arc::new(Commit::load(file, meta, Some(inventory), None)?);
 
         Ok(Store {
@@ -223,7 +223,9 @@ impl Store {
             inventory.heads.insert(*id);
             file.cache.insert_written(*id, page);
         }
-        inventory.free_pages = self.free.count() + freed.iter().map(|extent| extent.len).sum::<u64>();
+        let freed_pages: u64 = freed.iter().map(|extent| extent.len).sum();
+        inventory.free_pages = self.free.count() + freed_pages;
+        inventory.held_pages = self.free.blocked_count() + freed_pages;
         inventory.unchecked_pages = inventory.unchecked_pages.saturating_sub(freed_unchecked);
 
         let next = Commit::load(file.clone(), meta, Some(inventory), Some(&base))?;

@@ -28,6 +28,8 @@ pub enum Purpose {
     Scans,
     /// The keys of lists that are being sent.
     Lists,
+    /// The values that lists have read ahead. They only save work, and are dropped when memory runs short.
+    Windows,
     /// Responses in a queue between threads. They leave it without the help of any client.
     Transit,
     /// Responses in a connection that are expected to leave soon. See [`crate::OutputCharge`].
@@ -39,10 +41,11 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    pub const ALL: [Purpose; 7] = [
+    pub const ALL: [Purpose; 8] = [
         Purpose::Requests,
         Purpose::Scans,
         Purpose::Lists,
+        Purpose::Windows,
         Purpose::Transit,
         Purpose::Responses,
         Purpose::Overhang,
@@ -54,6 +57,7 @@ impl Purpose {
             Purpose::Requests => "requests",
             Purpose::Scans => "scans",
             Purpose::Lists => "lists",
+            Purpose::Windows => "windows",
             Purpose::Transit => "transit",
             Purpose::Responses => "responses",
             Purpose::Overhang => "overhang",
@@ -139,6 +143,11 @@ impl Budget {
     #[inline]
     pub fn overhang_excess(&self) -> usize {
         self.used_for(Purpose::Overhang).saturating_sub(self.limit().max(TOLERATED_BYTES_MIN))
+    }
+
+    /// The most bytes for the window that `charge` covers. All windows share the room that is left until memory is short.
+    pub fn window_bytes_max(&self, charge: &Charge) -> usize {
+        self.room(Work::SlowClients).saturating_sub(self.used_for(Purpose::Windows) - charge.bytes())
     }
 
     /// True if slow clients have to wait.

@@ -21,6 +21,7 @@ mod select;
 mod stream;
 mod task;
 mod txn;
+mod window;
 mod writer;
 
 pub use chunked::ChunkedResponse;
@@ -37,7 +38,7 @@ pub use txn::{is_read_only, is_serializable};
 pub use writer::Bounds;
 
 use crate::{Error, Leases};
-use backend::{Buffer, View};
+use backend::{Buffer, RowReader};
 use bytes::Bytes;
 use mvcc::{Mvcc, Revision};
 use proto::{Message, mvccpb::KeyValue};
@@ -55,8 +56,8 @@ pub(crate) struct KvStore {
 }
 
 /// Reads a row that must exist, from memory or from the file.
-pub(super) fn stored_row(view: &View, at: Revision) -> Result<Bytes, Error> {
-    let row = view.row(at.into())?;
+pub(super) fn stored_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
+    let row = reader.row(at.into())?;
     row.ok_or_else(|| Error::Inconsistent(format!("no row of revision {}.{}", at.main, at.sub)))
 }
 

@@ -1,11 +1,11 @@
 //! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! Only one chunk of rows is in memory at a time. All rows come from one view (an immutable snapshot of the database),
+//! Only one [`Window`] of rows is in memory at a time. All rows come from one view (an immutable snapshot of the database),
 //! so the response is consistent. The view's pages cannot be reused until the response is dropped.
 
-use super::{backward::Tag, stored_row};
+use super::{backward::Tag, stored_row, window::Window};
 use crate::Error;
-use backend::View;
+use backend::{ReadTx, RowReader, View};
 use bytes::Bytes;
 use mvcc::{Length, Revision};
 use proto::put_varint;
@@ -33,6 +33,9 @@ pub struct ChunkedResponse {
     json_len: usize,
     /// The target size of the next chunk.
     chunk_bytes: usize,
+    /// Begins at the next row.
+    window: Window,
+    window_bytes_max: usize,
 }
 
 /// Consecutive rows of one repeated field.
@@ -51,6 +54,7 @@ impl ChunkedResponse {
         skeleton: Vec<Bytes>,
         sections: Vec<Section>,
         length: Length,
+        window: Window,
     ) -> ChunkedResponse {
         ChunkedResponse {
             view,
@@ -62,6 +66,8 @@ impl ChunkedResponse {
             remaining: length.protobuf,
             json_len: length.json,
             chunk_bytes: CHUNK_BYTES,
+            window,
+            window_bytes_max: 0,
         }
     }
 
@@ -80,7 +86,23 @@ impl ChunkedResponse {
         self.sections.iter().map(|section| section.rows.len()).sum::<usize>() - self.encoded_rows
     }
 
-    /// Approximate memory use in bytes.
+    pub fn read_tx(&self) -> &ReadTx {
+        &self.view.read_tx
+    }
+
+    pub fn window_bytes(&self) -> usize {
+        self.window.bytes()
+    }
+
+    /// Drops the window if it has more than `bytes`. A new one takes half of them, so that a wavering limit wastes no reads.
+    pub fn limit_window(&mut self, bytes: usize) {
+        if self.window.bytes() > bytes {
+            self.window = Window::default();
+        }
+        self.window_bytes_max = bytes / 2;
+    }
+
+    /// Approximate memory use in bytes, without the window.
     pub fn bytes(&self) -> usize {
         let rows: usize = self.sections.iter().map(|section| section.rows.capacity()).sum();
         size_of::<ChunkedResponse>() + self.skeleton_left + rows * size_of::<Revision>()
@@ -89,6 +111,10 @@ impl ChunkedResponse {
     /// Makes the next chunk contain the whole remainder, so that the view can be released.
     pub fn disable_chunking(&mut self) {
         self.chunk_bytes = usize::MAX;
+        self.window_bytes_max = 0;
+        if !self.window.is_read() {
+            self.window = Window::default();
+        }
     }
 
     /// Makes the next chunks smaller than usual, for a slow client. `bytes` must be above 0.
@@ -96,13 +122,37 @@ impl ChunkedResponse {
         self.chunk_bytes = bytes.min(CHUNK_BYTES);
     }
 
-    /// Encodes the next chunk. Call it while `remaining` is above zero.
+    /// Encodes the next chunk. Call it while `remaining` is above zero. The chunk is empty if the job has only read a slice of
+    /// the next window.
     pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
+        let view = self.view.clone();
+        let mut reader = view.reader();
+        if !self.read_window(&mut reader)? {
+            return Ok(Bytes::new());
+        }
+
         let mut chunk =
-            Vec::with_capacity(if self.remaining <= self.chunk_bytes { self.remaining } else { 0 });
-        while self.takes_more(chunk.len()) && self.encode_next(&mut chunk)? {}
+            Vec::with_capacity(self.remaining.min(self.chunk_bytes.saturating_add(self.chunk_bytes / 4)));
+        while self.takes_more(chunk.len()) && self.encode_next(&mut reader, &mut chunk)? {}
         self.remaining -= chunk.len();
         Ok(chunk.into())
+    }
+
+    /// Begins the next window if the last one is sent. Returns false while some of its rows are unread.
+    fn read_window(&mut self, reader: &mut RowReader<'_>) -> Result<bool, Error> {
+        let Some(section) = self.sections.front() else { return Ok(true) };
+        let rows = &section.rows[self.encoded_rows..];
+
+        // The next rows may be far larger than the later ones. Their window then begins again with fewer.
+        let mean_bytes = match self.window.is_empty() {
+            true => (self.remaining - self.skeleton_left).checked_div(self.remaining_rows()),
+            false => self.window.excessive_mean(self.window_bytes_max),
+        };
+        if let Some(mean_bytes) = mean_bytes {
+            let count = Window::rows_within(self.window_bytes_max, mean_bytes);
+            self.window = Window::new(&rows[..count.min(rows.len())]);
+        }
+        self.window.read(rows, reader, self.window_bytes_max, |_| {})
     }
 
     fn takes_more(&self, chunk_bytes: usize) -> bool {
@@ -125,11 +175,12 @@ impl ChunkedResponse {
             chunk.extend_from_slice(rest);
             self.row_offset = 0;
             self.encoded_rows += 1;
+            self.window.advance();
         }
     }
 
     /// Appends the next part of the skeleton or the next row. Returns false at the end.
-    fn encode_next(&mut self, chunk: &mut Vec<u8>) -> Result<bool, Error> {
+    fn encode_next(&mut self, reader: &mut RowReader<'_>, chunk: &mut Vec<u8>) -> Result<bool, Error> {
         let section = self.sections.front();
         let before_section = self.skeleton_left - section.map_or(0, |section| section.skeleton_after);
         if before_section > 0
@@ -146,7 +197,8 @@ impl ChunkedResponse {
 
         let Some(section) = section else { return Ok(false) };
         if let Some(at) = section.rows.get(self.encoded_rows) {
-            self.encode_row(section.tag, &stored_row(&self.view, *at)?, chunk);
+            let row = self.window.first().map_or_else(|| stored_row(reader, *at), Ok)?;
+            self.encode_row(section.tag, &row, chunk);
         } else {
             self.sections.pop_front();
             self.encoded_rows = 0;

@@ -1,19 +1,23 @@
 //! Builds a response on a reader thread, whole or in chunks, when its values are large or not in memory.
 //!
 //! A message begins with its length, so a large response is measured before its first chunk is sent. That takes many
-//! jobs, between which other responses have their turn.
+//! jobs, between which other responses have their turn. The rows that fit in the first [`Window`] are read only this once.
 
 use super::{
     chunked::{CHUNK_BYTES, ChunkedResponse},
     draft::Draft,
     reply::{EncodeError, KvReply, measure_row},
     stored_row,
+    window::{self, Window},
     writer::{self, Bounds, Writer, Written},
 };
 use crate::Error;
-use backend::View;
+use backend::{ReadTx, View};
 use mvcc::Length;
-use std::cell::Cell;
+use std::{
+    cell::{Cell, RefCell},
+    mem,
+};
 
 /// A response with fewer rows counts as small, until its first job finds otherwise.
 const LARGE_ROWS: usize = 64;
@@ -25,8 +29,6 @@ const SHORT_CHUNKS: usize = 2;
 const SHORT_UNCHUNKED_BYTES: usize = 4 << 20;
 /// More rows are rarely a short response, and sorting them takes milliseconds.
 const SHORT_ROWS_MAX: usize = 50_000;
-/// Bytes of rows that one job measures.
-const SLICE_BYTES: usize = 2 << 20;
 
 /// The work of a fetch's next job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +55,12 @@ pub struct RangeFetch {
     lengths: Vec<Length>,
     /// The list at which measuring continues.
     next_list: usize,
-    /// The first row of that list that is not measured yet.
+    /// The row of that list at which `window` begins.
     next_row: usize,
+    window: Window,
+    /// The window of the response's first rows, once they are measured.
+    first_window: Option<Window>,
+    window_bytes_max: usize,
 }
 
 /// The result of [`RangeFetch::run`].
@@ -90,6 +96,9 @@ impl RangeFetch {
             lengths: Vec::new(),
             next_list: 0,
             next_row: 0,
+            window: Window::default(),
+            first_window: None,
+            window_bytes_max: 0,
         }
     }
 
@@ -112,6 +121,22 @@ impl RangeFetch {
     /// Makes a chunked response know its length as JSON too. Call it before the first job.
     pub fn measure_json(&mut self) {
         self.is_json = true;
+    }
+
+    /// See [`ChunkedResponse::limit_window`].
+    pub fn limit_window(&mut self, bytes: usize) {
+        if self.window_bytes() > bytes {
+            self.first_window.as_mut().unwrap_or(&mut self.window).drop_rows();
+        }
+        self.window_bytes_max = bytes / 2;
+    }
+
+    pub fn read_tx(&self) -> &ReadTx {
+        &self.view.read_tx
+    }
+
+    pub fn window_bytes(&self) -> usize {
+        self.window.bytes() + self.first_window.as_ref().map_or(0, Window::bytes)
     }
 
     /// True if all rows can be read as their chunks are sent.
@@ -162,9 +187,10 @@ impl RangeFetch {
     fn encode_short(&self, bounds: Bounds) -> Result<KvReply, EncodeError> {
         // A short response can need many bytes of rows, if it leaves their values out.
         let read = Cell::new(0);
+        let reader = RefCell::new(self.view.reader());
         let row = |at| match read.get() {
             0..SHORT_UNCHUNKED_BYTES => {
-                let row = stored_row(&self.view, at)?;
+                let row = stored_row(&mut reader.borrow_mut(), at)?;
                 read.set(read.get() + row.len());
                 Ok(row)
             }
@@ -182,36 +208,46 @@ impl RangeFetch {
     fn measure_slice(&mut self, bounds: Bounds) -> Result<bool, EncodeError> {
         let lists = self.draft.stored_rows();
         self.lengths.resize(lists.len(), Length::default());
-        let before: usize = self.lengths.iter().map(|length| length.protobuf).sum();
-        let mut bytes: usize = 0;
+        let mut reader = self.view.reader();
+        // Rows that are sorted by value are not among `lists`, and may come before them.
+        let may_keep = self.has_only_stored_rows();
 
-        while let Some(rows) = lists.get(self.next_list) {
-            for at in &rows[self.next_row..] {
-                if before + bytes > bounds.chunked.unwrap_or(bounds.whole) {
-                    return Err(EncodeError::TooLarge(before + bytes));
-                }
-                if bytes >= SLICE_BYTES {
-                    return Ok(false);
-                }
-
-                let length = measure_row(&stored_row(&self.view, *at)?, self.is_json);
-                self.lengths[self.next_list] = self.lengths[self.next_list] + length;
-                self.next_row += 1;
-                bytes += length.protobuf;
+        while let Some(list) = lists.get(self.next_list) {
+            let Some(rows @ [_, ..]) = list.get(self.next_row..) else {
+                self.next_list += 1;
+                self.next_row = 0;
+                continue;
+            };
+            if self.window.is_empty() {
+                self.window = Window::new(rows);
             }
-            self.next_list += 1;
-            self.next_row = 0;
+
+            let bytes_max = if may_keep && self.first_window.is_none() { self.window_bytes_max } else { 0 };
+            let length = &mut self.lengths[self.next_list];
+            let measure = |row: &[u8]| *length = *length + measure_row(row, self.is_json);
+            if !self.window.read(rows, &mut reader, bytes_max, measure)? {
+                break;
+            }
+            self.first_window.get_or_insert(mem::take(&mut self.window));
+            self.next_row += window::ROWS_MAX;
         }
-        Ok(true)
+
+        let bytes = self.lengths.iter().map(|length| length.protobuf).sum();
+        if bytes > bounds.chunked.unwrap_or(bounds.whole) {
+            return Err(EncodeError::TooLarge(bytes));
+        }
+        Ok(self.next_list == lists.len())
     }
 
     /// Encodes the first chunk, or everything if the caller cannot take chunks.
-    fn encode_measured(&self, bounds: Bounds) -> Result<Fetched, EncodeError> {
-        let row = |at| Ok(stored_row(&self.view, at)?);
+    fn encode_measured(&mut self, bounds: Bounds) -> Result<Fetched, EncodeError> {
+        let reader = RefCell::new(self.view.reader());
+        let row = |at| Ok(stored_row(&mut reader.borrow_mut(), at)?);
         let Written { skeleton, sections, length } =
             Writer::new(bounds, &row).skip_rows(&self.lengths, self.is_json).write(&self.draft.part)?;
 
-        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length));
+        let window = self.first_window.take().unwrap_or_default();
+        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length, window));
         rest.limit_chunks(self.first_chunk_bytes);
         if bounds.chunked.is_none() {
             rest.disable_chunking();
@@ -230,7 +266,7 @@ impl RangeFetch {
         self.draft.len() == 0
     }
 
-    /// Approximate memory use in bytes, excluding the encoded response.
+    /// Approximate memory use in bytes, excluding the window and the encoded response.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

@@ -10,9 +10,10 @@ use super::{
     reply::{EncodeError, HeaderFields, KVS, KvReply, key_only, measure_row},
     select,
 };
+use crate::Error;
 use bytes::Bytes;
-use mvcc::{Length, Revision, json_len};
-use proto::{Message, etcdserverpb::RangeRequest};
+use mvcc::{KeyValueRef, Length, Revision, json_len};
+use proto::Message;
 
 /// Size limits for a response, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +39,15 @@ pub(super) struct Written {
     pub sections: Vec<Section>,
     /// The length of both together.
     pub length: Length,
+}
+
+/// A row that is sorted by its value.
+#[derive(Default)]
+struct Value {
+    at: Revision,
+    length: Length,
+    /// A copy, because a slice would keep its whole leaf alive.
+    value: Box<[u8]>,
 }
 
 /// Encodes one response. The field numbers in its methods come from `rpc.proto`.
@@ -168,13 +178,17 @@ impl<'a> Writer<'a> {
             }
             Rows::Decoded(request, rows) => {
                 let mut rows = rows.clone();
+                let mut length = None;
                 if select::sorts_by_value(request) {
-                    (rows, more) = self.sort(request, &rows)?;
+                    let mut values = self.values(&rows)?;
+                    more = select::sort_by_value(request, &mut values, |row| &row.value);
+                    length = Some(values.iter().fold(Length::default(), |sum, row| sum + row.length));
+                    rows = values.iter().map(|row| row.at).collect();
                 }
                 self.out.number(Tag::varint(3), u64::from(more));
 
                 if !request.keys_only {
-                    self.rows(KVS, &rows, None)?;
+                    self.rows(KVS, &rows, length)?;
                     return Ok(more);
                 }
                 rows.iter().rev().try_for_each(|at| {
@@ -201,12 +215,7 @@ impl<'a> Writer<'a> {
         };
 
         sections.push(Section { tag, rows: rows.to_vec(), skeleton_after: self.out.stored_len() });
-        let length = match length {
-            Some(length) => length,
-            None => rows.iter().try_fold(Length::default(), |sum, at| {
-                read(*at).map(|row| sum + measure_row(&row, self.json_len.is_some()))
-            })?,
-        };
+        let length = length.expect("rows are measured before they are skipped");
         self.out.skip(length.protobuf);
         self.json_len = self.json_len.map(|len| len + length.json);
         self.check()
@@ -226,21 +235,24 @@ impl<'a> Writer<'a> {
         if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
     }
 
-    /// Sorts rows by value and applies the limit. Also returns whether the limit dropped any.
-    fn sort(&self, request: &RangeRequest, rows: &[Revision]) -> Result<(Vec<Revision>, bool), EncodeError> {
-        let mut values = Vec::with_capacity(rows.len());
-        let mut bytes = 0;
-        for at in rows {
+    /// Reads the values of `rows` in the file's order.
+    fn values(&self, rows: &[Revision]) -> Result<Vec<Value>, EncodeError> {
+        let mut values: Vec<Value> = rows.iter().map(|at| Value { at: *at, ..Value::default() }).collect();
+        let mut in_file_order: Vec<&mut Value> = values.iter_mut().collect();
+        in_file_order.sort_unstable_by_key(|value| value.at);
+
+        let mut bytes = rows.len() * size_of::<Value>();
+        for Value { at, length, value } in in_file_order {
             let row = (self.row)(*at)?;
-            bytes += row.len();
+            *length = measure_row(&row, self.json_len.is_some());
+            *value = KeyValueRef::decode(&row).map_err(Error::from)?.value.into();
+
+            bytes += value.len();
             if bytes > self.bounds.whole {
                 return Err(EncodeError::TooLarge(bytes));
             }
-            values.push((*at, decode_row(row)?.value));
         }
-
-        let more = select::sort_by_value(request, &mut values, |(_, value)| value);
-        Ok((values.into_iter().map(|(at, _)| at).collect(), more))
+        Ok(values)
     }
 }
 

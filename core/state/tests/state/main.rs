@@ -15,4 +15,5 @@ mod properties;
 mod reads;
 mod scripts;
 mod status;
+mod windows;
 mod world;

@@ -164,7 +164,8 @@ fn a_response_above_the_limit_is_not_built() {
     let whole = fetched(fetch.clone()).body_len();
     assert!(matches!(finished(fetch.clone(), Bounds::whole(whole)), Fetched::Reply(_)));
     let Fetched::TooLarge { bytes } = finished(fetch.clone(), Bounds::whole(5000)) else { panic!("built") };
-    assert!(bytes > 5000 && bytes < 5200, "{bytes}");
+    // The limit is checked after each slice of the measuring.
+    assert!((5001..=whole).contains(&bytes), "{bytes}");
     let sorted = pb::RangeRequest {
         sort_target: pb::range_request::SortTarget::Value as i32,
         sort_order: pb::range_request::SortOrder::Descend as i32,
@@ -174,7 +175,8 @@ fn a_response_above_the_limit_is_not_built() {
     let Fetched::TooLarge { bytes } = finished(fetch_of(outcome, &mut world), Bounds::whole(5000)) else {
         panic!("built")
     };
-    assert!(bytes > 5000 && bytes < 5200, "{bytes}");
+    // The limit is checked after each slice of the measuring.
+    assert!((5001..=whole).contains(&bytes), "{bytes}");
 }
 
 #[test]
