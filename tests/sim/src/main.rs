@@ -5,6 +5,7 @@
 //! members. `--auto` simulates hosts that found and repair their cluster themselves. `--scenario NAME` plays a script
 //! in place of the random faults, with or without `--auto`. With `--mistakes`, an operator restores or empties members.
 //! `--moments` restores their volumes from different moments. With `--returns`, members go away and return under load.
+//! With `--quota`, followers catch up under a tight quota.
 
 use arguments::{Arguments, Syntax};
 use sim::{Bug, Mode, Print, Report, Scenario, WorldScenario};
@@ -21,7 +22,7 @@ struct Options {
 
 fn options() -> Result<Options, String> {
     let syntax = Syntax {
-        switches: &["trace", "story", "auto", "liveness", "mistakes", "moments", "returns"],
+        switches: &["trace", "story", "auto", "liveness", "mistakes", "moments", "returns", "quota"],
         options: &["jobs", "seed", "seeds", "lying", "bug", "scenario"],
         ..Syntax::default()
     };
@@ -49,6 +50,7 @@ fn mode(given: &Arguments) -> Result<Mode, String> {
         ("mistakes", Mode::Mistakes),
         ("moments", Mode::Moments),
         ("returns", Mode::Returns),
+        ("quota", Mode::Quota),
     ];
     let mut modes: Vec<Mode> =
         switches.into_iter().filter(|(name, _)| given.has(name)).map(|(_, mode)| mode).collect();
@@ -59,9 +61,10 @@ fn mode(given: &Arguments) -> Result<Mode, String> {
         [mode] if scenario.is_some() => Err(format!("--scenario does not go with{mode}")),
         [Mode::Lying(voters @ (..3 | 8..))] => Err(format!("--lying takes 3 to 7 voters, not {voters}")),
         [mode] => Ok(mode),
-        _ => {
-            Err("--auto, --liveness, --lying, --mistakes, --moments and --returns exclude each other".into())
-        }
+        _ => Err(
+            "--auto, --liveness, --lying, --mistakes, --moments, --quota and --returns exclude each other"
+                .into(),
+        ),
     }
 }
 

@@ -24,6 +24,8 @@ pub enum Mode {
     Moments,
     /// Members return after absences of all lengths, while clients write.
     Returns,
+    /// Followers fall behind, and catch up under a tight quota.
+    Quota,
     /// The hosts found and repair their cluster themselves. A scenario replaces the random faults.
     Auto(Option<Scenario>),
 }
@@ -44,6 +46,7 @@ impl Mode {
             Mode::Mistakes => crate::world::run_forked(seed, true, bug, trace),
             Mode::Moments => crate::world::run_forked(seed, false, bug, trace),
             Mode::Returns => crate::world::run_returns(seed, bug, trace),
+            Mode::Quota => crate::world::run_under_quota(seed, bug, trace),
             Mode::Auto(scenario) => crate::auto::run(seed, scenario, bug, trace),
         };
         let panicked = |_| Report { violation: Some("a panic, printed above".into()), ..Report::default() };
@@ -68,6 +71,7 @@ impl fmt::Display for Mode {
             Mode::Mistakes => write!(f, " --mistakes"),
             Mode::Moments => write!(f, " --moments"),
             Mode::Returns => write!(f, " --returns"),
+            Mode::Quota => write!(f, " --quota"),
             Mode::Auto(None) => write!(f, " --auto"),
             Mode::Auto(Some(scenario)) => write!(f, " --auto --scenario {scenario:?}"),
         }

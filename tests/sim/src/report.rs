@@ -56,6 +56,10 @@ pub enum Count {
     Mistake(Mistake),
     Hardship(Hardship),
     ReturnWithoutSnapshot,
+    /// A look at the members has found a follower's file at its quota.
+    FollowerOverQuota,
+    /// A run under a tight quota has ended early, because a leader's file was nearly full.
+    FullLeader,
     AllDisksSlow,
     Login,
     /// The quota has refused the put of a probe.

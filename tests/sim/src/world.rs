@@ -12,6 +12,7 @@ mod lies;
 mod machines;
 mod mistakes;
 mod plan;
+mod quota;
 mod returns;
 mod scenarios;
 mod wrong;
@@ -168,6 +169,17 @@ pub fn run_returns(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
 
     let mut world = World::new(plan, bug, draw, trace);
     world.run_returns();
+    world.env.finish()
+}
+
+/// Runs one seed in which followers fall behind under a tight quota.
+pub fn run_under_quota(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_tight_quota(&mut draw);
+
+    let mut world = World::new(plan, bug, draw, trace);
+    world.run_under_quota();
     world.env.finish()
 }
 

@@ -49,6 +49,8 @@ pub struct Host {
     pub snapshots: u64,
     /// True if the responses to appends lose the fields that Go etcd does not set.
     pub answers_like_go: bool,
+    /// While the file is nearly full, its last size as a follower's.
+    pub inherited_bytes: Option<u64>,
 }
 
 impl Host {
@@ -73,6 +75,7 @@ impl Host {
             is_clone: false,
             snapshots: 0,
             answers_like_go: false,
+            inherited_bytes: None,
         }
     }
 

@@ -183,6 +183,20 @@ impl Plan {
         }
     }
 
+    /// Prepares a run of `world::quota`. Most followers get their missed entries from the leader's memory.
+    pub fn add_tight_quota(&mut self, draw: &mut Rng) {
+        self.initial_members = 3;
+        self.corruption_checks = Intervals::default();
+        self.features = Features { quota_bytes: Some(draw.between(1, 2) << 19), ..Features::default() };
+        self.common.voters_die = false;
+        self.common.link_quality = LinkQuality::RELIABLE;
+
+        self.common.limits.log_bytes_max = 1 << 20;
+        if draw.percent(80) {
+            self.keep_log_in_memory();
+        }
+    }
+
     /// The number of voters below which the operator removes none.
     pub fn voters_min(&self) -> usize {
         if self.lies.is_empty() { 2 } else { 4 }

@@ -41,6 +41,9 @@ impl Round {
 impl World {
     pub(super) fn run_returns(&mut self) {
         self.found_with_ledger();
+        // No member has that bug, so no entry needs to be searched for it.
+        self.ledger().is_bug_mended = true;
+
         self.load_for(2 * SECOND, false);
         // Restored members compare their hashes by requests, which the worst links would delay for minutes.
         if self.env.draw.percent(30) && self.plan.common.link_quality.lost_permille <= 100 {

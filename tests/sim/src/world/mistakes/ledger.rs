@@ -5,7 +5,7 @@ use crate::{
     evidence::Changes,
     exemption::Exemption,
     report::Count,
-    rpc::{CallId, Frame, Request, call_id},
+    rpc::{CallId, CallResult, Frame, Request, call_id},
     schedule::{MS, Micros, SECOND},
     simulation::Simulation,
     world::Event,
@@ -38,7 +38,9 @@ pub struct Ledger {
     pub(super) copies: Vec<Copy>,
     acknowledged: Writes,
     /// True once the shared bug is gone. Logs keep what it has written.
-    pub(super) is_bug_mended: bool,
+    pub is_bug_mended: bool,
+    /// True once the quota has refused a write.
+    pub has_lacked_space: bool,
 }
 
 pub fn right_writes(changes: Changes) -> Writes {
@@ -52,6 +54,7 @@ impl Ledger {
             copies: (0..members).map(|_| Copy::default()).collect(),
             acknowledged: Writes::new(),
             is_bug_mended: false,
+            has_lacked_space: false,
         }
     }
 
@@ -61,6 +64,9 @@ impl Ledger {
 
     pub fn on_frame(&mut self, call: CallId, frame: &Frame) {
         self.acknowledged.extend(matches!(frame, Frame::Reply(_)).then_some(call.connection));
+        if let Frame::Fail(status) = frame {
+            self.has_lacked_space |= matches!(CallResult::of_status(status.clone()), CallResult::Full);
+        }
     }
 
     pub fn on_applied(&mut self, slot: usize, changes: Changes) {
