@@ -39,6 +39,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
         match defragmentation.step(&mut store) {
             Ok(Progress::InProgress) => {}
             Ok(Progress::Done(_)) => break,
+            Ok(Progress::Outgrown) => unreachable!("this copy has no limit"),
             Ok(Progress::Abandoned(error)) | Err(error) => return Err(Failure::new(exit::ERROR, error)),
         }
     }

@@ -352,6 +352,7 @@ impl Ranges {
             // The reply is field 1 of a `RangeStreamResponse`.
             encode_key(1, WireType::LengthDelimited, out);
             encode_varint(len as u64, out);
+            out.reserve(len);
             if is_last { reply.encode(header, out) } else { reply.encode_body(out) }
         });
 
@@ -435,6 +436,7 @@ impl Ranges {
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {
+        self.chunked.shrink_windows(env);
         self.chunked.release_old_views(env);
         if self.scans.has_waiting() {
             self.chunked.evict_stopped(env);

@@ -83,6 +83,13 @@ pub fn response_exceeds_memory(bytes: usize, bytes_max: usize, in_stream: bool) 
     status
 }
 
+pub fn response_crowds_quota() -> Status {
+    new(
+        RESOURCE_EXHAUSTED,
+        "etcdserver: the response was not read in time, and its old pages would fill the database's quota",
+    )
+}
+
 pub fn proposal_dropped() -> Status {
     new(UNKNOWN, "raft proposal dropped")
 }

@@ -10,6 +10,8 @@ use std::{io::ErrorKind, path::Path, sync::Arc};
 pub enum Abandoned {
     #[error("no space left on device")]
     NoSpace,
+    #[error("the copy would be larger than the database, and nearly fill its quota")]
+    Larger,
     #[error(transparent)]
     Failed(Error),
 }
@@ -103,10 +105,11 @@ impl Committer {
 
     /// Starts or restarts an incremental defragmentation. The caller advances it with [`Committer::defragment_step`]
     /// between commits. It is abandoned before it fills the disk. With `reserve_space`, it is also abandoned if the
-    /// disk's free space is less than twice the size of the copy.
-    pub fn begin_defragmentation(&mut self, reserve_space: bool) {
+    /// disk's free space is less than twice the size of the copy. A copy may outgrow the file only up to `bytes_max`.
+    pub fn begin_defragmentation(&mut self, reserve_space: bool, bytes_max: u64) {
         self.abandon_defragmentation();
-        self.defragmentation = Some(Defragmentation::begin_beside_writers(&self.store, reserve_space));
+        self.defragmentation =
+            Some(Defragmentation::begin_beside_writers(&self.store, reserve_space, bytes_max));
     }
 
     pub fn is_defragmenting(&self) -> bool {
@@ -128,6 +131,7 @@ impl Committer {
             Progress::Abandoned(Error::Io(error)) if error.kind() == ErrorKind::StorageFull => {
                 Err(Abandoned::NoSpace)
             }
+            Progress::Outgrown => Err(Abandoned::Larger),
             Progress::Abandoned(error) => Err(Abandoned::Failed(error)),
         };
 

@@ -37,6 +37,7 @@ use compaction::Compaction;
 use expiry::Expiry;
 use internal::{PendingProposal, Proposer};
 use markers::Markers;
+use room::Room;
 use snapshots::Snapshots;
 use stats::{EntryCost, Stats};
 use versions::Versions;
@@ -53,9 +54,7 @@ use crate::{
 use bytes::Bytes;
 use mvcc::watch::Hub;
 use proto::raftpb;
-use state::{
-    Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller, space::Space,
-};
+use state::{Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller};
 use units::{Index, MemberId, Term, Time};
 
 /// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
@@ -73,7 +72,7 @@ pub struct Member {
     hub: Hub,
     expiry: Expiry,
     proposer: Proposer,
-    space: Space,
+    room: Room,
     queue: ApplyQueue,
     batches: Batches,
     markers: Markers,
@@ -102,7 +101,7 @@ impl Member {
 
         let mut member = Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
-            space: Space::new(settings.quota_bytes, settings.free_bytes_min),
+            room: Room::new(&settings),
             expiry: Expiry::new(settings.lease_timing, settings.election_ms),
             markers: Markers::new(
                 snapshot_index,
@@ -121,7 +120,6 @@ impl Member {
             stats: Stats::default(),
         };
 
-        member.defer_alarm();
         // A leader may ask before the first tick.
         member.report_room();
         member
@@ -175,6 +173,7 @@ impl Member {
         self.consensus.tick();
         self.batches.tick();
         self.queue.tick();
+        self.room.views.tick();
         self.tick_backlog();
         self.forget_transfers();
         self.report_room();
@@ -360,7 +359,7 @@ impl Member {
         self.compact(out);
         self.backend_duties(out);
         self.log_commit_index(out);
-        self.consider_defragmentation(out);
+        self.manage_room(out);
         self.prepare_snapshots(out);
         watches::catch_up(&mut self.hub, &mut self.state, out);
         Ok(())
@@ -443,7 +442,7 @@ impl Member {
             }
             // Allow the NOSPACE alarm to be proposed again, because a leader change may lose the proposal in flight.
             // Raising the alarm twice is harmless.
-            self.space.end_alarm();
+            self.room.space.end_alarm();
             out.notices.push(Notice::RaftStatusChanged { before, now });
         }
     }
@@ -505,7 +504,7 @@ impl Member {
     fn context(&self) -> Context {
         Context {
             member_id: self.settings.member_id,
-            backend_bytes: self.state.read_tx().size(),
+            backend_bytes: self.counted_bytes(),
             quota_bytes: self.settings.quota_bytes,
             apply_checks: self.queue.apply_rule.choice.checks,
             are_checks_in_doubt: self.queue.apply_rule.is_in_doubt(),

@@ -78,7 +78,7 @@ impl InlineDriver {
                     JobResult::Logged(vec![LogDone::SnapshotSaved { index }])
                 }
                 Output::Commit(batch) => JobResult::Committed(self.committer.commit(&batch)?),
-                Output::Defragment { .. } => self.defragment()?,
+                Output::Defragment { bytes_max, .. } => self.defragment(bytes_max)?,
                 Output::Read(job) => JobResult::Read(reader::run(job)?),
                 other => {
                     others.push(other);
@@ -91,8 +91,8 @@ impl InlineDriver {
         Ok(others)
     }
 
-    fn defragment(&mut self) -> Result<JobResult, Fault> {
-        self.committer.begin_defragmentation(false);
+    fn defragment(&mut self, bytes_max: u64) -> Result<JobResult, Fault> {
+        self.committer.begin_defragmentation(false, bytes_max);
         loop {
             if let Some(outcome) = self.committer.defragment_step()? {
                 return Ok(JobResult::Defragmented(outcome));

@@ -28,8 +28,8 @@ pub enum Output {
     /// Reported with [`JobResult::Installed`].
     Install(InstallJob),
     /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `read_tx` is a read
-    /// transaction on the database before the defragmentation.
-    Defragment { requested: bool, read_tx: ReadTx },
+    /// transaction on the database before the defragmentation. The copy may outgrow the file only up to `bytes_max`.
+    Defragment { requested: bool, bytes_max: u64, read_tx: ReadTx },
     /// Reported with [`JobResult::Read`].
     Read(ReadJob),
     /// Reported with [`JobResult::Secret`].

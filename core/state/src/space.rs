@@ -4,8 +4,18 @@
 //! A request's *cost* is etcd's estimate of the bytes that it adds, and is the same on every member. File sizes differ
 //! between members, so they must not affect the replicated state directly. A member whose file is too large can only
 //! propose the alarm.
+//!
+//! A follower that catches up applies entries faster than it compacts, so its file can pass the quota while the others have room.
+//! It cannot tell that from its messages, which may have waited in a queue. So whenever a follower's file grows to be nearly full, that
+//! size is *in doubt*. It counts only once the follower has compacted, has defragmented if that helps, and has then applied all that
+//! its leader has committed. A doubt outlasts an election, unless the file then grows by half of the quota.
+
+mod crowding;
+
+pub use crowding::{Crowding, Views};
 
 use crate::command::Command;
+use backend::{Abandoned, ReadTx};
 use proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 use units::Time;
 
@@ -44,20 +54,34 @@ pub struct FileState {
     pub used: u64,
     /// True while a compaction is about to free more, or a snapshot is about to replace the file.
     pub is_changing: bool,
+    /// True during any compaction, also one for which a defragmentation need not wait.
+    pub is_compacting: bool,
     /// True while any member has a NOSPACE alarm.
     pub has_alarm: bool,
 }
 
-/// The step for which the NOSPACE alarm waits. A follower that catches up applies entries faster than it compacts, so
-/// its file can pass the quota while the other members have room. That must not stop the writes of the whole cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deferral {
-    Replaying,
-    /// Waits for the compactions up to this revision, and then for a defragmentation. It does not wait for later
-    /// compactions, which may follow one another without a pause.
-    MakingRoom {
-        revision: i64,
+/// The end of a defragmentation.
+#[derive(Clone, Copy, Debug)]
+pub enum CopyEnd {
+    /// The new file has this many free bytes.
+    Done {
+        free: u64,
     },
+    /// The copy was larger than the file, which has this many free bytes.
+    Larger {
+        free: u64,
+    },
+    Failed,
+}
+
+impl CopyEnd {
+    pub fn of(result: &Result<ReadTx, Abandoned>, old: &ReadTx) -> CopyEnd {
+        match result {
+            Ok(new) => CopyEnd::Done { free: new.size() - new.size_in_use() },
+            Err(Abandoned::Larger) => CopyEnd::Larger { free: old.size() - old.size_in_use() },
+            Err(Abandoned::NoSpace | Abandoned::Failed(_)) => CopyEnd::Failed,
+        }
+    }
 }
 
 /// One member's space limits and the actions it has started. It is not replicated.
@@ -67,8 +91,15 @@ pub struct Space {
     /// `None` if automatic defragmentation is off. [`Space::is_urgent`] has the one exception.
     free_bytes_min: Option<u64>,
     alarm_in_flight: bool,
-    pub deferral: Option<Deferral>,
+    /// The last size of the file that was not in doubt.
+    accepted_bytes: u64,
+    /// While the size is in doubt, the last one that this member had as a follower.
+    doubted_bytes: Option<u64>,
+    expects_room: bool,
     is_defragmenting: bool,
+    /// Both tell of the time since the last automatic defragmentation began.
+    has_compacted: bool,
+    has_failed: bool,
     /// See [`Space::want_copy`].
     wants_copy: bool,
     pause: Pause,
@@ -98,8 +129,12 @@ impl Space {
             quota_bytes,
             free_bytes_min,
             alarm_in_flight: false,
-            deferral: None,
+            accepted_bytes: 0,
+            doubted_bytes: None,
+            expects_room: false,
             is_defragmenting: false,
+            has_compacted: false,
+            has_failed: false,
             wants_copy: false,
             pause: Pause::default(),
             leftover_bytes: 0,
@@ -112,18 +147,47 @@ impl Space {
         available(cost, size, self.quota_bytes)
     }
 
-    /// True if the caller must propose the NOSPACE alarm; false while it is deferred, or an earlier proposal is in flight.
+    /// True if the caller must propose the NOSPACE alarm; false while an earlier proposal is in flight.
     pub fn begin_alarm(&mut self) -> bool {
-        if self.deferral.is_some() || self.alarm_in_flight {
-            return false;
-        }
-        self.alarm_in_flight = true;
-        true
+        !std::mem::replace(&mut self.alarm_in_flight, true)
     }
 
-    /// True while a compaction or a defragmentation is about to make room.
-    pub fn expects_room(&self, file: FileState) -> bool {
-        file.is_changing || self.is_defragmenting || self.is_urgent(file)
+    /// Takes note of the file's size, and returns true if it is in doubt.
+    #[inline]
+    pub fn observe_size(&mut self, size: u64, leads: bool) -> bool {
+        let may_doubt = |before: u64| !reaches(size.saturating_sub(before), 50, self.quota_bytes);
+        let before = if leads { self.doubted_bytes } else { Some(size) };
+        let is_in_doubt = before.is_some_and(may_doubt)
+            && size > self.accepted_bytes
+            && reaches(size, NEARLY_FULL_PERCENT, self.quota_bytes);
+
+        match is_in_doubt {
+            true => self.doubted_bytes = before,
+            false => self.accept_size(size),
+        }
+        is_in_doubt
+    }
+
+    pub fn accept_size(&mut self, size: u64) {
+        self.accepted_bytes = size;
+        self.doubted_bytes = None;
+    }
+
+    /// The bytes that count against the quota for a file of this `size`.
+    #[inline]
+    pub fn counted_bytes(&self, size: u64, leads: bool, is_compacting: bool) -> u64 {
+        if leads && self.doubted_bytes.is_none() {
+            size
+        } else if is_compacting || self.expects_room {
+            0
+        } else {
+            self.accepted_bytes
+        }
+    }
+
+    /// True while a compaction or a defragmentation is about to make room, as of the last [`Space::begin_defragmentation`].
+    pub fn expects_room(&self) -> bool {
+        self.expects_room
     }
 
     /// Records that the alarm's proposal was applied, was refused or may be lost.
@@ -142,9 +206,17 @@ impl Space {
     pub fn begin_defragmentation(&mut self, file: FileState, now: Time) -> bool {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
+        self.has_compacted |= file.is_compacting;
+        self.expects_room = file.is_changing
+            || file.is_compacting
+            || self.is_defragmenting
+            || (is_urgent && !self.has_failed);
+
         let worthwhile = is_urgent
             || self.wants_copy
-            || self.free_bytes_min.is_some_and(|bytes| size - used > bytes.max(size / 3));
+            || self
+                .free_bytes_min
+                .is_some_and(|bytes| size - used > bytes.max(self.leftover_bytes + size / 3));
         let Pause { started_at, length_ms } = self.pause;
         let due_at = started_at + if is_urgent { length_ms / NEARLY_FULL_SPEEDUP } else { length_ms };
         if !worthwhile || file.is_changing || self.is_defragmenting || now < due_at {
@@ -161,25 +233,32 @@ impl Space {
 
         self.refill_from = None;
         self.is_defragmenting = true;
+        self.has_compacted = file.is_compacting;
+        self.has_failed = false;
         self.pause =
             Pause { started_at: now, length_ms: DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS) };
         true
     }
 
-    /// Records that a defragmentation has ended. `leftover_bytes` are free in the new file; 0 after a failure.
-    pub fn end_defragmentation(&mut self, leftover_bytes: u64) {
+    pub fn end_defragmentation(&mut self, end: CopyEnd) {
+        self.leftover_bytes = match end {
+            // A compaction has freed pages of the copy too, and the next copy would remove those.
+            _ if self.has_compacted => 0,
+            CopyEnd::Done { free } | CopyEnd::Larger { free } => free,
+            CopyEnd::Failed => 0,
+        };
+        self.has_failed = matches!(end, CopyEnd::Failed);
         self.is_defragmenting = false;
-        self.leftover_bytes = leftover_bytes;
         self.wants_copy = false;
     }
 
     /// True if the file is nearly full, and a defragmentation would make much room or let an alarm end.
     fn is_urgent(&self, FileState { size, used, has_alarm, .. }: FileState) -> bool {
-        let free_bytes_min = match (self.free_bytes_min, self.deferral) {
-            (Some(bytes), _) => bytes.min(NEARLY_FULL_FREE_BYTES_MIN),
+        let free_bytes_min = match self.free_bytes_min {
+            Some(bytes) => bytes.min(NEARLY_FULL_FREE_BYTES_MIN),
             // A replay can bloat the file, and the alarm would then stop the writes of the whole cluster.
-            (None, Some(_)) => NEARLY_FULL_FREE_BYTES_MIN,
-            (None, None) => return false,
+            None if size > self.accepted_bytes => NEARLY_FULL_FREE_BYTES_MIN,
+            None => return false,
         };
 
         let free = (size - used).saturating_sub(self.leftover_bytes);
@@ -213,6 +292,11 @@ impl Space {
 #[inline]
 pub fn reaches(bytes: u64, percent: u64, quota_bytes: Option<u64>) -> bool {
     quota_bytes.is_some_and(|quota| u128::from(bytes) * 100 >= u128::from(quota) * u128::from(percent))
+}
+
+/// An automatic copy that outgrows the file is abandoned once it has more bytes than this.
+pub fn copy_bytes_max(quota_bytes: Option<u64>) -> u64 {
+    quota_bytes.map_or(u64::MAX, |quota| quota / 100 * NEARLY_FULL_PERCENT)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -324,10 +408,10 @@ mod tests {
         let full = file(100 * MB, 80 * MB);
         assert!(space.begin_defragmentation(full, Time::ZERO));
         assert!(!space.begin_defragmentation(full, Time(60_000)), "a slow copy is not started again");
-        space.end_defragmentation(0);
+        space.end_defragmentation(CopyEnd::Done { free: 0 });
         assert!(!space.begin_defragmentation(full, Time(2999)));
         assert!(space.begin_defragmentation(full, Time(3000)));
-        space.end_defragmentation(6 * MB);
+        space.end_defragmentation(CopyEnd::Done { free: 6 * MB });
         assert!(
             !space.begin_defragmentation(file(96 * MB, 90 * MB), Time(60_000)),
             "another copy would gain nothing"
@@ -387,7 +471,7 @@ mod tests {
         ] {
             let file = FileState { is_changing: compacting, ..file(size, used) };
             assert_eq!(space.begin_defragmentation(file, Time(now)), due, "{size} {used} {now}");
-            space.end_defragmentation(0);
+            space.end_defragmentation(CopyEnd::Done { free: 0 });
         }
     }
 
@@ -418,15 +502,44 @@ mod tests {
 
     #[test]
     fn switched_off_it_defragments_only_a_file_that_a_replay_has_filled() {
-        let after_replay = Some(Deferral::MakingRoom { revision: 1 });
-        for (deferral, mebibytes, begins) in
-            [(None, 200, false), (after_replay, 80, false), (after_replay, 200, true)]
-        {
+        for (leads, mebibytes, begins) in [(true, 200, false), (false, 80, false), (false, 200, true)] {
             let mut space = Space::new(Some(100 << 20), None);
-            space.deferral = deferral;
-            let file = FileState { size: mebibytes << 20, used: 1 << 20, ..FileState::default() };
-            assert_eq!(space.expects_room(file), begins, "{deferral:?}, {mebibytes}");
-            assert_eq!(space.begin_defragmentation(file, Time::ZERO), begins, "{deferral:?}, {mebibytes}");
+            let file = file(mebibytes << 20, 1 << 20);
+            assert_eq!(space.observe_size(file.size, leads), begins, "{leads}, {mebibytes}");
+            assert_eq!(space.begin_defragmentation(file, Time::ZERO), begins, "{leads}, {mebibytes}");
+            assert_eq!(space.expects_room(), begins, "{leads}, {mebibytes}");
         }
+    }
+
+    #[test]
+    fn a_doubt_outlasts_an_election_until_the_file_has_grown_by_half_of_the_quota() {
+        let mut space = Space::new(Some(100), None);
+        for (size, leads, counted) in
+            [(120, false, 0), (120, true, 0), (169, true, 0), (170, true, 170), (171, true, 171)]
+        {
+            space.observe_size(size, leads);
+            assert_eq!(space.counted_bytes(size, leads, true), counted, "{size}");
+        }
+    }
+
+    #[test]
+    fn a_copy_that_was_larger_is_tried_again_only_after_more_is_freed() {
+        let mut space = Space::new(Some(100 * GB), Some(FREE_BYTES_MIN));
+        assert!(space.begin_defragmentation(file(92 * GB, 84 * GB), Time::ZERO));
+        space.end_defragmentation(CopyEnd::Larger { free: 8 * GB });
+
+        assert!(!space.begin_defragmentation(file(92 * GB, 84 * GB), Time(GB)));
+        assert!(space.begin_defragmentation(file(92 * GB, 79 * GB), Time(GB)));
+    }
+
+    #[test]
+    fn pages_that_a_compaction_has_freed_in_a_copy_are_worth_another() {
+        let mut space = Space::new(Some(100 * GB), Some(FREE_BYTES_MIN));
+        assert!(space.begin_defragmentation(
+            FileState { is_compacting: true, ..file(300 * GB, 200 * GB) },
+            Time::ZERO
+        ));
+        space.end_defragmentation(CopyEnd::Done { free: 150 * GB });
+        assert!(space.begin_defragmentation(file(200 * GB, 50 * GB), Time(GB)));
     }
 }

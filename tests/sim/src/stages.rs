@@ -148,6 +148,7 @@ pub struct CommitStage {
     committer: Option<Committer>,
     queue: VecDeque<Work>,
     running: Option<Commit>,
+    copy_bytes_max: u64,
     pub pace: Pace,
 }
 
@@ -163,6 +164,7 @@ impl CommitStage {
             layout,
             bolt,
             committer: Some(committer),
+            copy_bytes_max: u64::MAX,
             queue: VecDeque::new(),
             running: None,
             pace: Pace::Fast,
@@ -182,7 +184,8 @@ impl CommitStage {
         self.queue.push_back(Work::Install(job));
     }
 
-    pub fn queue_defragment(&mut self) {
+    pub fn queue_defragment(&mut self, bytes_max: u64) {
+        self.copy_bytes_max = bytes_max;
         self.queue.push_back(Work::Defragment);
     }
 
@@ -227,7 +230,7 @@ impl CommitStage {
                 Ok(Some(JobResult::Committed(read_tx)))
             }
             Work::Defragment => {
-                committer.begin_defragmentation(false);
+                committer.begin_defragmentation(false, self.copy_bytes_max);
                 self.committer = Some(committer);
                 Ok(None)
             }
@@ -243,7 +246,7 @@ impl CommitStage {
                 let installed = restart::install(&self.disk, &self.layout, committer, self.bolt.clone(), job);
                 let (mut committer, state) = installed?;
                 if defragments {
-                    committer.begin_defragmentation(false);
+                    committer.begin_defragmentation(false, self.copy_bytes_max);
                 }
                 self.committer = Some(committer);
                 Ok(Some(JobResult::Installed(Box::new(state))))

@@ -128,3 +128,12 @@ def test_etcdutl(host, programs):
     """Our etcdutl and Go's do the same to the same files, and both servers start on the results."""
     host.members(oracle("etcd"), port=PORT)
     host.run(CONFORMANCE / "utl/run.sh", oracle("etcdutl").parent, programs / "bin/etcdutl", programs / "bin/etcd")
+
+
+# Go's CPU time for one read varies with its garbage collector.
+@pytest.mark.flaky(reruns=1)
+@pytest.mark.parametrize("seed", range(10))
+def test_workload(host, programs, seed):
+    """On a random workload, the space, the memory and the CPU time stay within their limits, relative to Go etcd's."""
+    servers = ["--ours", programs.server("ours"), "--go", oracle("etcd")]
+    host.run(programs / "bin/bench", "workloads", *servers, "--dir", host.directory, "--first-seed", seed, "--seeds", 1)

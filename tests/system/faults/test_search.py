@@ -14,6 +14,7 @@ SIMULATIONS = {
     "liveness": (["--liveness"], range(150, 500)),
     "mistakes": (["--mistakes"], range(150, 500)),
     "returns": (["--returns"], range(150, 500)),
+    "quota": (["--quota"], range(150, 500)),
 }
 FUZZ_SEEDS = ROOT / "tests/fuzz/seeds"
 

@@ -1,13 +1,14 @@
 //! Large unary responses, encoded chunk by chunk as their clients read them.
 //!
-//! Even with a slow client, a response occupies only a few megabytes. However, it keeps a view (an immutable snapshot)
-//! of the database open, which prevents the reuse of that view's pages. To release the view, the rest of the response
-//! is loaded into memory after [`VIEW_MS_MAX`], as soon as it fits. The call fails if its client stops reading before that.
+//! A response reads ahead what its client takes in a few seconds, and less if memory is short. It also keeps a view (an immutable
+//! snapshot) of the database open, which prevents the reuse of that view's pages. To release the view, the rest of the response
+//! is loaded into memory after [`VIEW_MS_MAX`], or sooner if those pages crowd the quota. If it does not fit, the call fails once its
+//! client stops reading, or once the pages would fill the quota.
 
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
 use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Work};
 use member::reader::ReadJob;
-use state::{ChunkedResponse, KvReply};
+use state::{ChunkedResponse, KvReply, space::Crowding};
 use std::collections::BTreeMap;
 use units::Time;
 
@@ -22,6 +23,9 @@ const CHUNK_MS_MAX: u64 = 300_000;
 
 /// While other lists wait for the memory of its keys, a list may go unread for only this many milliseconds.
 const SILENT_MS_MAX: u64 = 2000;
+
+/// A window may have this multiple of [`crate::backlog::Backlogs::sent_lately`].
+const WINDOW_PER_SENT: usize = 50;
 
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
@@ -39,6 +43,18 @@ struct Response {
     last_chunk_at: Time,
     /// The share of the memory budget that covers the list of rows still to send.
     charge: Charge,
+    window: Charge,
+    /// The limit on the window that follows from the client's pace. It rises at once, and falls only at ticks.
+    paced_bytes: usize,
+}
+
+impl Response {
+    fn limit_window(&mut self, id: CallId, env: &Env<'_>) {
+        let Some(rest) = &mut self.rest else { return };
+        self.paced_bytes = self.paced_bytes.max(WINDOW_PER_SENT * env.backlogs.sent_lately(id).unwrap_or(0));
+        rest.limit_window(self.paced_bytes.min(env.budget.window_bytes_max(&self.window)));
+        self.window.set(rest.window_bytes());
+    }
 }
 
 impl ChunkedResponses {
@@ -47,9 +63,16 @@ impl ChunkedResponses {
         let json_len = mvcc::json_len::message(header.json_len(first.revision) + rest.json_len());
         let sent = env.outbox.chunk(id, rest.remaining(), json_len, |out| first.encode(header, out));
 
-        let charge = env.budget.charge_for(Purpose::Lists, rest.bytes());
-        self.responses
-            .insert(id, Response { rest: Some(rest), started_at: env.now, last_chunk_at: env.now, charge });
+        let response = Response {
+            started_at: env.now,
+            last_chunk_at: env.now,
+            charge: env.budget.charge_for(Purpose::Lists, rest.bytes()),
+            window: env.budget.charge_for(Purpose::Windows, rest.window_bytes()),
+            // The client has a few ticks to show its pace.
+            paced_bytes: env.budget.limit(),
+            rest: Some(rest),
+        };
+        self.responses.insert(id, response);
 
         env.backlogs.open(id);
         self.count_sent(id, sent, env);
@@ -57,7 +80,10 @@ impl ChunkedResponses {
 
     pub fn send_next(&mut self, id: CallId, rest: Box<ChunkedResponse>, chunk: &[u8], env: &mut Env<'_>) {
         let Some(response) = self.responses.get_mut(&id) else { return };
-        let sent = env.outbox.chunk(id, rest.remaining(), 0, |out| out.extend_from_slice(chunk));
+        let sent = match chunk {
+            [] => 0,
+            _ => env.outbox.chunk(id, rest.remaining(), 0, |out| out.extend_from_slice(chunk)),
+        };
         if rest.remaining() == 0 {
             self.responses.remove(&id);
             env.backlogs.close(id);
@@ -65,6 +91,7 @@ impl ChunkedResponses {
         }
 
         response.charge.set(rest.bytes());
+        response.window.set(rest.window_bytes());
         response.last_chunk_at = env.now;
         response.rest = Some(rest);
         self.count_sent(id, sent, env);
@@ -87,8 +114,10 @@ impl ChunkedResponses {
         while self.has_work()
             && let Some((id, ())) = self.ready.pop_holder_with_memory(env)
         {
-            let rest = self.responses.get_mut(&id).and_then(|response| response.rest.take());
-            let mut rest = rest.expect("a ready response has no job");
+            let response = self.responses.get_mut(&id).expect("a canceled response is not queued");
+            response.limit_window(id, env);
+            let mut rest = response.rest.take().expect("a ready response has no job");
+            env.member.report_view(rest.read_tx());
             rest.limit_chunks(env.backlogs.chunk_bytes(id).max(SENT_REPORT_BYTES));
             self.jobs.push(request_chunk(id, rest, env));
         }
@@ -98,24 +127,45 @@ impl ChunkedResponses {
         self.jobs.retain(|job| *job != ticket);
     }
 
+    pub fn shrink_windows(&mut self, env: &Env<'_>) {
+        for (id, response) in &mut self.responses {
+            if response.rest.is_some() && !self.ready.contains(*id) {
+                response.paced_bytes /= 2;
+            }
+            response.limit_window(*id, env);
+        }
+    }
+
     pub fn release_old_views(&mut self, env: &mut Env<'_>) {
         // All jobs together must not make memory short.
         let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
         self.responses.retain(|id, response| {
-            let Some(bytes) = response.rest.as_ref().map(|rest| rest.remaining()) else { return true };
-            let is_due = env.now >= response.started_at + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
+            let Some(rest) = &response.rest else { return true };
+            let bytes = rest.remaining();
+            let crowding = env.member.report_view(rest.read_tx());
+            let age_ms = env.now - response.started_at;
+            let unread_ms = env.now - response.last_chunk_at;
+            let is_due = age_ms >= VIEW_MS_MAX || crowding >= Crowding::Third;
+
             if is_due
+                && self.jobs.len() < JOBS_MAX
                 && bytes <= bytes_max
                 && let Some(mut rest) = response.rest.take()
             {
                 rest.disable_chunking();
                 self.ready.remove(*id);
                 self.jobs.push(request_chunk(*id, rest, env));
-            } else if env.now >= response.last_chunk_at + CHUNK_MS_MAX && !self.ready.contains(*id) {
-                env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
-                return false;
+                return true;
             }
-            true
+
+            let crowds = crowding.ends_call(unread_ms.min(env.backlogs.silent_ms(*id)), age_ms);
+            let must_end = (crowds || unread_ms >= CHUNK_MS_MAX) && !self.ready.contains(*id);
+            if must_end && crowds {
+                env.fail(*id, &status::response_crowds_quota());
+            } else if must_end {
+                env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
+            }
+            !must_end
         });
     }
 

@@ -13,6 +13,7 @@ struct Queued {
     fetch: Box<RangeFetch>,
     timing: CallTiming,
     charge: Charge,
+    window: Charge,
 }
 
 #[derive(Debug, Default)]
@@ -22,7 +23,7 @@ struct Stage {
     many: CallQueue<Queued>,
     /// The two queues take turns.
     prefers_few: bool,
-    running: Option<(Ticket, Charge)>,
+    running: Option<(Ticket, [Charge; 2])>,
 }
 
 impl Stage {
@@ -46,17 +47,27 @@ pub struct Fetches {
 impl Fetches {
     pub fn push(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &Env<'_>) {
         let charge = env.budget.charge_for(Purpose::Scans, fetch.bytes());
+        let window = env.budget.charge_for(Purpose::Windows, fetch.window_bytes());
         let stage = &mut self.stages[fetch.stage() as usize];
-        let queue = if fetch.bytes() <= super::FEW_KEYS_BYTES { &mut stage.few } else { &mut stage.many };
-        queue.push(id, Queued { step, fetch, timing: env.timer.current, charge });
+        let queue = if fetch.bytes() + window.bytes() <= super::FEW_KEYS_BYTES {
+            &mut stage.few
+        } else {
+            &mut stage.many
+        };
+        queue.push(id, Queued { step, fetch, timing: env.timer.current, charge, window });
     }
 
     /// Starts a job in each idle stage, if there is memory for its response.
     pub fn start(&mut self, env: &mut Env<'_>) {
         for stage in self.stages.iter_mut().filter(|stage| stage.running.is_none()) {
-            if let Some((id, Queued { step, fetch, timing, charge })) = stage.pop(env) {
+            if let Some((id, Queued { step, mut fetch, timing, charge, mut window })) = stage.pop(env) {
+                let bytes_max = env.budget.window_bytes_max(&window);
+                fetch.limit_window(bytes_max);
+                window.set(fetch.window_bytes());
+                env.member.report_view(fetch.read_tx());
+
                 env.timer.current = timing;
-                stage.running = Some((super::start_fetch(id, step, fetch, env), charge));
+                stage.running = Some((super::start_fetch(id, step, fetch, env), [charge, window]));
             }
         }
     }

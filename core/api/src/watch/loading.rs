@@ -1,13 +1,14 @@
 //! Has reader threads load the stored events of watch streams. Connections take turns.
 //!
 //! A stream that waits for its client moves on to the newest view of the database at each tick, so it pins no old pages.
-//! Only after a compaction of its events must it keep a view, for at most [`VIEW_MS_MAX`].
+//! Only after a compaction of its events must it keep a view, for at most [`VIEW_MS_MAX`], and while the quota has room.
 
 use super::{Watches, sender::Sender};
 use crate::{call_queue::CallQueue, continuation::Continuation, env::Env, status, waits::Ticket};
 use call::{CallId, Charge, Purpose};
 use member::reader::{Interest, ReadDone, ReadJob};
 use mvcc::watch::StreamId;
+use state::space::Crowding;
 use std::{collections::BTreeMap, sync::Arc};
 use units::Time;
 
@@ -122,7 +123,6 @@ impl Watches {
         }
 
         let view = Arc::new(env.member.state_mut().view());
-        let mvcc = env.member.state().mvcc();
         let mut bytes = 0;
         let mut overdue = Vec::new();
         for (id, current_ms) in &mut self.loading.holding {
@@ -130,13 +130,20 @@ impl Watches {
             bytes += sender.memory_bytes();
 
             let mut is_current = true;
+            let mut crowding = Crowding::None;
             for events in sender.stored_mut() {
-                is_current &= events.renew_view(&view, mvcc);
+                if !events.renew_view(&view, env.member.state().mvcc()) {
+                    is_current = false;
+                    crowding = crowding.max(env.member.report_view(&events.view().read_tx));
+                }
             }
             if is_current {
                 *current_ms = env.now;
             }
-            if env.now >= *current_ms + VIEW_MS_MAX || sender.held_count() > HELD_MAX {
+
+            let crowds = !env.backlogs.has_room(sender.call)
+                && crowding.ends_call(env.backlogs.silent_ms(sender.call), env.now - *current_ms);
+            if crowds || env.now >= *current_ms + VIEW_MS_MAX || sender.held_count() > HELD_MAX {
                 overdue.push(sender.call);
             }
         }

@@ -36,6 +36,8 @@ pub struct Defragmentation {
     copied: Copied,
     /// The copy is abandoned when the disk has fewer free bytes than this.
     free_bytes_min: u64,
+    /// It is also abandoned when it is larger than both the file and this.
+    bytes_max: u64,
 }
 
 /// The part of the database that is already copied: all buckets before `bucket`, and the keys of `bucket` up to and
@@ -78,6 +80,8 @@ pub enum Progress {
     Done(ReplacedFile),
     /// The copy failed; the store is unchanged.
     Abandoned(Error),
+    /// The copy has become too large; the store is unchanged.
+    Outgrown,
 }
 
 impl Copied {
@@ -99,6 +103,7 @@ impl Store {
                     return Ok(false);
                 }
                 Progress::Abandoned(error) => return Err(error),
+                Progress::Outgrown => unreachable!("this copy has no limit"),
             }
         }
     }
@@ -122,18 +127,22 @@ impl Defragmentation {
             copy,
             copied: Copied::default(),
             free_bytes_min: 0,
+            bytes_max: u64::MAX,
         }
     }
 
     /// Like [`Defragmentation::begin`], on a disk whose other writers must not run out of space. The copy is abandoned
     /// at its first step if it would not leave them enough, and later if they have used up half of that.
-    pub fn begin_beside_writers(store: &Store, reserve_space: bool) -> Defragmentation {
+    ///
+    /// A copy can be larger than a file that bbolt has packed. Beyond `bytes_max`, it then ends with [`Progress::Outgrown`].
+    pub fn begin_beside_writers(store: &Store, reserve_space: bool, bytes_max: u64) -> Defragmentation {
         let copy_bytes = store.reader().size_in_use();
         let spare_bytes = copy_bytes.min(SPARE_BYTES_MAX);
         let room = check_room(&*store.disk, &store.path, copy_bytes + spare_bytes);
 
         let mut defragmentation = Defragmentation::begin(store, reserve_space && room.is_ok());
         defragmentation.free_bytes_min = spare_bytes / 2;
+        defragmentation.bytes_max = bytes_max;
         if let Err(error) = room {
             defragmentation.copy = Err(error);
         }
@@ -171,7 +180,12 @@ impl Defragmentation {
             Err(error) => Err(mem::replace(error, ended())),
         };
 
+        let bytes_max = self.bytes_max.max(store.reader().size());
         match is_complete {
+            Ok(_) if self.copy.as_ref().is_ok_and(|copy| copy.reader().size() > bytes_max) => {
+                self.abandon();
+                Ok(Progress::Outgrown)
+            }
             Ok(false) => Ok(Progress::InProgress),
             Ok(true) => {
                 let copy = mem::replace(&mut self.copy, Err(ended()))?;

@@ -46,7 +46,7 @@ proptest! {
                     defragmentation = None;
                     prop_assert!((0..3).any(|_| replaced.shrink().unwrap()), "nobody reads it");
                 }
-                Progress::Abandoned(reason) => panic!("{reason}"),
+                other => panic!("{other:?}"),
             }
             prop_assert_eq!(&content(&store.reader()), &model);
         }
@@ -72,6 +72,7 @@ fn an_error_in_the_copy_leaves_the_store_usable() {
         let mut defragmentation = Defragmentation::begin(&store, false);
         let reason = loop {
             match defragmentation.step(&mut store).unwrap() {
+                Progress::Outgrown => panic!("the copy has no limit"),
                 Progress::InProgress => {}
                 Progress::Done(_) => panic!("it was to fail"),
                 Progress::Abandoned(reason) => break reason,
@@ -108,7 +109,7 @@ fn a_copy_leaves_room_for_other_writers() {
         [(used * 3 / 2, used * 3, false), (used * 3, used / 3, false), (used * 3, used * 2, true)]
     {
         leave_free(before);
-        let mut defragmentation = Defragmentation::begin_beside_writers(&store, false);
+        let mut defragmentation = Defragmentation::begin_beside_writers(&store, false, u64::MAX);
         let mut progress = defragmentation.step(&mut store).unwrap();
         leave_free(later);
         while matches!(progress, Progress::InProgress) {

@@ -11,5 +11,6 @@ mod golden;
 mod history;
 mod layout;
 mod model;
+mod packing;
 mod surgery;
 mod threads;

@@ -183,7 +183,7 @@ impl Member {
             && self.state.buffer_pending() < LIGHT_CHANGES
             && self.state.buffer().urgency() == Urgency::Routine
             // The quota sees only committed changes.
-            && self.space.has_room(2 * LIGHT_BYTES as u64, self.state.read_tx().size());
+            && self.room.space.has_room(2 * LIGHT_BYTES as u64, self.state.read_tx().size());
 
         self.settings.batch_interval_ms.unwrap_or(if is_light { LIGHT_INTERVAL_MS } else { INTERVAL_MS })
     }

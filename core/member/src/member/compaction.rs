@@ -17,7 +17,7 @@ use crate::{
 };
 use backend::Urgency;
 use mvcc::{CompactionRead, CompactionStep};
-use state::{Reject, Reply};
+use state::{Reject, Reply, space::Crowding};
 use std::collections::VecDeque;
 use units::{Index, Time};
 
@@ -135,6 +135,11 @@ impl Member {
             return;
         }
 
+        if self.room.views.crowding(self.state.read_tx()) >= Crowding::Third {
+            self.compaction.wake_at = self.now + REST_MS_MAX;
+            return;
+        }
+
         let step = self.state.compaction_step();
         self.stats.times.compacted();
         self.compaction_stepped(&step, out);
@@ -149,7 +154,9 @@ impl Member {
         // Deleting a row makes the open batch urgent. That batch is not counted as sealed yet.
         let has_deleted = self.state.buffer().urgency() == Urgency::Immediate;
         self.compaction.deleting.push_back(self.batches.sealed() + u64::from(has_deleted));
-        if self.compaction.deleting.len() == READS_AHEAD_MAX {
+        if self.room.views.crowding(self.state.read_tx()) >= Crowding::Near {
+            self.compaction.needs_batch = self.compaction.deleting.drain(..).next_back();
+        } else if self.compaction.deleting.len() == READS_AHEAD_MAX {
             self.compaction.needs_batch = self.compaction.deleting.pop_front();
         }
 

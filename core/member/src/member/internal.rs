@@ -142,7 +142,7 @@ impl Member {
             | InternalProposal::CorruptAlarm
             | InternalProposal::Disarm
             | InternalProposal::LeaderDecision => {}
-            InternalProposal::Alarm => self.space.end_alarm(),
+            InternalProposal::Alarm => self.room.space.end_alarm(),
             InternalProposal::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
                 if compacted && let Some(auto) = &mut self.compaction.auto {
@@ -163,7 +163,7 @@ impl Member {
     /// from clients, and its quota must not stop those of the voters.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
         let is_voter = self.state.members().get(self.settings.member_id).is_some_and(|own| !own.is_learner);
-        if !is_voter || !self.space.begin_alarm() {
+        if !is_voter || !self.room.space.begin_alarm() {
             return;
         }
 
@@ -174,7 +174,7 @@ impl Member {
             alarm: pb::AlarmType::Nospace as i32,
         };
         if !self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
-            self.space.end_alarm();
+            self.room.space.end_alarm();
         }
     }
 
@@ -214,6 +214,6 @@ impl Member {
 
     /// True if a request that adds an estimated `cost` bytes fits into the database quota.
     pub fn has_room(&self, cost: u64) -> bool {
-        self.space.has_room(cost, self.state.read_tx().size())
+        self.room.space.has_room(cost, self.counted_bytes())
     }
 }

@@ -1,53 +1,75 @@
-//! Starts automatic defragmentations, and defers the NOSPACE alarm after a replay. `state::space` has the rules.
+//! Starts automatic defragmentations, and tells which size counts against the quota. `state::space` has the rules.
 
-use super::Member;
+use super::{Confirmation, Member, Settings};
 use crate::outputs::Outputs;
 use backend::{Abandoned, ReadTx};
 use proto::etcdserverpb::AlarmType;
-use state::space::{Deferral, FileState};
+use state::space::{CopyEnd, Crowding, FileState, Space, Views};
+
+#[derive(Debug)]
+pub(super) struct Room {
+    pub space: Space,
+    pub views: Views,
+    /// While the size is in doubt, a defragmentation waits only for the compactions up to this revision. Later ones may
+    /// follow one another without a pause.
+    compacts_to: Option<i64>,
+    /// The round that shows when this follower has caught up, and the file's size before that round.
+    check: Option<(Confirmation, u64)>,
+}
+
+impl Room {
+    pub fn new(settings: &Settings) -> Room {
+        let space = Space::new(settings.quota_bytes, settings.free_bytes_min);
+        Room { space, views: Views::new(settings.quota_bytes), compacts_to: None, check: None }
+    }
+}
 
 impl Member {
-    /// Call this when a replay begins: at a start, and after a snapshot.
-    pub(super) fn defer_alarm(&mut self) {
-        self.space.deferral = Some(Deferral::Replaying);
+    #[inline]
+    pub(super) fn counted_bytes(&self) -> u64 {
+        let size = self.state.read_tx().size();
+        self.room.space.counted_bytes(size, self.is_settled_leader(), self.compaction.is_active())
     }
 
-    pub(super) fn consider_defragmentation(&mut self, out: &mut Outputs) {
-        let is_compacting = match self.space.deferral {
-            Some(Deferral::MakingRoom { revision }) => !self.compaction.has_finished(revision),
-            _ => self.compaction.is_active(),
-        };
+    /// Call this at each tick for each view that a response holds.
+    pub fn report_view(&mut self, view: &ReadTx) -> Crowding {
+        self.room.views.report(view, self.state.read_tx())
+    }
+
+    pub(super) fn manage_room(&mut self, out: &mut Outputs) {
         let read_tx = self.state.read_tx();
+        let size = read_tx.size();
+        // A lone member has nobody to catch up with.
+        let leads = self.is_settled_leader() || self.state.members().iter().nth(1).is_none();
+        let room = &mut self.room;
+        let is_in_doubt = room.space.observe_size(size, leads);
+        room.compacts_to =
+            is_in_doubt.then(|| room.compacts_to.unwrap_or(self.state.mvcc().compact_revision()));
+
+        let is_compacting = self.compaction.is_active();
+        let has_compacted = room.compacts_to.is_some_and(|revision| self.compaction.has_finished(revision));
         let file = FileState {
-            size: read_tx.size(),
+            size,
             used: read_tx.size_in_use(),
-            is_changing: is_compacting || self.snapshots.installing(),
+            is_changing: (is_compacting && !has_compacted) || self.snapshots.installing(),
+            is_compacting,
             has_alarm: self.state.alarms().any(AlarmType::Nospace),
         };
+        out.return_space |= room.space.begin_defragmentation(file, self.now);
 
-        out.return_space |= self.space.begin_defragmentation(file, self.now);
-        if let Some(deferral) = self.space.deferral {
-            self.space.deferral = self.next_deferral(deferral, file);
-        }
-    }
-
-    fn next_deferral(&self, deferral: Deferral, file: FileState) -> Option<Deferral> {
-        let has_caught_up = self.is_published() && !self.consensus.node().is_behind_after_snapshot();
-        match deferral {
-            // A leader never defers the alarm, so that one member always guards the quota.
-            _ if self.consensus.is_leader() => None,
-            Deferral::Replaying if !has_caught_up => Some(deferral),
-            _ if !self.space.expects_room(file) => None,
-            Deferral::Replaying => {
-                Some(Deferral::MakingRoom { revision: self.state.mvcc().compact_revision() })
+        let check = room.check.take();
+        if is_in_doubt && !room.space.expects_room() {
+            let (round, size_before) = check.unwrap_or((self.next_confirmation(), size));
+            match self.awaits_catch_up(round) || (self.consensus.is_leader() && !leads) {
+                true => self.room.check = Some((round, size_before)),
+                false => self.room.space.accept_size(size.min(size_before)),
             }
-            Deferral::MakingRoom { .. } => Some(deferral),
         }
     }
 
     /// Has the database defragmented once, as soon as the usual pause allows.
     pub fn want_defragmentation(&mut self) {
-        self.space.want_copy();
+        self.room.space.want_copy();
     }
 
     /// Switches reads to `read_tx`, a read transaction on the defragmented file. The content is unchanged.
@@ -57,17 +79,8 @@ impl Member {
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.
     pub fn defragmentation_ended(&mut self, result: Result<ReadTx, Abandoned>) -> Result<(), Abandoned> {
-        // One attempt ends the deferral, unless it has succeeded before the compaction could free the space.
-        let has_compacted = match self.space.deferral {
-            Some(Deferral::MakingRoom { revision }) => self.compaction.has_finished(revision),
-            _ => false,
-        };
-        if result.is_err() || has_compacted {
-            self.space.deferral = None;
-        }
-
-        let free_bytes = result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use());
-        self.space.end_defragmentation(free_bytes);
+        self.room.compacts_to = None;
+        self.room.space.end_defragmentation(CopyEnd::of(&result, self.state.read_tx()));
         result.map(|read_tx| self.defragmented(read_tx))
     }
 }

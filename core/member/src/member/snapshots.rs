@@ -270,7 +270,6 @@ impl Member {
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
 
         self.restart_compaction(out);
-        self.defer_alarm();
         self.hub.fall_behind(old_revision);
 
         self.consensus.node_mut().applied(received.index);

@@ -240,6 +240,10 @@ impl StoredEvents {
         size_of::<StoredEvents>() + size_of_val(&*self.gaps) + self.previous.as_ref().map_or(0, share)
     }
 
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
     /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a
     /// compaction may have removed rows that are still needed.
     pub fn renew_view(&mut self, view: &Arc<View>, mvcc: &Mvcc) -> bool {

@@ -29,7 +29,13 @@ impl Server {
         let requested = take(&mut self.out.defragment);
         let automatic = take(&mut self.out.return_space);
         if requested || (automatic && !self.api.is_defragmenting()) {
-            driver.execute(Output::Defragment { requested, read_tx: self.member.state().read_tx().clone() });
+            let quota = if requested { None } else { self.member.settings().quota_bytes };
+            let bytes_max = state::space::copy_bytes_max(quota);
+            driver.execute(Output::Defragment {
+                requested,
+                bytes_max,
+                read_tx: self.member.state().read_tx().clone(),
+            });
         }
 
         for job in self.out.snapshots.drain(..) {

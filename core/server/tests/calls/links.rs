@@ -85,6 +85,10 @@ pub struct Links {
 
 impl Links {
     pub fn start(budget_bytes: usize) -> Links {
+        Links::start_with(budget_bytes, |_| {})
+    }
+
+    pub fn start_with(budget_bytes: usize, change: impl FnOnce(&mut Config)) -> Links {
         let committer =
             backend::Committer::open(Arc::new(SimDisk::new()), "db".as_ref(), bolt::Options::default())
                 .unwrap();
@@ -92,6 +96,7 @@ impl Links {
         let budget = Budget::new(budget_bytes);
         let mut config = Config { budget: budget.clone(), ..Config::for_tests(MemberId(1), 1) };
         config.api.backlog_bytes_max = 512 << 10;
+        change(&mut config);
         Links {
             server: Server::new(config, single_member_log(), state, Time(1)).unwrap(),
             outputs: BTreeMap::new(),

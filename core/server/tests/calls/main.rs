@@ -27,6 +27,7 @@ mod snapshots;
 mod space;
 mod strays;
 mod tokens;
+mod views;
 mod watches;
 
 use cluster::{Cluster, FOLLOWER, LEADER};

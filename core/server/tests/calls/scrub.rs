@@ -153,7 +153,11 @@ fn a_pass_is_spread_over_half_of_the_interval() {
 fn a_pass_goes_on_in_a_defragmented_file() {
     let mut process = Process::start(SCRUB, None);
     process.run(INTERVAL_MS / 2 + INTERVAL_MS / 20).unwrap();
-    process.driver.execute(Output::Defragment { requested: false, read_tx: process.read_tx() });
+    process.driver.execute(Output::Defragment {
+        requested: false,
+        bytes_max: u64::MAX,
+        read_tx: process.read_tx(),
+    });
     process.run(HEARTBEAT_MS).unwrap();
     process.damage();
     assert_eq!(process.run(INTERVAL_MS / 2).unwrap_err().cause(), Cause::Damage(Part::Database));

@@ -291,12 +291,12 @@ impl Driver for Shell {
                 self.metrics.snapshot_apply_in_progress.set(1);
                 stages.install(job);
             }
-            Output::Defragment { requested, read_tx } => {
+            Output::Defragment { requested, bytes_max, read_tx } => {
                 if requested {
                     notices::defragmenting(&self.config, &read_tx);
                 }
                 self.metrics.defrag_inflight.set(1);
-                stages.defragment(requested);
+                stages.defragment(requested, bytes_max);
             }
             Output::Read(job) => readers.submit(job),
             Output::Secret(job) => secrets.submit(job),

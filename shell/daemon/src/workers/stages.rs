@@ -180,8 +180,8 @@ impl Stages {
     }
 
     /// Queues a defragmentation. `requested` is true if a client asked for it.
-    pub fn defragment(&self, requested: bool) {
-        let _ = self.commit.send(commit::Work::Defragment { requested });
+    pub fn defragment(&self, requested: bool, bytes_max: u64) {
+        let _ = self.commit.send(commit::Work::Defragment { requested, bytes_max });
     }
 
     /// Installs a received snapshot after the batches that are already queued.

@@ -50,7 +50,7 @@ impl Driver for SimDriver<'_, '_> {
             Output::Log(job) => host.log.queue(cx.plant.log_job(job)),
             Output::Commit(batch) => host.commit.queue(cx.plant.batch(batch)),
             Output::Install(job) => host.commit.queue_install(job),
-            Output::Defragment { .. } => host.commit.queue_defragment(),
+            Output::Defragment { bytes_max, .. } => host.commit.queue_defragment(bytes_max),
             Output::Read(job) => {
                 let (number, duration) = host.read.begin(job, cx.draw);
                 cx.after(duration, Due::Read(number));

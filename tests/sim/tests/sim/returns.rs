@@ -11,3 +11,10 @@ fn a_returning_member_catches_up_with_one_snapshot_at_most() {
         assert!(totals.counted(count) > LONG_SEEDS / 3, "{count:?} came {} times", totals.counted(count));
     }
 }
+
+#[test]
+fn a_follower_that_catches_up_stops_no_writes() {
+    let Some(totals) = sound_totals(Mode::Quota, LONG_SEEDS) else { return };
+    assert!(totals.counted(Count::FollowerOverQuota) > LONG_SEEDS);
+    assert!(totals.counted(Count::FullLeader) < LONG_SEEDS / 5);
+}

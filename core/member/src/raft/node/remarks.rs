@@ -18,11 +18,6 @@ impl Node {
         Extension::AppendResponse(remarks).write(response);
     }
 
-    /// True while this node has not applied what was written during the transfer of its snapshot.
-    pub fn is_behind_after_snapshot(&self) -> bool {
-        self.returns.absorbs_until.is_some_and(|index| self.applied < index)
-    }
-
     /// Ends [`Remarks::absorbs_snapshot`] once all is applied that the leader had committed at its previous append. Under
     /// load, each append commits something new.
     #[inline]

@@ -199,12 +199,9 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
 
         cluster.isolated = None;
         cluster.until(|c| c.revision(2) == c.revision(0));
-        assert!(!cluster.worlds[2].member.has_room(1) && !has_alarm(&mut cluster));
-
-        // This compaction never ends there, and must not prolong the wait.
-        cluster.worlds[2].held_reads = Some(Vec::new());
-        cluster.write(0, 1);
-        compact(&mut cluster);
+        assert!(cluster.worlds[2].member.state().read_tx().size() > 300_000);
+        assert!(cluster.worlds[2].member.has_room(1), "it passes its clients' writes on");
+        assert!(!has_alarm(&mut cluster));
 
         let world = &mut cluster.worlds[2];
         if can_defragment {
@@ -214,6 +211,6 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
         } else {
             world.member.defragmentation_ended(Err(backend::Abandoned::NoSpace)).unwrap_err();
         }
-        assert!(has_alarm(&mut cluster));
+        assert!((0..3).any(|_| has_alarm(&mut cluster)));
     }
 }

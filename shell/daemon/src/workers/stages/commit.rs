@@ -42,6 +42,7 @@ pub(super) enum Work {
     /// abandoned if the free disk space is less than twice the size of the copy.
     Defragment {
         requested: bool,
+        bytes_max: u64,
     },
     Install(InstallJob),
     Stop,
@@ -50,6 +51,7 @@ pub(super) enum Work {
 pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
     let mut defragmenting_since: Option<Instant> = None;
     let mut is_automatic = false;
+    let mut copy_bytes_max = u64::MAX;
     // When to copy the next defragmentation chunk, or to free the next part of the old database file.
     let mut due: Option<Instant> = None;
 
@@ -60,9 +62,10 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
         };
         match work {
             Ok(Work::Batch(batch)) => commit(&mut backend.committer, &batch, to_main),
-            Ok(Work::Defragment { requested }) => {
+            Ok(Work::Defragment { requested, bytes_max }) => {
                 is_automatic = !requested;
-                backend.committer.begin_defragmentation(is_automatic);
+                copy_bytes_max = bytes_max;
+                backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
                 defragmenting_since = Some(Instant::now());
                 due = Some(Instant::now());
             }
@@ -70,7 +73,7 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
                 backend = install(backend, job, to_main);
                 // `install` has abandoned the copy of the old database.
                 if defragmenting_since.is_some() {
-                    backend.committer.begin_defragmentation(is_automatic);
+                    backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
                 }
             }
             Ok(Work::Stop) => {

@@ -1,0 +1,81 @@
+//! The memory and the pages that a large response holds for its client. All times are simulated.
+
+use crate::{
+    links::Links,
+    memory::{FAST, SLOW, WRITER, fill, list, start},
+};
+use call::Purpose;
+use proto::{etcdserverpb as pb, method::Rpc};
+
+#[test]
+fn a_window_is_charged_and_shrinks_for_a_slow_reader() {
+    let mut links = start(64 << 20);
+    fill(&mut links, "k", 1000, 4000);
+    let connection = links.connect(SLOW);
+    let call = links.call(connection, Rpc::Range, &list("k"));
+
+    links.run(50);
+    assert!(links.budget.used_for(Purpose::Windows) > 4_000_000);
+    links.run(2000);
+    assert!(links.budget.used_for(Purpose::Windows) < 500_000);
+
+    links.set_speed(connection, FAST);
+    assert_eq!(links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs.len(), 1000);
+    assert_eq!(links.budget.used_for(Purpose::Windows), 0);
+}
+
+#[test]
+fn a_frozen_list_gives_up_its_view_before_the_quota_is_full() {
+    const QUOTA_BYTES: u64 = 6_500_000;
+
+    for (budget_bytes, fits) in [(128 << 20, true), (8 << 20, false)] {
+        let mut links = Links::start_with(budget_bytes, |config| {
+            config.member.quota_bytes = Some(QUOTA_BYTES);
+            config.member.free_bytes_min = None;
+        });
+        assert_eq!(links.connect(FAST), WRITER);
+        let write = |links: &mut Links, part| fill(links, &format!("k/{part}"), 50, 3900);
+        (0..20).for_each(|part| write(&mut links, part));
+        links.run(1000);
+
+        let connection = links.connect(0);
+        let frozen = links.call(connection, Rpc::Range, &list("k"));
+        for part in 0..20 {
+            write(&mut links, part);
+            let revision = links.server.member().state().revision();
+            links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: false });
+            links.run(300);
+        }
+        assert!(links.server.member().state().read_tx().size() < QUOTA_BYTES * 9 / 10);
+
+        links.set_speed(connection, FAST);
+        let listed = links.finish::<pb::RangeResponse>(frozen, 1000).map(|responses| responses[0].kvs.len());
+        assert_eq!(listed.ok(), fits.then_some(1000));
+    }
+}
+
+#[test]
+fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
+    const QUOTA_BYTES: u64 = 3_600_000;
+    let mut links = Links::start_with(4 << 20, |config| config.member.quota_bytes = Some(QUOTA_BYTES));
+    assert_eq!(links.connect(FAST), WRITER);
+    // Each leaf has one row that stays, and some that go.
+    for n in 0..600 {
+        fill(&mut links, &format!("k/{n}"), 1, 3000);
+        fill(&mut links, "hot", 12, 1);
+    }
+    links.run(1000);
+
+    let connection = links.connect(500);
+    let call = links.call(connection, Rpc::Range, &list("k"));
+    links.run(50);
+    let revision = links.server.member().state().revision();
+    let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
+    for _ in 0..500 {
+        links.run(10);
+        assert!(links.server.member().state().read_tx().size() < QUOTA_BYTES);
+    }
+
+    assert_eq!(links.finish::<pb::RangeResponse>(call, 0).unwrap()[0].kvs.len(), 600);
+    links.finish::<()>(compaction, 1000).unwrap();
+}
