@@ -27,7 +27,7 @@ impl View {
     }
 
     pub fn reader(&self) -> RowReader<'_> {
-        RowReader { view: self, last: bolt::LastLeaf::default(), row_bytes: 0 }
+        RowReader { view: self, last: bolt::LastLeaf::default(), row_bytes: 0, kept_bytes: 0, shared_at: 0 }
     }
 
     /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
@@ -45,6 +45,9 @@ pub struct RowReader<'a> {
     view: &'a View,
     last: bolt::LastLeaf,
     row_bytes: usize,
+    kept_bytes: usize,
+    /// `last.bytes_read` at the last leaf that was shared.
+    shared_at: usize,
 }
 
 impl RowReader<'_> {
@@ -61,9 +64,21 @@ impl RowReader<'_> {
         Ok(row)
     }
 
-    /// The size of the leaf that the last row keeps alive. `None` for a row that is not committed.
-    pub fn leaf_bytes(&self, row: &[u8]) -> Option<usize> {
-        self.last.size_around(row)
+    /// Call this for the last row if it is kept for long. If the kept rows mostly fill their leaves, returns the further bytes that
+    /// this one keeps alive. Otherwise the caller should copy it.
+    pub fn share_leaf(&mut self, row: &[u8]) -> Option<usize> {
+        let leaf_bytes = self.last.size_around(row)?;
+        let read = self.last.bytes_read;
+        self.kept_bytes += row.len();
+        if self.shared_at == read {
+            return Some(0);
+        }
+
+        let is_dense = 4 * self.kept_bytes >= 3 * read || 4 * row.len() >= 3 * leaf_bytes;
+        if is_dense {
+            self.shared_at = read;
+        }
+        is_dense.then_some(leaf_bytes)
     }
 
     /// A measure of the work so far: the bytes of the rows, and those of their leaves.

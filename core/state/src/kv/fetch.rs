@@ -243,8 +243,10 @@ impl RangeFetch {
     fn encode_measured(&mut self, bounds: Bounds) -> Result<Fetched, EncodeError> {
         let reader = RefCell::new(self.view.reader());
         let row = |at| Ok(stored_row(&mut reader.borrow_mut(), at)?);
-        let Written { skeleton, sections, length } =
-            Writer::new(bounds, &row).skip_rows(&self.lengths, self.is_json).write(&self.draft.part)?;
+        let share_leaf = |row: &[u8]| reader.borrow_mut().share_leaf(row);
+        let mut writer = Writer::new(bounds, &row).skip_rows(&self.lengths, self.is_json);
+        writer.share_leaf = &share_leaf;
+        let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
         let window = self.first_window.take().unwrap_or_default();
         let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length, window));

@@ -25,9 +25,9 @@ pub(super) struct Window {
     /// The number and the bytes of the rows that are read.
     read_rows: usize,
     read_bytes: usize,
-    /// By position. A slice keeps its whole leaf alive, so a row is copied unless it nearly fills that leaf.
+    /// By position. A slice keeps its whole leaf alive, so scattered rows are copies.
     kept: VecDeque<Option<Bytes>>,
-    /// The copies share buffers, so this does not fall until the last one is taken.
+    /// The rows share buffers, so this does not fall until the last one is taken.
     kept_bytes: usize,
 }
 
@@ -39,9 +39,9 @@ impl Window {
         Window { unread, ..Window::default() }
     }
 
-    /// The number of rows that fit in `bytes`, with some room for an error in their mean size.
+    /// The number of rows that fit in `bytes`, even if they share leaves that are partly empty.
     pub fn rows_within(bytes: usize, mean_row_bytes: usize) -> usize {
-        (bytes - bytes / 8) / (mean_row_bytes + ROW_OVERHEAD)
+        (bytes - bytes / 4) / (mean_row_bytes + ROW_OVERHEAD)
     }
 
     /// Reads until the job has done its slice, and returns true after the last row. `rows` are those given to
@@ -66,9 +66,9 @@ impl Window {
             // The sizes of the rows before this one are not all known yet.
             let offset = position * (self.read_bytes / self.read_rows + ROW_OVERHEAD);
             if offset.max(self.bytes()) + row.len() < bytes_max {
-                match reader.leaf_bytes(&row) {
-                    Some(bytes) if bytes - bytes / 8 <= row.len() => self.keep(position, row, bytes),
-                    _ => self.keep(
+                match reader.share_leaf(&row) {
+                    Some(bytes) => self.keep(position, row, bytes),
+                    None => self.keep(
                         position,
                         copies.write(row.len(), |out| out.extend_from_slice(&row)),
                         row.len(),

@@ -46,8 +46,7 @@ pub(super) struct Written {
 struct Value {
     at: Revision,
     length: Length,
-    /// A copy, because a slice would keep its whole leaf alive.
-    value: Box<[u8]>,
+    value: Bytes,
 }
 
 /// Encodes one response. The field numbers in its methods come from `rpc.proto`.
@@ -55,6 +54,8 @@ pub(super) struct Writer<'a> {
     out: Backward,
     bounds: Bounds,
     row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
+    /// See [`backend::RowReader::share_leaf`]. By default, sorting copies each value.
+    pub share_leaf: &'a dyn Fn(&[u8]) -> Option<usize>,
     /// The sections of skipped rows, last one first; `None` if rows are written inline.
     skipped_rows: Option<Vec<Section>>,
     /// The encoded bytes of the lists of stored rows that are still to be skipped.
@@ -65,7 +66,15 @@ pub(super) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub fn new(bounds: Bounds, row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>) -> Writer<'a> {
-        Writer { out: Backward::default(), bounds, row, skipped_rows: None, lengths: &[], json_len: None }
+        Writer {
+            out: Backward::default(),
+            bounds,
+            row,
+            share_leaf: &|_| None,
+            skipped_rows: None,
+            lengths: &[],
+            json_len: None,
+        }
     }
 
     /// Makes the writer leave stored rows out. `lengths` has the encoded bytes of each list of [`Draft::stored_rows`].
@@ -245,9 +254,11 @@ impl<'a> Writer<'a> {
         for Value { at, length, value } in in_file_order {
             let row = (self.row)(*at)?;
             *length = measure_row(&row, self.json_len.is_some());
-            *value = KeyValueRef::decode(&row).map_err(Error::from)?.value.into();
+            let stored = KeyValueRef::decode(&row).map_err(Error::from)?.value;
 
-            bytes += value.len();
+            let shared = (self.share_leaf)(&row);
+            *value = if shared.is_some() { row.slice_ref(stored) } else { Bytes::copy_from_slice(stored) };
+            bytes += shared.unwrap_or(stored.len());
             if bytes > self.bounds.whole {
                 return Err(EncodeError::TooLarge(bytes));
             }
