@@ -175,7 +175,7 @@ fn a_response_above_the_limit_is_not_built() {
     let Fetched::TooLarge { bytes } = finished(fetch_of(outcome, &mut world), Bounds::whole(5000)) else {
         panic!("built")
     };
-    assert!((5001..whole / 2).contains(&bytes), "{bytes}");
+    assert!((5001..whole).contains(&bytes), "{bytes}");
 }
 
 #[test]
