@@ -185,6 +185,9 @@ impl Member {
             );
         } else if was_offer {
             pauses.forget(peer);
+        } else if !self.consensus.honors_tags(peer) {
+            // After a snapshot, Go etcd counts itself as overloaded until it applies an entry. An idle cluster has none.
+            self.append_empty();
         }
 
         self.consensus.node_mut().report_snapshot(peer, delivered);
