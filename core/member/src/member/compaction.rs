@@ -117,7 +117,7 @@ impl Compaction {
     }
 
     pub fn has_finished(&self, revision: i64) -> bool {
-        self.finished >= revision
+        !self.active || self.finished >= revision
     }
 
     /// The time of the next step, unless it waits for a read or a commit.
@@ -154,9 +154,7 @@ impl Member {
         // Deleting a row makes the open batch urgent. That batch is not counted as sealed yet.
         let has_deleted = self.state.buffer().urgency() == Urgency::Immediate;
         self.compaction.deleting.push_back(self.batches.sealed() + u64::from(has_deleted));
-        if self.room.views.crowding(self.state.read_tx()) >= Crowding::Near {
-            self.compaction.needs_batch = self.compaction.deleting.drain(..).next_back();
-        } else if self.compaction.deleting.len() == READS_AHEAD_MAX {
+        if self.compaction.deleting.len() == READS_AHEAD_MAX {
             self.compaction.needs_batch = self.compaction.deleting.pop_front();
         }
 
@@ -211,7 +209,9 @@ impl Member {
             CompactionStep::Read => {
                 self.compaction.reading =
                     Some(ReadStart { at: self.now, applied_index: self.queue.applied_index });
-                out.reads.extend(self.state.compaction_read().map(ReadJob::Compaction));
+                let rows = self.room.views.compaction_rows_max(self.state.read_tx());
+                let read = self.state.compaction_read().map(|read| read.limit_rows(rows));
+                out.reads.extend(read.map(ReadJob::Compaction));
             }
             CompactionStep::Finished { revision, removed, hash } => {
                 let took_ms = self.now.since(self.compaction.begun_at);

@@ -328,6 +328,11 @@ pub struct CompactionRead {
 }
 
 impl CompactionRead {
+    pub fn limit_rows(mut self, rows: u64) -> CompactionRead {
+        self.removed_max = rows.min(self.removed_max as u64) as usize;
+        self
+    }
+
     /// Selects the next rows to delete.
     pub fn run(mut self) -> Result<CompactionRead, Error> {
         let mut hasher = self.walk.hasher.take();

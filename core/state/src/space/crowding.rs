@@ -6,8 +6,10 @@
 
 use backend::ReadTx;
 
-/// With more room than this, the batches that a compaction has in flight cannot fill the quota.
-const AMPLE_BYTES: u64 = 256 << 20;
+/// A step of a compaction removes one row for so many bytes of room. Each row can cost a new leaf, and several steps are in
+/// flight before the first one's pages are free.
+const ROOM_PER_ROW: u64 = 256 << 10;
+const STEP_ROWS_MIN: u64 = 64;
 /// A client that has read nothing for this many milliseconds counts as frozen.
 const FROZEN_MS: u64 = 1000;
 /// A view that is older than this many milliseconds may not delay a compaction.
@@ -17,8 +19,6 @@ const PATIENCE_MS: u64 = 60_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Crowding {
     None,
-    /// Little has gone, but little is left. A compaction commits one batch at a time.
-    Near,
     /// A compaction waits.
     Third,
     ThreeQuarters,
@@ -28,7 +28,7 @@ impl Crowding {
     /// True if a call must fail that waits for its client, and cannot do without its view.
     pub fn ends_call(self, silent_ms: u64, age_ms: u64) -> bool {
         match self {
-            Crowding::None | Crowding::Near => false,
+            Crowding::None => false,
             Crowding::Third => silent_ms >= FROZEN_MS || age_ms >= PATIENCE_MS,
             Crowding::ThreeQuarters => true,
         }
@@ -63,6 +63,14 @@ impl Views {
         self.crowding_since(self.first_room[0].max(self.first_room[1]), current)
     }
 
+    /// The most rows that the next step of a compaction may remove. A file beyond its quota has no room left to protect.
+    pub fn compaction_rows_max(&self, current: &ReadTx) -> u64 {
+        match current.size() < self.quota_bytes {
+            true => (self.room(current) / ROOM_PER_ROW).max(STEP_ROWS_MIN),
+            false => u64::MAX,
+        }
+    }
+
     fn room(&self, read_tx: &ReadTx) -> u64 {
         self.quota_bytes.saturating_sub(read_tx.size_in_use() + read_tx.size_held())
     }
@@ -75,7 +83,6 @@ impl Views {
         match (gone * 100).checked_div(first_room) {
             Some(75..) => Crowding::ThreeQuarters,
             Some(33..) => Crowding::Third,
-            Some(_) if room < AMPLE_BYTES => Crowding::Near,
             // Also if the quota was full already. An operator may be listing what to delete.
             _ => Crowding::None,
         }
