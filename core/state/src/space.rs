@@ -8,7 +8,7 @@
 //! A follower that catches up applies entries faster than it compacts, so its file can pass the quota while the others have room.
 //! It cannot tell that from its messages, which may have waited in a queue. So whenever a follower's file grows to be nearly full, that
 //! size is *in doubt*. It counts only once the follower has compacted, has defragmented if that helps, and has then applied all that
-//! its leader has committed. A doubt outlasts an election, unless the file then grows by half of the quota.
+//! its leader has committed. A new leader may have just caught up, so it too makes room once before it *guards* the quota.
 
 mod crowding;
 
@@ -93,9 +93,7 @@ pub struct Space {
     alarm_in_flight: bool,
     /// The last size of the file that was not in doubt.
     accepted_bytes: u64,
-    /// While the size is in doubt, the last one that this member had as a follower.
-    doubted_bytes: Option<u64>,
-    expects_room: bool,
+    expects_copy: bool,
     is_defragmenting: bool,
     /// Both tell of the time since the last automatic defragmentation began.
     has_compacted: bool,
@@ -130,8 +128,7 @@ impl Space {
             free_bytes_min,
             alarm_in_flight: false,
             accepted_bytes: 0,
-            doubted_bytes: None,
-            expects_room: false,
+            expects_copy: false,
             is_defragmenting: false,
             has_compacted: false,
             has_failed: false,
@@ -154,40 +151,28 @@ impl Space {
 
     /// Takes note of the file's size, and returns true if it is in doubt.
     #[inline]
-    pub fn observe_size(&mut self, size: u64, leads: bool) -> bool {
-        let may_doubt = |before: u64| !reaches(size.saturating_sub(before), 50, self.quota_bytes);
-        let before = if leads { self.doubted_bytes } else { Some(size) };
-        let is_in_doubt = before.is_some_and(may_doubt)
-            && size > self.accepted_bytes
-            && reaches(size, NEARLY_FULL_PERCENT, self.quota_bytes);
-
-        match is_in_doubt {
-            true => self.doubted_bytes = before,
-            false => self.accept_size(size),
+    pub fn observe_size(&mut self, size: u64, guards: bool) -> bool {
+        let is_in_doubt =
+            !guards && size > self.accepted_bytes && reaches(size, NEARLY_FULL_PERCENT, self.quota_bytes);
+        if !is_in_doubt {
+            self.accept_size(size);
         }
         is_in_doubt
     }
 
     pub fn accept_size(&mut self, size: u64) {
         self.accepted_bytes = size;
-        self.doubted_bytes = None;
     }
 
-    /// The bytes that count against the quota for a file of this `size`.
+    /// The size that counts against the quota of a member that does not guard it.
     #[inline]
-    pub fn counted_bytes(&self, size: u64, leads: bool, is_compacting: bool) -> u64 {
-        if leads && self.doubted_bytes.is_none() {
-            size
-        } else if is_compacting || self.expects_room {
-            0
-        } else {
-            self.accepted_bytes
-        }
+    pub fn unguarded_bytes(&self, is_compacting: bool) -> u64 {
+        if is_compacting || self.expects_copy { 0 } else { self.accepted_bytes }
     }
 
-    /// True while a compaction or a defragmentation is about to make room, as of the last [`Space::begin_defragmentation`].
-    pub fn expects_room(&self) -> bool {
-        self.expects_room
+    /// True while a defragmentation is about to make room, as of the last [`Space::begin_defragmentation`].
+    pub fn expects_copy(&self) -> bool {
+        self.expects_copy
     }
 
     /// Records that the alarm's proposal was applied, was refused or may be lost.
@@ -207,10 +192,7 @@ impl Space {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
         self.has_compacted |= file.is_compacting;
-        self.expects_room = file.is_changing
-            || file.is_compacting
-            || self.is_defragmenting
-            || (is_urgent && !self.has_failed);
+        self.expects_copy = self.is_defragmenting || (is_urgent && !self.has_failed);
 
         let worthwhile = is_urgent
             || self.wants_copy
@@ -507,18 +489,7 @@ mod tests {
             let file = file(mebibytes << 20, 1 << 20);
             assert_eq!(space.observe_size(file.size, leads), begins, "{leads}, {mebibytes}");
             assert_eq!(space.begin_defragmentation(file, Time::ZERO), begins, "{leads}, {mebibytes}");
-            assert_eq!(space.expects_room(), begins, "{leads}, {mebibytes}");
-        }
-    }
-
-    #[test]
-    fn a_doubt_outlasts_an_election_until_the_file_has_grown_by_half_of_the_quota() {
-        let mut space = Space::new(Some(100), None);
-        for (size, leads, counted) in
-            [(120, false, 0), (120, true, 0), (169, true, 0), (170, true, 170), (171, true, 171)]
-        {
-            space.observe_size(size, leads);
-            assert_eq!(space.counted_bytes(size, leads, true), counted, "{size}");
+            assert_eq!(space.expects_copy(), begins, "{leads}, {mebibytes}");
         }
     }
 

@@ -6,10 +6,25 @@ use backend::{Abandoned, ReadTx};
 use proto::etcdserverpb::AlarmType;
 use state::space::{CopyEnd, Crowding, FileState, Space, Views};
 
+/// The steps by which a new leader comes to guard the quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Guard {
+    Following,
+    /// Waits for this batch and this compaction, which complete the work of earlier terms.
+    Settling {
+        batch: u64,
+        revision: i64,
+    },
+    /// Waits for a defragmentation that began after that.
+    Copying,
+    Guarding,
+}
+
 #[derive(Debug)]
 pub(super) struct Room {
     pub space: Space,
     pub views: Views,
+    guard: Guard,
     /// While the size is in doubt, a defragmentation waits only for the compactions up to this revision. Later ones may
     /// follow one another without a pause.
     compacts_to: Option<i64>,
@@ -20,15 +35,23 @@ pub(super) struct Room {
 impl Room {
     pub fn new(settings: &Settings) -> Room {
         let space = Space::new(settings.quota_bytes, settings.free_bytes_min);
-        Room { space, views: Views::new(settings.quota_bytes), compacts_to: None, check: None }
+        Room {
+            space,
+            views: Views::new(settings.quota_bytes),
+            guard: Guard::Following,
+            compacts_to: None,
+            check: None,
+        }
     }
 }
 
 impl Member {
     #[inline]
     pub(super) fn counted_bytes(&self) -> u64 {
-        let size = self.state.read_tx().size();
-        self.room.space.counted_bytes(size, self.is_settled_leader(), self.compaction.is_active())
+        match self.room.guard {
+            Guard::Guarding => self.state.read_tx().size(),
+            _ => self.room.space.unguarded_bytes(self.compaction.is_active()),
+        }
     }
 
     /// Call this at each tick for each view that a response holds.
@@ -39,10 +62,8 @@ impl Member {
     pub(super) fn manage_room(&mut self, out: &mut Outputs) {
         let read_tx = self.state.read_tx();
         let size = read_tx.size();
-        // A lone member has nobody to catch up with.
-        let leads = self.is_settled_leader() || self.state.members().iter().nth(1).is_none();
         let room = &mut self.room;
-        let is_in_doubt = room.space.observe_size(size, leads);
+        let is_in_doubt = room.space.observe_size(size, room.guard == Guard::Guarding);
         room.compacts_to =
             is_in_doubt.then(|| room.compacts_to.unwrap_or(self.state.mvcc().compact_revision()));
 
@@ -55,15 +76,35 @@ impl Member {
             is_compacting,
             has_alarm: self.state.alarms().any(AlarmType::Nospace),
         };
-        out.return_space |= room.space.begin_defragmentation(file, self.now);
+        let begins_copy = room.space.begin_defragmentation(file, self.now);
+        out.return_space |= begins_copy;
 
+        let expects_copy = is_in_doubt && room.space.expects_copy();
         let check = room.check.take();
-        if is_in_doubt && !room.space.expects_room() {
+        if is_in_doubt && !expects_copy && !is_compacting && !self.consensus.is_leader() {
             let (round, size_before) = check.unwrap_or((self.next_confirmation(), size));
-            match self.awaits_catch_up(round) || (self.consensus.is_leader() && !leads) {
+            match self.awaits_catch_up(round) {
                 true => self.room.check = Some((round, size_before)),
                 false => self.room.space.accept_size(size.min(size_before)),
             }
+        }
+        self.room.guard = self.next_guard(expects_copy, begins_copy);
+    }
+
+    fn next_guard(&self, expects_copy: bool, begins_copy: bool) -> Guard {
+        let has_settled =
+            |batch, revision| self.batches.committed() >= batch && self.compaction.has_finished(revision);
+        match self.room.guard {
+            _ if !self.is_settled_leader() => Guard::Following,
+            Guard::Following if self.consensus.node().leads_alone() => Guard::Guarding,
+            Guard::Following => Guard::Settling {
+                batch: self.batches.sealed() + u64::from(self.state.buffer_pending() > 0),
+                revision: self.state.mvcc().compact_revision(),
+            },
+            Guard::Settling { batch, revision } if !has_settled(batch, revision) => self.room.guard,
+            Guard::Settling { .. } if !expects_copy => Guard::Guarding,
+            Guard::Settling { .. } if begins_copy => Guard::Copying,
+            other => other,
         }
     }
 
@@ -79,6 +120,9 @@ impl Member {
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.
     pub fn defragmentation_ended(&mut self, result: Result<ReadTx, Abandoned>) -> Result<(), Abandoned> {
+        if self.room.guard == Guard::Copying {
+            self.room.guard = Guard::Guarding;
+        }
         self.room.compacts_to = None;
         self.room.space.end_defragmentation(CopyEnd::of(&result, self.state.read_tx()));
         result.map(|read_tx| self.defragmented(read_tx))

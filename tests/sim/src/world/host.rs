@@ -49,8 +49,8 @@ pub struct Host {
     pub snapshots: u64,
     /// True if the responses to appends lose the fields that Go etcd does not set.
     pub answers_like_go: bool,
-    /// While the file is nearly full, its last size as a follower's.
-    pub inherited_bytes: Option<u64>,
+    /// True if the file has been nearly full since the member followed.
+    pub has_inherited_size: bool,
 }
 
 impl Host {
@@ -75,7 +75,7 @@ impl Host {
             is_clone: false,
             snapshots: 0,
             answers_like_go: false,
-            inherited_bytes: None,
+            has_inherited_size: false,
         }
     }
 

@@ -122,11 +122,11 @@ impl World {
             has_alarm |= member.state().alarms().any(AlarmType::Nospace);
 
             if !reaches(size, NEARLY_FULL_PERCENT, Some(quota)) {
-                host.inherited_bytes = None;
+                host.has_inherited_size = false;
             } else if !member.consensus().is_leader() {
-                host.inherited_bytes = Some(size);
+                host.has_inherited_size = true;
                 self.env.report.add(Count::FollowerOverQuota, (size >= quota).into());
-            } else if host.inherited_bytes.is_none_or(|bytes| size >= bytes + quota / 2) {
+            } else if !host.has_inherited_size {
                 return Err(End::LeaderIsFull);
             }
         }

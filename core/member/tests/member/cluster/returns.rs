@@ -143,6 +143,19 @@ fn a_go_follower_gets_a_snapshot_first() {
 }
 
 #[test]
+fn an_entry_follows_the_snapshot_for_a_go_follower_in_an_idle_cluster() {
+    let (mut cluster, leader, follower) = start(|_| {});
+    cluster.answers_like_go = true;
+    cluster.isolated = Some(follower);
+    cluster.write(leader, 70);
+    let index = cluster.worlds[leader].member.applied_index();
+
+    cluster.isolated = None;
+    cluster.until(|c| c.worlds[follower].member.applied_index() > index);
+    assert_eq!(cluster.worlds[follower].member.snapshots_installed(), 1);
+}
+
+#[test]
 fn a_limit_on_catching_up_holds_again_once_a_receiver_has_caught_up() {
     let (mut cluster, _, behind) = start(|settings| settings.sends_from_wal = false);
     assert_eq!([(); 2].map(|()| cluster.snapshots_after(behind, |_| {})), [1, 1]);
@@ -190,7 +203,7 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
         c.worlds[0].member.state().alarms().any(pb::AlarmType::Nospace)
     };
 
-    for can_defragment in [true, false] {
+    for (can_defragment, leads) in [(true, false), (false, false), (true, true), (false, true)] {
         let mut cluster = with_small_quota();
         cluster.isolated = Some(2);
         fill(&mut cluster);
@@ -199,6 +212,11 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
 
         cluster.isolated = None;
         cluster.until(|c| c.revision(2) == c.revision(0));
+        if leads {
+            let id = cluster.worlds[2].member.settings().member_id;
+            cluster.worlds[0].member.transfer_leader(id);
+            cluster.until(|c| c.worlds[2].member.is_settled_leader());
+        }
         assert!(cluster.worlds[2].member.state().read_tx().size() > 300_000);
         assert!(cluster.worlds[2].member.has_room(1), "it passes its clients' writes on");
         assert!(!has_alarm(&mut cluster));
