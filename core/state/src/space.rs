@@ -95,9 +95,8 @@ pub struct Space {
     accepted_bytes: u64,
     expects_copy: bool,
     is_defragmenting: bool,
-    /// Both tell of the time since the last automatic defragmentation began.
+    /// True if a compaction has run since the last automatic defragmentation began.
     has_compacted: bool,
-    has_failed: bool,
     /// See [`Space::want_copy`].
     wants_copy: bool,
     pause: Pause,
@@ -131,7 +130,6 @@ impl Space {
             expects_copy: false,
             is_defragmenting: false,
             has_compacted: false,
-            has_failed: false,
             wants_copy: false,
             pause: Pause::default(),
             leftover_bytes: 0,
@@ -192,7 +190,7 @@ impl Space {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
         self.has_compacted |= file.is_compacting;
-        self.expects_copy = self.is_defragmenting || (is_urgent && !self.has_failed);
+        self.expects_copy = self.is_defragmenting || is_urgent;
 
         let worthwhile = is_urgent
             || self.wants_copy
@@ -216,7 +214,6 @@ impl Space {
         self.refill_from = None;
         self.is_defragmenting = true;
         self.has_compacted = file.is_compacting;
-        self.has_failed = false;
         self.pause =
             Pause { started_at: now, length_ms: DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS) };
         true
@@ -229,7 +226,6 @@ impl Space {
             CopyEnd::Done { free } | CopyEnd::Larger { free } => free,
             CopyEnd::Failed => 0,
         };
-        self.has_failed = matches!(end, CopyEnd::Failed);
         self.is_defragmenting = false;
         self.wants_copy = false;
     }

@@ -229,6 +229,12 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
         } else {
             world.member.defragmentation_ended(Err(backend::Abandoned::NoSpace)).unwrap_err();
         }
-        assert!((0..3).any(|_| has_alarm(&mut cluster)));
+        // A follower tries again and again, and a new leader once more.
+        if leads && !can_defragment {
+            let due = cluster.worlds[2].now + 3100;
+            cluster.until(|c| c.worlds[2].now > due);
+            cluster.worlds[2].member.defragmentation_ended(Err(backend::Abandoned::NoSpace)).unwrap_err();
+        }
+        assert_eq!((0..3).any(|_| has_alarm(&mut cluster)), can_defragment || leads);
     }
 }
