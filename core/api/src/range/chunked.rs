@@ -1,9 +1,9 @@
 //! Large unary responses, encoded chunk by chunk as their clients read them.
 //!
 //! A response reads ahead what its client takes in a few seconds, and less if memory is short. It also keeps a view (an immutable
-//! snapshot) of the database open, which prevents the reuse of that view's pages. To release the view, the rest of the response
-//! is loaded into memory after [`VIEW_MS_MAX`], or sooner if those pages crowd the quota. If it does not fit, the call fails once its
-//! client stops reading, or once the pages would fill the quota.
+//! snapshot) of the database open, which prevents the reuse of that view's pages. It moves on to newer views while they have its rows.
+//! To release its view, the rest of the response is loaded into memory after [`VIEW_MS_MAX`], or sooner if the view crowds the quota.
+//! If the rest does not fit, the call fails once its client stops reading, or before the pages fill the quota.
 
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
 use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Work};
@@ -117,7 +117,7 @@ impl ChunkedResponses {
             let response = self.responses.get_mut(&id).expect("a canceled response is not queued");
             response.limit_window(id, env);
             let mut rest = response.rest.take().expect("a ready response has no job");
-            env.member.report_view(rest.read_tx());
+            renew_view(&mut rest, env);
             rest.limit_chunks(env.backlogs.chunk_bytes(id).max(SENT_REPORT_BYTES));
             self.jobs.push(request_chunk(id, rest, env));
         }
@@ -140,9 +140,9 @@ impl ChunkedResponses {
         // All jobs together must not make memory short.
         let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
         self.responses.retain(|id, response| {
-            let Some(rest) = &response.rest else { return true };
+            let Some(rest) = &mut response.rest else { return true };
             let bytes = rest.remaining();
-            let crowding = env.member.report_view(rest.read_tx());
+            let crowding = renew_view(rest, env);
             let age_ms = env.now - response.started_at;
             let unread_ms = env.now - response.last_chunk_at;
             let is_due = age_ms >= VIEW_MS_MAX || crowding >= Crowding::Third;
@@ -207,6 +207,14 @@ impl ChunkedResponses {
     pub fn is_empty(&self) -> bool {
         self.responses.is_empty()
     }
+}
+
+/// Returns the crowding for which the response is to blame.
+fn renew_view(rest: &mut ChunkedResponse, env: &mut Env<'_>) -> Crowding {
+    let state = env.member.state_mut();
+    let is_current = rest.renew_view(state.view(), state.mvcc().compact_revision());
+    let crowding = env.member.report_view(rest.read_tx());
+    if is_current { Crowding::None } else { crowding }
 }
 
 fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) -> Ticket {

@@ -24,6 +24,8 @@ use units::{Index, Time};
 /// A rest is this many times as long as the read before it, but no longer than [`REST_MS_MAX`].
 const REST_FACTOR: u64 = 3;
 const REST_MS_MAX: u64 = 200;
+/// The pause after each step while views crowd the quota.
+const YIELD_MS: u64 = 100;
 /// Maximum number of reads whose deletes are not committed. More would fill the batches that the clients' writes need,
 /// and their pages would leave the cache before the committer uses them.
 const READS_AHEAD_MAX: usize = 4;
@@ -135,11 +137,6 @@ impl Member {
             return;
         }
 
-        if self.room.views.crowding(self.state.read_tx()) >= Crowding::Third {
-            self.compaction.wake_at = self.now + REST_MS_MAX;
-            return;
-        }
-
         let step = self.state.compaction_step();
         self.stats.times.compacted();
         self.compaction_stepped(&step, out);
@@ -160,6 +157,10 @@ impl Member {
 
         self.compaction_stepped(&step, out);
 
+        if self.yields_to_views() {
+            self.compaction.wake_at = self.now + YIELD_MS;
+            return;
+        }
         if self.compaction.is_behind() {
             if !self.settings.is_compaction_pause_given {
                 self.compaction.wake_at = self.now;
@@ -177,6 +178,11 @@ impl Member {
             let rest_ms = (self.now.since(start.at) * REST_FACTOR).min(REST_MS_MAX);
             self.compaction.wake_at = self.compaction.wake_at.max(self.now + rest_ms);
         }
+    }
+
+    fn yields_to_views(&self) -> bool {
+        self.room.views.crowding(self.state.read_tx()) >= Crowding::Third
+            && self.state.mvcc().compactions_queued() <= 1
     }
 
     /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.
@@ -209,7 +215,12 @@ impl Member {
             CompactionStep::Read => {
                 self.compaction.reading =
                     Some(ReadStart { at: self.now, applied_index: self.queue.applied_index });
-                let rows = self.room.views.compaction_rows_max(self.state.read_tx());
+                // Only a commit shows that views have released their pages, so a compaction that yields still removes a row.
+                let rows = if self.yields_to_views() {
+                    1
+                } else {
+                    self.room.views.compaction_rows_max(self.state.read_tx())
+                };
                 let read = self.state.compaction_read().map(|read| read.limit_rows(rows));
                 out.reads.extend(read.map(ReadJob::Compaction));
             }

@@ -54,10 +54,12 @@ fn a_frozen_list_gives_up_its_view_before_the_quota_is_full() {
     }
 }
 
-#[test]
-fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
-    const QUOTA_BYTES: u64 = 3_600_000;
-    let mut links = Links::start_with(4 << 20, |config| config.member.quota_bytes = Some(QUOTA_BYTES));
+const CROWDED_QUOTA_BYTES: u64 = 3_600_000;
+
+/// A compaction rewrites all of this database, and the quota has no room for both versions.
+fn crowded() -> Links {
+    let mut links =
+        Links::start_with(4 << 20, |config| config.member.quota_bytes = Some(CROWDED_QUOTA_BYTES));
     assert_eq!(links.connect(FAST), WRITER);
     // Each leaf has one row that stays, and some that go.
     for n in 0..600 {
@@ -65,7 +67,46 @@ fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
         fill(&mut links, "hot", 12, 1);
     }
     links.run(1000);
+    links
+}
 
+#[test]
+fn a_frozen_list_outlasts_a_compaction_before_its_revision() {
+    let mut links = crowded();
+    let revision = links.server.member().state().revision();
+    fill(&mut links, "hot", 1, 1);
+    let connection = links.connect(0);
+    let call = links.call(connection, Rpc::Range, &list("k"));
+    links.run(50);
+
+    let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
+    links.finish::<()>(compaction, 5000).unwrap();
+    assert!(links.server.member().state().read_tx().size() < CROWDED_QUOTA_BYTES);
+
+    links.set_speed(connection, FAST);
+    assert_eq!(links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs.len(), 600);
+}
+
+#[test]
+fn a_list_of_a_past_revision_keeps_the_rows_that_a_compaction_removes() {
+    let mut links = start(1 << 20);
+    fill(&mut links, "k", 500, 4000);
+    let past = links.server.member().state().revision();
+    fill(&mut links, "k", 500, 1);
+    let connection = links.connect(0);
+    let call = links.call(connection, Rpc::Range, &pb::RangeRequest { revision: past, ..list("k") });
+    links.run(50);
+
+    links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision: past + 4, physical: true });
+    links.run(2000);
+    links.set_speed(connection, FAST);
+    let kvs = &links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs;
+    assert_eq!(kvs.iter().filter(|kv| kv.value.len() == 4000).count(), 500);
+}
+
+#[test]
+fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
+    let mut links = crowded();
     let connection = links.connect(500);
     let call = links.call(connection, Rpc::Range, &list("k"));
     links.run(50);
@@ -73,7 +114,7 @@ fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
     let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
     for _ in 0..500 {
         links.run(10);
-        assert!(links.server.member().state().read_tx().size() < QUOTA_BYTES);
+        assert!(links.server.member().state().read_tx().size() < CROWDED_QUOTA_BYTES);
     }
 
     assert_eq!(links.finish::<pb::RangeResponse>(call, 0).unwrap()[0].kvs.len(), 600);

@@ -1,7 +1,7 @@
 //! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! Only one [`Window`] of rows is in memory at a time. All rows come from one view (an immutable snapshot of the database),
-//! so the response is consistent. The view's pages cannot be reused until the response is dropped.
+//! Only one [`Window`] of rows is in memory at a time. The rows come from a view (an immutable snapshot of the database),
+//! whose pages cannot be reused while the response holds it.
 
 use super::{backward::Tag, stored_row, window::Window};
 use crate::Error;
@@ -21,6 +21,8 @@ const TAIL_BYTES: usize = 64;
 #[derive(Clone, Debug)]
 pub struct ChunkedResponse {
     view: View,
+    /// Each row was current at this revision or a later one.
+    oldest_revision: i64,
     skeleton: VecDeque<Bytes>,
     /// Total bytes in `skeleton`.
     skeleton_left: usize,
@@ -51,6 +53,7 @@ impl ChunkedResponse {
     /// `length` covers the skeleton and the rows.
     pub(super) fn new(
         view: View,
+        oldest_revision: i64,
         skeleton: Vec<Bytes>,
         sections: Vec<Section>,
         length: Length,
@@ -58,6 +61,7 @@ impl ChunkedResponse {
     ) -> ChunkedResponse {
         ChunkedResponse {
             view,
+            oldest_revision,
             skeleton_left: skeleton.iter().map(Bytes::len).sum(),
             skeleton: skeleton.into(),
             sections: sections.into(),
@@ -84,6 +88,17 @@ impl ChunkedResponse {
     /// Stored rows still to come.
     pub fn remaining_rows(&self) -> usize {
         self.sections.iter().map(|section| section.rows.len()).sum::<usize>() - self.encoded_rows
+    }
+
+    /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a compaction may
+    /// have removed rows that are still needed, or if the file was replaced.
+    pub fn renew_view(&mut self, view: View, compact_revision: i64) -> bool {
+        let has_all_rows =
+            compact_revision <= self.oldest_revision && view.read_tx.has_same_file(&self.view.read_tx);
+        if has_all_rows {
+            self.view = view;
+        }
+        has_all_rows
     }
 
     pub fn read_tx(&self) -> &ReadTx {

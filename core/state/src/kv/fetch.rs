@@ -46,6 +46,8 @@ pub enum FetchStage {
 pub struct RangeFetch {
     draft: Draft,
     view: View,
+    /// See [`ChunkedResponse::renew_view`].
+    oldest_revision: i64,
     bytes: usize,
     is_small: bool,
     is_json: bool,
@@ -81,7 +83,7 @@ pub enum Fetched {
 }
 
 impl RangeFetch {
-    pub(super) fn new(draft: Draft, view: View) -> RangeFetch {
+    pub(super) fn new(draft: Draft, view: View, oldest_revision: i64) -> RangeFetch {
         let stage = if draft.len() > SHORT_ROWS_MAX { FetchStage::Measuring } else { FetchStage::Short };
         let is_small = draft.len() < LARGE_ROWS;
 
@@ -89,6 +91,7 @@ impl RangeFetch {
             bytes: draft.bytes(),
             draft,
             view,
+            oldest_revision,
             is_small,
             is_json: false,
             first_chunk_bytes: CHUNK_BYTES,
@@ -249,7 +252,14 @@ impl RangeFetch {
         let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
         let window = self.first_window.take().unwrap_or_default();
-        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length, window));
+        let mut rest = Box::new(ChunkedResponse::new(
+            self.view.clone(),
+            self.oldest_revision,
+            skeleton,
+            sections,
+            length,
+            window,
+        ));
         rest.limit_chunks(self.first_chunk_bytes);
         if bounds.chunked.is_none() {
             rest.disable_chunking();

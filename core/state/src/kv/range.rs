@@ -133,6 +133,8 @@ impl KvStore {
             return Ok(KvResponse::Reply(KvReply::new(draft.revision, Vec::new())));
         }
 
+        // A write can return the values of the revision before its own.
+        let oldest = draft.oldest_revision_found().unwrap_or(i64::MAX).min(draft.revision - 1);
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
             let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
@@ -144,7 +146,7 @@ impl KvStore {
             }
         }
 
-        Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, self.buffer.view()))))
+        Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, self.buffer.view(), oldest))))
     }
 
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {

@@ -1,8 +1,8 @@
 //! Keeps the views of slow clients from raising the NOSPACE alarm.
 //!
 //! The pages that a view reaches are not reused, even after they are freed. The file grows instead, and the quota counts the
-//! file. Go etcd holds such a response in memory. A compaction rewrites pages fastest, so it yields first. The call ends only if
-//! its client has stopped, or if writes take the rest of the room.
+//! file. Go etcd holds such a response in memory. Ours moves on to the newest view, unless a compaction has passed its revision.
+//! That compaction then yields first, since it rewrites pages fastest. The call ends if its client has stopped, or if the room still goes.
 
 use backend::ReadTx;
 
@@ -15,7 +15,7 @@ const FROZEN_MS: u64 = 1000;
 /// A view that is older than this many milliseconds may not delay a compaction.
 const PATIENCE_MS: u64 = 60_000;
 
-/// How much of the room under the quota has gone since a view was taken.
+/// How much of the room under the quota has gone since views have been open without a break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Crowding {
     None,
@@ -39,28 +39,32 @@ impl Crowding {
 #[derive(Debug)]
 pub struct Views {
     quota_bytes: u64,
-    /// The most room that a reported view began with, in this tick and in the one before. It is 0 without views.
-    first_room: [u64; 2],
+    /// The most room that a view has begun with, less what new rows have taken since. It is 0 without views. All views share it,
+    /// or each newcomer could take a share of what the others have left.
+    first_room: u64,
+    is_reported: bool,
 }
 
 impl Views {
     pub fn new(quota_bytes: Option<u64>) -> Views {
-        Views { quota_bytes: quota_bytes.unwrap_or(u64::MAX), first_room: [0; 2] }
+        Views { quota_bytes: quota_bytes.unwrap_or(u64::MAX), first_room: 0, is_reported: false }
     }
 
     pub fn tick(&mut self) {
-        self.first_room = [0, self.first_room[0]];
+        if !std::mem::take(&mut self.is_reported) {
+            self.first_room = 0;
+        }
     }
 
     pub fn report(&mut self, view: &ReadTx, current: &ReadTx) -> Crowding {
-        let first_room = if view.has_same_file(current) { self.room(view) } else { 0 };
-        self.first_room[0] = self.first_room[0].max(first_room);
-        self.crowding_since(first_room, current)
-    }
+        if !view.has_same_file(current) {
+            return Crowding::None;
+        }
 
-    /// The worst of all views.
-    pub fn crowding(&self, current: &ReadTx) -> Crowding {
-        self.crowding_since(self.first_room[0].max(self.first_room[1]), current)
+        self.is_reported = true;
+        let unused = self.quota_bytes.saturating_sub(current.size_in_use());
+        self.first_room = self.first_room.max(self.room(view)).min(unused);
+        self.crowding(current)
     }
 
     /// The most rows that the next step of a compaction may remove. A file beyond its quota has no room left to protect.
@@ -75,12 +79,9 @@ impl Views {
         self.quota_bytes.saturating_sub(read_tx.size_in_use() + read_tx.size_held())
     }
 
-    fn crowding_since(&self, first_room: u64, current: &ReadTx) -> Crowding {
-        let room = self.room(current);
-        // If new keys alone have taken the room, giving up the view gains nothing.
-        let gone = if current.size_held() >= first_room / 10 { first_room.saturating_sub(room) } else { 0 };
-
-        match (gone * 100).checked_div(first_room) {
+    pub fn crowding(&self, current: &ReadTx) -> Crowding {
+        let gone = self.first_room.saturating_sub(self.room(current));
+        match (gone * 100).checked_div(self.first_room) {
             Some(75..) => Crowding::ThreeQuarters,
             Some(33..) => Crowding::Third,
             // Also if the quota was full already. An operator may be listing what to delete.
