@@ -133,7 +133,8 @@ impl KvStore {
             return Ok(KvResponse::Reply(KvReply::new(draft.revision, Vec::new())));
         }
 
-        // A write can return the values of the revision before its own.
+        // A write can return the values of the revision before its own. The message of a RangeStream may be older still,
+        // but it is never chunked, and so keeps its view.
         let oldest = draft.oldest_revision_found().unwrap_or(i64::MAX).min(draft.revision - 1);
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();

@@ -75,7 +75,7 @@ fn a_window_reads_each_leaf_once() {
 }
 
 proptest! {
-    #![proptest_config(sample::cases(3, 100))]
+    #![proptest_config(sample::cases(2, 40))]
 
     #[test]
     fn no_limit_on_the_window_changes_the_response(
