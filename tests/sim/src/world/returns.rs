@@ -74,6 +74,11 @@ impl World {
 
         // A short disk is the one reason to drop the log after a snapshot before its receiver has caught up.
         let new_faults = self.highest_term() - term + u64::from(round.has(Hardship::ShortDisk));
+        // A Go follower that has caught up gets no WAL, so a run of lost messages is a new reason for a snapshot.
+        let may_fall_back =
+            round.has(Hardship::GoFollower) && self.plan.common.link_quality.lost_permille > 0;
+        let new_faults = new_faults + u64::from(may_fall_back);
+
         let allowed = u64::from(may_need_snapshot || self.highest_term() > first_term) + new_faults;
         let snapshots = self.hosts[round.slot].snapshots - before;
         if snapshots > allowed {
