@@ -21,27 +21,25 @@ const GETS: usize = 1000;
 const KVS: u64 = 2;
 const MORE: u64 = 3;
 
-impl Read {
-    pub fn run(self, client: &mut Client, shape: &Shape) -> io::Result<()> {
-        let mut all =
-            pb::RangeRequest { key: OBJECTS[0].into(), range_end: OBJECTS[1].into(), ..Default::default() };
-        match self {
-            Read::Pages(limit) => all.limit = limit,
-            Read::Keys => all.keys_only = true,
-            Read::Count => all.count_only = true,
-            Read::ByRevision => all.set_sort_target(SortTarget::Mod),
-            Read::ByValue => all.set_sort_target(SortTarget::Value),
-            Read::List | Read::Stream | Read::Gets => {}
-        }
-
-        let mut rng = Rng::new(shape.seed);
-        (0..REPEATS).try_for_each(|_| match self {
-            Read::Gets => client.complete((0..GETS).map(|_| get(shape, &mut rng)).collect()),
-            Read::Pages(_) => read_pages(client, all.clone()),
-            Read::Stream => client.complete(vec![(path::RANGE_STREAM, all.encode_to_vec())]),
-            _ => client.complete(vec![(path::RANGE, all.encode_to_vec())]),
-        })
+pub fn run(read: Read, client: &mut Client, shape: &Shape) -> io::Result<()> {
+    let mut all =
+        pb::RangeRequest { key: OBJECTS[0].into(), range_end: OBJECTS[1].into(), ..Default::default() };
+    match read {
+        Read::Pages(limit) => all.limit = limit,
+        Read::Keys => all.keys_only = true,
+        Read::Count => all.count_only = true,
+        Read::ByRevision => all.set_sort_target(SortTarget::Mod),
+        Read::ByValue => all.set_sort_target(SortTarget::Value),
+        Read::List | Read::Stream | Read::Gets => {}
     }
+
+    let mut rng = Rng::new(shape.seed);
+    (0..REPEATS).try_for_each(|_| match read {
+        Read::Gets => client.complete((0..GETS).map(|_| get(shape, &mut rng)).collect()),
+        Read::Pages(_) => read_pages(client, all.clone()),
+        Read::Stream => client.complete(vec![(path::RANGE_STREAM, all.encode_to_vec())]),
+        _ => client.complete(vec![(path::RANGE, all.encode_to_vec())]),
+    })
 }
 
 fn get(shape: &Shape, rng: &mut Rng) -> Call {

@@ -2,6 +2,7 @@
 
 use super::{
     client::Client,
+    reads,
     shape::{Compaction, Shape},
     writes::Writes,
 };
@@ -95,7 +96,7 @@ fn work(mut client: Client, pid: u32, shape: &Shape, mut writes: Writes) -> io::
 
     for read in shape.reads {
         let before = cpu_ms()?;
-        read.run(&mut client, shape)?;
+        reads::run(read, &mut client, shape)?;
         costs.reads_ms.push(cpu_ms()? - before);
     }
 

@@ -1,7 +1,7 @@
 //! Followers that are paused, cut off or stopped, while the others write and compact more than their common quota.
 //!
 //! Such a follower then applies faster than it compacts, so its file can pass the quota. As long as each leader's file stays below
-//! 90 % of it, no member may raise the alarm or refuse a put for lack of space. The same holds for a leader whose file has been
+//! 90 % of it, no member may raise the alarm or refuse a put for lack of space. That also holds for a leader whose file has been
 //! that large since it followed.
 
 use super::{Event, World};
