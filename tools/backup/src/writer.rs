@@ -231,7 +231,7 @@ impl Writer {
                 return Err(Error::Occupied(chain.to_string()));
             }
             Advice::KeepWriting { chain, chain_health, is_base_wanted } => {
-                self.health.on_listed(now);
+                self.health.on_listed(chain, now);
                 if let Some(shipper) = self.phase.shipper_of(chain) {
                     self.health.on_checked(&self.cx, shipper, chain_health);
                     if is_base_wanted {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ctl::TOOL_LOGGER as LOGGER;
 
 use super::{context::Context, election::WRITER_TIMEOUT, maintenance::ChainHealth, shipper::Shipper};
-use crate::format::name::Digest;
+use crate::format::name::{ChainName, Digest};
 
 /// The metric follows the writer's chain for this long after a listing has last shown its base.
 const CONFIRMATION: Duration = Duration::from_secs(45);
@@ -16,8 +16,9 @@ const LOSS_PAUSE: Duration = Duration::from_secs(300);
 
 #[derive(Default)]
 pub struct Health {
-    /// See [`CONFIRMATION`].
-    confirmed_until: Duration,
+    /// The chain that was listed, and the end of its [`CONFIRMATION`]. Its successor needs its own listing, since the first
+    /// parts of a base can disappear before the last one is stored.
+    confirmed: Option<(ChainName, Duration)>,
     last_stored: Option<StoredTip>,
     /// The time at which a chain was last found to be damaged, and to be incomplete.
     last_damage: Option<Duration>,
@@ -32,8 +33,8 @@ struct StoredTip {
 }
 
 impl Health {
-    pub fn on_listed(&mut self, now: Duration) {
-        self.confirmed_until = now + CONFIRMATION;
+    pub fn on_listed(&mut self, chain: ChainName, now: Duration) {
+        self.confirmed = Some((chain, now + CONFIRMATION));
     }
 
     /// Returns true if the chain must be listed again: another host may have deleted it while it stood still.
@@ -44,7 +45,7 @@ impl Health {
 
         let has_stood_still = self.last_stored.is_none_or(|last| now > last.at + WRITER_TIMEOUT);
         if has_stood_still {
-            self.confirmed_until = now;
+            self.confirmed = None;
         }
         self.last_stored = Some(StoredTip { digest: tip, at: now });
         has_stood_still
@@ -52,9 +53,11 @@ impl Health {
 
     pub fn report(&self, cx: &Context, shipper: &Shipper) {
         let now = cx.host.uptime();
+        let is_confirmed =
+            self.confirmed.is_some_and(|(chain, until)| chain == shipper.chain() && now < until);
         if !shipper.is_sound() {
             cx.reports.on_shipped(None, now);
-        } else if cx.settings.is_write_only || now < self.confirmed_until {
+        } else if cx.settings.is_write_only || is_confirmed {
             cx.reports.on_shipped(shipper.shipped(cx.host.now()), now);
         }
     }
