@@ -164,6 +164,10 @@ impl ReadTx {
         Arc::ptr_eq(&self.commit.file, &other.commit.file)
     }
 
+    pub fn has_same_commit(&self, other: &ReadTx) -> bool {
+        Arc::ptr_eq(&self.commit, &other.commit)
+    }
+
     /// Whether a build with page checksums made this commit. Go and earlier builds leave the root page without one.
     pub fn is_last_commit_checksummed(&self) -> bool {
         self.commit.has_checksum

@@ -5,7 +5,10 @@ use crate::{
     memory::{FAST, SLOW, WRITER, fill, list, start},
 };
 use call::Purpose;
-use proto::{etcdserverpb as pb, method::Rpc};
+use proto::{
+    etcdserverpb::{self as pb, watch_request::RequestUnion},
+    method::Rpc,
+};
 
 #[test]
 fn a_window_is_charged_and_shrinks_for_a_slow_reader() {
@@ -119,4 +122,36 @@ fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
 
     assert_eq!(links.finish::<pb::RangeResponse>(call, 0).unwrap()[0].kvs.len(), 600);
     links.finish::<()>(compaction, 1000).unwrap();
+}
+
+#[test]
+fn lists_do_not_make_a_compaction_wait_for_the_pages_of_a_snapshot() {
+    let mut links = crowded();
+    let revision = links.server.member().state().revision();
+    let frozen = links.connect(0);
+    links.call(frozen, Rpc::Snapshot, &());
+    links.call(frozen, Rpc::Range, &list("k"));
+    links.run(50);
+
+    let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
+    links.finish::<()>(compaction, 20_000).unwrap();
+}
+
+#[test]
+fn a_frozen_watcher_loses_its_view_before_the_quota_is_full() {
+    let mut links = crowded();
+    let pb::RangeRequest { key, range_end, .. } = list("k");
+    let create = pb::WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() };
+    let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let frozen = links.connect(0);
+    let watch = links.call(frozen, Rpc::Watch, &request);
+    links.run(200);
+
+    let revision = links.server.member().state().revision();
+    let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
+    links.finish::<()>(compaction, 10_000).unwrap();
+    assert!(links.server.member().state().read_tx().size() < CROWDED_QUOTA_BYTES);
+
+    links.set_speed(frozen, FAST);
+    links.finish::<pb::WatchResponse>(watch, 1000).unwrap_err();
 }

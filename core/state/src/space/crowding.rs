@@ -14,6 +14,9 @@ const STEP_ROWS_MIN: u64 = 64;
 const FROZEN_MS: u64 = 1000;
 /// A view that is older than this many milliseconds may not delay a compaction.
 const PATIENCE_MS: u64 = 60_000;
+/// Views that move on release their pages within a few commits. Room that is still missing after this many ticks has another
+/// holder, such as a snapshot.
+const BLAMELESS_TICKS_MAX: u32 = 10;
 
 /// How much of the room under the quota has gone since views have been open without a break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,15 +46,24 @@ pub struct Views {
     /// or each newcomer could take a share of what the others have left.
     first_room: u64,
     is_reported: bool,
+    /// The ticks in a row in which room was missing although all views were current.
+    blameless_ticks: u32,
 }
 
 impl Views {
     pub fn new(quota_bytes: Option<u64>) -> Views {
-        Views { quota_bytes: quota_bytes.unwrap_or(u64::MAX), first_room: 0, is_reported: false }
+        Views {
+            quota_bytes: quota_bytes.unwrap_or(u64::MAX),
+            first_room: 0,
+            is_reported: false,
+            blameless_ticks: 0,
+        }
     }
 
     pub fn tick(&mut self) {
-        if !std::mem::take(&mut self.is_reported) {
+        self.blameless_ticks += 1;
+        if !std::mem::take(&mut self.is_reported) || self.blameless_ticks > BLAMELESS_TICKS_MAX {
+            self.blameless_ticks = 0;
             self.first_room = 0;
         }
     }
@@ -64,7 +76,12 @@ impl Views {
         self.is_reported = true;
         let unused = self.quota_bytes.saturating_sub(current.size_in_use());
         self.first_room = self.first_room.max(self.room(view)).min(unused);
-        self.crowding(current)
+
+        let crowding = self.crowding(current);
+        if crowding == Crowding::None || !view.has_same_commit(current) {
+            self.blameless_ticks = 0;
+        }
+        crowding
     }
 
     /// The most rows that the next step of a compaction may remove. A file beyond its quota has no room left to protect.
