@@ -95,6 +95,15 @@ pub enum DurationError {
 
 /// Parses `300ms`, `-1.5h`, `2h45m`, `0`.
 pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
+    parse(text, false)
+}
+
+/// Also parses `7d`, which Go refuses. A day has 24 hours.
+pub fn parse_duration_with_days(text: &str) -> Result<GoDuration, DurationError> {
+    parse(text, true)
+}
+
+fn parse(text: &str, takes_days: bool) -> Result<GoDuration, DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let (negative, mut rest) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
@@ -111,7 +120,7 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
     // The magnitude may reach 2^63, which only a negative duration can hold.
     let mut total: u64 = 0;
     while !rest.is_empty() {
-        let (nanos, after) = parse_term(text, rest)?;
+        let (nanos, after) = parse_term(text, rest, takes_days)?;
         total = total.checked_add(nanos).filter(|sum| *sum <= 1 << 63).ok_or_else(invalid)?;
         rest = after;
     }
@@ -125,7 +134,7 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
 }
 
 /// Parses a number and its unit from the start of `rest`. Returns the nanoseconds and the remaining text.
-fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationError> {
+fn parse_term<'a>(text: &str, rest: &'a str, takes_days: bool) -> Result<(u64, &'a str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let digits = |s: &str| s.bytes().take_while(u8::is_ascii_digit).count();
 
@@ -157,6 +166,7 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationE
         "s" => NANOS_PER_SECOND,
         "m" => 60 * NANOS_PER_SECOND,
         "h" => 3600 * NANOS_PER_SECOND,
+        "d" if takes_days => 86_400 * NANOS_PER_SECOND,
         _ => return Err(DurationError::UnknownUnit { unit: unit_text.to_owned(), text: text.to_owned() }),
     };
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use notation::{GoDuration, parse_bool, parse_duration, parse_int, parse_list, parse_uint};
+use notation::{
+    GoDuration, parse_bool, parse_duration, parse_duration_with_days, parse_int, parse_list, parse_uint,
+};
 
 /// The definition of a flag.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,6 +40,8 @@ pub enum Kind {
     Uint,
     String,
     Duration,
+    /// A duration that may also have the unit `d`.
+    DurationWithDays,
     /// A comma-separated list. The first occurrence of the flag replaces the default; later ones append.
     Strings,
     /// A list with one item for each occurrence of the flag, commas included. It has no default.
@@ -53,7 +57,7 @@ impl Kind {
             Kind::Int => "int",
             Kind::Uint => "uint",
             Kind::String => "string",
-            Kind::Duration => "duration",
+            Kind::Duration | Kind::DurationWithDays => "duration",
             Kind::Strings => "strings",
             Kind::StringArray => "stringArray",
         }
@@ -108,7 +112,7 @@ impl Flag {
             Kind::Bool => self.default == "false",
             Kind::Int | Kind::Uint => self.default == "0",
             Kind::String | Kind::Strings | Kind::StringArray => self.default.is_empty(),
-            Kind::Duration => matches!(self.default, "0" | "0s"),
+            Kind::Duration | Kind::DurationWithDays => matches!(self.default, "0" | "0s"),
         }
     }
 }
@@ -132,6 +136,9 @@ fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::String => Value::String(text.to_owned()),
         Kind::StringArray => Value::Strings(vec![text.to_owned()]),
         Kind::Duration => Value::Duration(parse_duration(text).map_err(|error| error.to_string())?),
+        Kind::DurationWithDays => {
+            Value::Duration(parse_duration_with_days(text).map_err(|error| error.to_string())?)
+        }
         Kind::Strings => Value::Strings(parse_list(text).map_err(|error| error.to_string())?),
     })
 }

@@ -39,6 +39,10 @@ impl Audit {
         let mut rotation = Rotation::parse(flags.text(ROTATION)).map_err(Invalid::Flag)?;
         if !flags.is_given(ROTATION) {
             rotation.files_max = Some(FILES_DEFAULT);
+        } else if rotation.files_max.is_none() && rotation.age_max.is_none() && !path.starts_with("/dev") {
+            log::warn!(
+                "all files of the audit log are kept, and may fill the disk; set maxbackups or maxage in --{ROTATION}"
+            );
         }
         Ok(Some(Audit { path, rotation, has_reads, excluded_prefixes }))
     }

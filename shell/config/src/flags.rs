@@ -29,12 +29,14 @@ pub struct Flags {
     given: BTreeSet<&'static str>,
     /// The paths of the configuration file's keys that set nothing.
     pub(super) unknown_keys: BTreeSet<String>,
+    /// The durations for which the configuration file has a number of seconds without a unit.
+    pub(super) bare_seconds: Vec<&'static str>,
 }
 
 impl Default for Flags {
     fn default() -> Flags {
         let values = table::rows().map(|row| row.default_value()).collect();
-        Flags { values, given: BTreeSet::new(), unknown_keys: BTreeSet::new() }
+        Flags { values, given: BTreeSet::new(), unknown_keys: BTreeSet::new(), bare_seconds: Vec::new() }
     }
 }
 
@@ -42,9 +44,7 @@ impl Flags {
     /// Sets a flag from its text. The error is only the reason, such as `parse error`; the caller adds the flag's name.
     fn set(&mut self, row: &'static Row, text: &str) -> Result<(), String> {
         let value = &mut self.values[Flags::index(row.name)];
-        // etcd's flags keep Go's terse reason.
-        let cause = |reason| if row.is_own() { row.kind.cause(text).unwrap_or(reason) } else { reason };
-        row.kind.set(value, text).map_err(cause)?;
+        if row.is_own() { row.kind.set_own(value, text) } else { row.kind.set(value, text) }?;
         self.given.insert(row.name);
         Ok(())
     }

@@ -5,6 +5,7 @@ use logging::{Format, JOURNAL, Level, Rotation, Settings};
 use notation::{quote, quote_list};
 use state::{Version, version::SERVER};
 
+const CLIENT_MEMORY_BYTES_MIN: u64 = 1 << 20;
 const ELECTION_MS_MAX: u64 = 50_000;
 const LOG_DEFAULT: &str = "default";
 /// The older releases that a member can report as its version.
@@ -35,6 +36,7 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     check_intervals(&flags)?;
     check_stop_reservation(&flags)?;
     warn_default_name(&flags);
+    mend_own_settings(&mut flags);
 
     security::check(&flags)?;
     secret::check(&flags)?;
@@ -47,6 +49,25 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
 pub(super) fn warn(flags: &Flags) {
     warn_single_port(flags);
     warn_default_name(flags);
+}
+
+/// Warns of Quorate's settings that cannot do what they say. None stops the start, since a cluster may run with it.
+fn mend_own_settings(flags: &mut Flags) {
+    for name in &flags.bare_seconds {
+        log::warn!("{name} has no unit, and is taken as {}", flags.duration(name));
+    }
+
+    if flags.duration("quorate-reclaim").0 != 0 && !flags.bool("quorate-defrag") {
+        log::warn!(
+            "with --quorate-defrag=false, --quorate-reclaim cannot end a NOSPACE alarm until you run `etcdctl defrag`"
+        );
+    }
+
+    let bytes = flags.uint("quorate-client-memory-bytes");
+    if (1..CLIENT_MEMORY_BYTES_MIN).contains(&bytes) {
+        log::warn!(bytes; "--quorate-client-memory-bytes is below 1 MiB, which cannot hold a request; using the default");
+        flags.reset("quorate-client-memory-bytes");
+    }
 }
 
 fn warn_single_port(flags: &Flags) {

@@ -77,7 +77,7 @@ pub static COMMAND: Command<()> = Command {
         ),
         Flag::new(
             "observe",
-            Kind::Duration,
+            Kind::DurationWithDays,
             "500ms",
             "time between the two readings that show growth, lag and slow syncs",
         ),

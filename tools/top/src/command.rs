@@ -31,7 +31,7 @@ pub static COMMAND: Command<()> = Command {
     example: "  quorate top\n  quorate top -w json --count 0 --interval 10s",
     flags: &[
         Flag::int("count", "print this many times; 0 for no end"),
-        Flag::new("interval", Kind::Duration, "2s", "the time between two prints"),
+        Flag::new("interval", Kind::DurationWithDays, "2s", "the time between two prints"),
         Flag::new("limit", Kind::Uint, "8", "the most rows in each table"),
     ],
     action: Some(()),

@@ -46,10 +46,10 @@ pub static COMMAND: Command<()> = Command {
         DATA_DIR,
         WAL_DIR,
         WORK_DIR,
-        Flag::new("duration", Kind::Duration, "0", "end after this time; by default, at a signal"),
+        Flag::new("duration", Kind::DurationWithDays, "0", "end after this time; by default, at a signal"),
         Flag::new(
             "compare-interval",
-            Kind::Duration,
+            Kind::DurationWithDays,
             "1m",
             "time between two comparisons; each reads the member's whole database",
         ),

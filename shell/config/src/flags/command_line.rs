@@ -122,7 +122,7 @@ mod tests {
     fn errors_of_our_own_flags_name_the_cause() {
         for (line, cause) in [
             ("--quorate-reclaim=5", "missing unit in duration \"5\"; expected a number with a unit"),
-            ("--quorate-scrub-interval=1d", "unknown unit \"d\" in duration \"1d\"; expected"),
+            ("--quorate-scrub-interval=1y", "unknown unit \"y\" in duration \"1y\"; expected"),
             ("--quorate-client-memory-bytes=1GB", "expected a whole number from 0"),
             ("--quorate-repair=no", "expected true or false"),
         ] {

@@ -21,6 +21,9 @@ use tls::secret::refuse_as_argument;
 /// Maximum size of a configuration file, in bytes. A longer file is refused.
 pub const BYTES_MAX: usize = 1 << 20;
 
+/// As nanoseconds, these numbers would be below the resolution of the member's clock. So they mean seconds.
+const BARE_SECONDS: std::ops::Range<i64> = 1..1_000_000;
+
 /// The nested sections and their Go types.
 const SECTIONS: [(&str, &str); 7] = [
     ("client-transport-security", "embed.securityConfig"),
@@ -188,6 +191,21 @@ impl Reader {
         }
     }
 
+    /// The text of a value that only Quorate's own settings take.
+    fn own_text(&mut self, row: &'static Row, json: &Json) -> Option<String> {
+        match (row.kind, json) {
+            _ if !row.is_own() => None,
+            (Kind::Duration, Json::String(text)) => Some(text.clone()),
+            (Kind::Duration, Json::Number(number)) => {
+                let seconds = number.as_i64().filter(|number| BARE_SECONDS.contains(number))?;
+                self.flags.bare_seconds.push(row.name);
+                Some(format!("{seconds}s"))
+            }
+            (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),
+            _ => None,
+        }
+    }
+
     fn value(&mut self, row: &'static Row, path: &str, json: &Json) -> Result<(), String> {
         if READ_LAST.contains(&row.name) {
             match json {
@@ -205,10 +223,8 @@ impl Reader {
             return Ok(());
         }
 
-        if let (Kind::Duration, Json::String(text)) = (row.kind, json)
-            && row.is_own()
-        {
-            return self.flags.set(row, text).map_err(|reason| format!("{path}: {reason}"));
+        if let Some(text) = self.own_text(row, json) {
+            return self.flags.set(row, &text).map_err(|reason| format!("{path}: {reason}"));
         }
 
         let value = typed(row.kind, json).map_err(|(found, wanted)| match row.kind {

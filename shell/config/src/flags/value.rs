@@ -2,7 +2,8 @@
 
 use super::gates::Gates;
 use notation::{
-    GoDuration, NumberError, Url, parse_bool, parse_duration, parse_int, parse_uint, parse_urls, quote,
+    GoDuration, NumberError, Url, parse_bool, parse_duration, parse_duration_with_days, parse_int,
+    parse_uint, parse_urls, quote,
 };
 
 /// The type of a flag.
@@ -72,20 +73,24 @@ impl Kind {
         }
     }
 
-    /// Explains why `text` is invalid, for the types whose error in Go is only `parse error`.
-    pub fn cause(self, text: &str) -> Option<String> {
-        Some(match self {
+    /// Like [`Kind::set`], for a flag that Go lacks. It takes days, and its errors say what is expected.
+    pub fn set_own(self, value: &mut Value, text: &str) -> Result<(), String> {
+        if self == Kind::Duration {
+            let duration = parse_duration_with_days(text).map_err(|error| {
+                format!(
+                    "{}; expected a number with a unit, such as 30s, 5m or 24h",
+                    error.to_string().trim_start_matches("time: ")
+                )
+            })?;
+            *value = Value::Duration(duration);
+            return Ok(());
+        }
+
+        self.set(value, text).map_err(|reason| match self {
             Kind::Bool => "expected true or false".to_owned(),
             Kind::Int | Kind::Int64 => format!("expected a whole number of at most {}", i64::MAX),
             Kind::Uint | Kind::Uint64 => format!("expected a whole number from 0 to {}", u64::MAX),
-            Kind::Duration => {
-                let error = parse_duration(text).err()?.to_string();
-                format!(
-                    "{}; expected a number with a unit, such as 30s, 5m or 24h",
-                    error.trim_start_matches("time: ")
-                )
-            }
-            _ => return None,
+            _ => reason,
         })
     }
 

@@ -80,7 +80,12 @@ const STOPPABLE_FLAGS: [Flag; 4] = [
     Flag::bool("cancel", "end the member's reservation; with --leaving, only a reservation of that kind"),
     Flag::bool("dry-run", "only ask; reserve nothing"),
     Flag::bool("leaving", "the member stops for good; the reservation lasts until its removal or --cancel"),
-    Flag::new("wait", Kind::Duration, "0s", "ask every second for this long, until the answer is yes"),
+    Flag::new(
+        "wait",
+        Kind::DurationWithDays,
+        "0s",
+        "ask every second for this long, until the answer is yes",
+    ),
 ];
 
 const RECOVER_FLAGS: [Flag; 7] = [

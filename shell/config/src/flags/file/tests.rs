@@ -115,7 +115,7 @@ fn a_byte_order_mark_tells_the_encoding() {
 #[test]
 fn only_our_own_durations_may_have_a_unit() {
     for row in table::flags().filter(|row| row.is_own() && row.kind == Kind::Duration) {
-        for value in ["5m", "'300s'", "300000000000"] {
+        for value in ["5m", "'300s'", "300", "300000000000"] {
             let flags = parse(&format!("{}: {value}", row.name)).unwrap();
             assert_eq!(flags.duration(row.name), GoDuration::from_secs(300), "{}: {value}", row.name);
         }
@@ -128,4 +128,11 @@ fn only_our_own_durations_may_have_a_unit() {
     ] {
         assert!(error(line).to_string().contains(part), "{line}: {}", error(line));
     }
+}
+
+#[test]
+fn our_own_settings_take_days_and_an_unquoted_version() {
+    let flags = parse("{quorate-reclaim: 1d12h, quorate-cluster-version-max: 3.5}").unwrap();
+    assert_eq!(flags.duration("quorate-reclaim"), GoDuration::from_secs(36 * 3600));
+    assert_eq!(flags.text("quorate-cluster-version-max"), "3.5");
 }
