@@ -4,14 +4,15 @@
 
 use crate::{
     Level, Rotation,
+    followed::FollowedFile,
     outputs::FLUSH_TIME_MAX,
     queue::{Entry, Item, Queue},
     rotated::RotatedFile,
 };
 use jiff::Timestamp;
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write as _},
+    fs::{self, OpenOptions},
+    io,
     os::unix::fs::FileTypeExt as _,
     path::{Path, PathBuf},
     sync::{
@@ -59,7 +60,7 @@ enum Target {
     File(RotatedFile),
     /// A pipe, a device or a link such as `/dev/stdout`, which a rotation must not rename. It is opened at the first
     /// write, because a pipe waits for its reader then.
-    Other(PathBuf, Option<File>),
+    Other(PathBuf, Option<FollowedFile>),
 }
 
 impl Target {
@@ -88,9 +89,9 @@ impl Target {
                 // A failed write closes the file, and the next write opens it again.
                 let mut file = match open.take() {
                     Some(file) => file,
-                    None => OpenOptions::new().append(true).open(path)?,
+                    None => FollowedFile::open(path, &mut OpenOptions::new())?,
                 };
-                file.write_all(text)?;
+                file.write(text)?;
                 *open = Some(file);
                 Ok(())
             }

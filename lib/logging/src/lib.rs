@@ -12,6 +12,7 @@
 
 pub mod audit;
 pub mod fault;
+mod followed;
 mod journal;
 mod outputs;
 mod queue;

@@ -3,6 +3,7 @@
 
 use super::{
     Level,
+    followed::FollowedFile,
     journal::Journal,
     queue::{Entry, Item, Queue},
     rotated::RotatedFile,
@@ -10,7 +11,7 @@ use super::{
 };
 use notation::quote;
 use std::{
-    fs::{File, OpenOptions},
+    fs::OpenOptions,
     io::{self, Write},
     path::Path,
     sync::{Arc, OnceLock},
@@ -48,7 +49,7 @@ pub struct Outputs {
 enum Sink {
     Stdout,
     Stderr,
-    File(File),
+    File(FollowedFile),
     Rotated(RotatedFile),
     Journal(Journal),
 }
@@ -129,7 +130,7 @@ impl Sink {
         }
 
         let path = if Path::new(name).is_absolute() { name } else { file_of_url(name).map_err(failed)? };
-        let opened = OpenOptions::new().append(true).create(true).open(path);
+        let opened = FollowedFile::open(path.as_ref(), OpenOptions::new().create(true));
         opened.map(Sink::File).map_err(|error| failed(format!("open {path}: {}", notation::os_error(&error))))
     }
 
@@ -160,7 +161,7 @@ impl Sink {
         match self {
             Sink::Stdout => write_through(io::stdout().lock(), &entry.text),
             Sink::Stderr => write_through(io::stderr().lock(), &entry.text),
-            Sink::File(file) => write_through(file, &entry.text),
+            Sink::File(file) => file.write(&entry.text),
             Sink::Rotated(file) => file.write(&entry.text),
             Sink::Journal(journal) => journal.write(entry),
         }

@@ -4,12 +4,12 @@
 //! etcd are cleaned up too. A background thread compresses (`.gz`) and removes backups. A line is never split between
 //! files.
 
-use super::rotation::Rotation;
+use super::{followed::FollowedFile, rotation::Rotation};
 use flate2::{Compression, write::GzEncoder};
 use jiff::{Timestamp, Zoned, civil::DateTime, tz::TimeZone};
 use std::{
     fs::{self, DirBuilder, File, Metadata, OpenOptions},
-    io::{self, Write},
+    io,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::mpsc::{SyncSender, sync_channel},
@@ -27,8 +27,8 @@ const TIME: &str = "%Y-%m-%dT%H-%M-%S";
 pub struct RotatedFile {
     path: PathBuf,
     rotation: Rotation,
-    /// The open file and its size in bytes. `None` until the first write.
-    current: Option<(File, u64)>,
+    /// `None` until the first write.
+    current: Option<FollowedFile>,
     /// Asks the background thread to compress and remove backups. At most one request is queued.
     clean: SyncSender<()>,
 }
@@ -63,34 +63,34 @@ impl RotatedFile {
     /// Lines that exceed the maximum size get a file of their own.
     pub fn write_any(&mut self, line: &[u8]) -> io::Result<()> {
         let length = line.len() as u64;
-        let max = self.rotation.bytes_max;
-        let (mut file, size) = match self.current.take() {
-            Some((file, size)) if size + length <= max => (file, size),
-            Some(_) => (self.rotate()?, 0),
+        let size = fs::metadata(&self.path).map_or(0, |named| named.len());
+        let mut file = match self.current.take() {
+            Some(file) if size + length <= self.rotation.bytes_max => file,
+            Some(_) => self.rotate()?,
             None => self.open_existing(length)?,
         };
 
-        let written = file.write_all(line);
-        self.current = Some((file, size + length));
+        let written = file.write(line);
+        self.current = Some(file);
         written.map_err(failed("write", &self.path))
     }
 
     /// Appends to the existing file if `length` more bytes fit, and rotates otherwise.
-    fn open_existing(&mut self, length: u64) -> io::Result<(File, u64)> {
+    fn open_existing(&mut self, length: u64) -> io::Result<FollowedFile> {
         // If the channel is full, a cleanup is already pending.
         let _ = self.clean.try_send(());
 
         if let Ok(metadata) = fs::metadata(&self.path)
             && metadata.len() + length < self.rotation.bytes_max
-            && let Ok(file) = OpenOptions::new().append(true).open(&self.path)
+            && let Ok(file) = FollowedFile::open(&self.path, &mut OpenOptions::new())
         {
-            return Ok((file, metadata.len()));
+            return Ok(file);
         }
-        Ok((self.rotate()?, 0))
+        self.rotate()
     }
 
     /// Renames any existing file to a backup, and creates a new one with the same mode and owner.
-    fn rotate(&mut self) -> io::Result<File> {
+    fn rotate(&mut self) -> io::Result<FollowedFile> {
         let previous = match fs::metadata(&self.path) {
             Ok(metadata) => {
                 fs::rename(
@@ -111,9 +111,9 @@ impl RotatedFile {
             }
         };
 
-        let file = create(&self.path, previous.as_ref())?;
+        create(&self.path, previous.as_ref())?;
         let _ = self.clean.try_send(());
-        Ok(file)
+        FollowedFile::open(&self.path, &mut OpenOptions::new()).map_err(failed("open", &self.path))
     }
 }
 
