@@ -63,7 +63,8 @@ impl Session {
         }
         refuse_empty(flags)?;
 
-        let raw_endpoints = flags.strings("endpoints").to_vec();
+        let raw_endpoints: Vec<String> =
+            flags.strings("endpoints").iter().map(|url| without_logins(url)).collect();
         let mut endpoints = discovery::endpoints(flags)?;
         if endpoints.is_empty() {
             endpoints = raw_endpoints.iter().map(|endpoint| endpoint.trim().to_owned()).collect();
@@ -233,7 +234,14 @@ fn print_flags<A>(run: &Invocation<A>) {
     names.retain(|name| *name != SECRET_FILE || run.flags.changed(name));
     names.sort_unstable();
     for name in names {
-        complain!("{}={}", variable(name), run.flags.text(name));
+        let text = run.flags.text(name);
+        let shown = match (name, text.split_once(':')) {
+            ("password" | "auth-jwt-token", _) if !text.is_empty() => "<hidden>".to_owned(),
+            ("user", Some((user, _))) => format!("{user}:<hidden>"),
+            ("endpoints", _) => without_logins(&text),
+            _ => text,
+        };
+        complain!("{}={shown}", variable(name));
     }
 }
 
@@ -326,12 +334,36 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
         return Ok(Login::Anonymous);
     }
 
-    let (user, password) = match (password, user.split_once(':')) {
-        ("", Some((user, password))) => (user, password.to_owned()),
-        ("", None) => (user, prompt::password("Password: ").map_err(exit::with(exit::ERROR))?),
-        (password, _) => (user, password.to_owned()),
+    let password = match (password, user.split_once(':')) {
+        ("", Some((_, password))) => password.to_owned(),
+        ("", None) => prompt::password("Password: ").map_err(exit::with(exit::ERROR))?,
+        (password, _) => password.to_owned(),
     };
-    Ok(Login::Password { user: user.to_owned(), password })
+    Ok(Login::Password { user: user_name(flags).to_owned(), password })
+}
+
+/// Returns `--user` without its password.
+///
+/// Beside `--password`, a colon belongs to the name, as in Go. But Go's members log a wrong name, so an evident password is cut off.
+pub fn user_name(flags: &Flags) -> &str {
+    let user = flags.string("user");
+    let password = flags.string("password");
+    match user.split_once(':') {
+        Some((name, rest)) if password.is_empty() || rest == password || name == state::auth::ROOT => name,
+        _ => user,
+    }
+}
+
+/// Removes `user:password@` from a list of endpoints. It has no effect there, and errors repeat an endpoint.
+pub fn without_logins(endpoints: &str) -> String {
+    let urls = endpoints.split(',').map(|url| match url.rsplit_once('@') {
+        Some((login, address)) if !url.trim_start_matches([' ', '[']).starts_with("unix") => {
+            let scheme = login.find("://").map_or("", |at| &login[..at + 3]);
+            format!("{scheme}{address}")
+        }
+        _ => url.to_owned(),
+    });
+    urls.collect::<Vec<_>>().join(",")
 }
 
 /// Converts a size flag. A negative value becomes 0, which selects the default.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cobra::flag::Flags;
 use terminal::argument;
 
-use crate::session::{exported_variables, variable};
+use crate::session::{exported_variables, user_name, variable, without_logins};
 
 /// The default connects without TLS and without a user.
 #[derive(Clone, Debug, Default)]
@@ -49,16 +49,19 @@ impl Shell {
             let text = given.text(name);
             flags += &match name {
                 "auth-jwt-token" => format!(" --{name} \"$TOKEN\""),
-                // Without `--password`, the text after a colon is the password.
-                "user" if given.string("password").is_empty() => {
-                    format!(" --user {}", argument(text.split(':').next().unwrap_or_default()))
-                }
+                "user" => format!(" --user {}", argument(user_name(given))),
                 "insecure-skip-tls-verify" | "insecure-transport" => format!(" --{name}={text}"),
                 _ => format!(" --{name} {}", argument(text)),
             };
         }
 
-        let value = |name| if name == "endpoints" { given.strings(name).join(",") } else { given.text(name) };
+        let value = |name| {
+            if name == "endpoints" {
+                without_logins(&given.strings(name).join(","))
+            } else {
+                given.text(name)
+            }
+        };
         let names = ["endpoints", "discovery-srv", "discovery-srv-name"].into_iter();
         let cluster = names.filter(|name| given.changed(name)).map(|name| (name, value(name))).collect();
         Shell { flags, cluster, variables }

@@ -221,7 +221,8 @@ impl Auth {
     ) -> Result<(), Status> {
         let auth = env.member.state().auth();
         login.revision = auth.revision();
-        let hash = auth.password(&login.request.name).map_err(|refusal| refuse_login(&login, refusal))?;
+        let hash =
+            auth.password(&login.request.name).map_err(|refusal| refuse_login(&login, refusal, auth))?;
         let password = login.request.password.clone();
         self.start_job(id, Secret::Compare { password, hash }, AuthStep::Login(login), env)
     }
@@ -376,7 +377,7 @@ fn continue_after_job(
         }
         (AuthStep::Login(login), SecretResult::Mismatch) => {
             log::info!("user-name" = login.request.name.as_str(); "invalid password");
-            Err(refuse_login(&login, Refusal::Failed))
+            Err(refuse_login(&login, Refusal::Failed, env.member.state().auth()))
         }
         (AuthStep::ProposeWithHash(pending), SecretResult::Hash(hash)) => {
             let (mut request, credentials) = *pending;
@@ -399,9 +400,11 @@ fn continue_after_job(
     }
 }
 
-fn refuse_login(login: &Login, refusal: Refusal) -> Status {
+fn refuse_login(login: &Login, refusal: Refusal, auth: &state::auth::Auth) -> Status {
     if refusal != Refusal::NotEnabled {
-        let user = login.request.name.as_str();
+        // A name that no user has may be a password in the wrong field, or `name:password`.
+        let name = login.request.name.as_str();
+        let user = if auth.has_user(name) { name } else { "<unknown>" };
         let (_, error) = refusal.status();
         log::warn!(user, error; "invalid authentication was requested");
     }

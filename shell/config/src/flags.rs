@@ -9,6 +9,7 @@ pub mod file;
 pub(crate) mod former;
 pub mod gates;
 pub mod help;
+pub mod hidden;
 pub mod table;
 mod value;
 

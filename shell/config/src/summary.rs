@@ -160,7 +160,7 @@ impl Fields {
 
     /// Adds the value of `flag` under `key`. Numbers and booleans are logged without quotes.
     fn flag(&mut self, config: &Config, key: &'static str, flag: &str) {
-        use crate::flags::Value;
+        use crate::flags::{Value, hidden::shown_value};
         self.push(
             key,
             match config.flags.value(flag) {
@@ -168,7 +168,7 @@ impl Fields {
                 Value::Int(value) => Field::Number((*value).into()),
                 Value::Uint(value) => Field::Number((*value).into()),
                 Value::Duration(value) => Field::Text(value.to_string()),
-                Value::Text(value) => Field::Text(value.clone()),
+                Value::Text(value) => Field::Text(shown_value(flag, value)),
                 Value::Texts(values) => Field::Texts(values.clone()),
                 Value::Urls(urls) => Field::Texts(urls.iter().map(ToString::to_string).collect()),
                 Value::Gates(gates) => Field::Text(gates.to_string()),

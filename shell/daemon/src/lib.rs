@@ -164,7 +164,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
         return Err(ExitCode::from(code));
     }
 
-    log::info!(args:serde = arguments; "Running: ");
+    log::info!(args:serde = flags::hidden::shown_arguments(arguments); "Running: ");
     outcome.map_err(|error| {
         log::warn!(error:err = error; "failed to verify flags");
         if error == Invalid::AdvertiseClientUrlsUnset {

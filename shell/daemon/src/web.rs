@@ -58,8 +58,8 @@ pub struct Web {
 
 impl Web {
     pub fn new() -> Web {
-        let arguments = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
-        Web { arguments, ..Web::default() }
+        let arguments: Vec<_> = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
+        Web { arguments: config::flags::hidden::shown_arguments(&arguments), ..Web::default() }
     }
 
     /// Responds at once, starts a health read, or returns the work for a worker thread.

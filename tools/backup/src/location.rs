@@ -26,6 +26,11 @@ impl<'a> Location<'a> {
 
         match url.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => Ok(Location::Directory(path)),
+            // A secret key may contain slashes.
+            Some((_, rest)) if rest.contains('@') && is_slip(rest) => Err(Failure::new(
+                exit::BAD_ARGS,
+                "the store's URL takes no credentials; export them instead (docs/backup.md, \"Credentials\")",
+            )),
             Some((scheme, rest)) if !scheme.contains('/') && scheme != "file" => {
                 Ok(Location::Bucket { scheme, rest })
             }

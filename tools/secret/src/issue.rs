@@ -6,7 +6,11 @@ use cobra::{
     flag::Flags,
 };
 use pem::{EncodeConfig, LineEnding, Pem};
-use std::{fs, path::Path, time::UNIX_EPOCH};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    time::UNIX_EPOCH,
+};
 use terminal::argument;
 use tls::{
     Summary,
@@ -22,7 +26,7 @@ const FILES: [(Port, [&str; 3]); 2] =
 pub struct Args<'a> {
     usage: Usage,
     days: u16,
-    secret_file: &'a Path,
+    secret_file: PathBuf,
     directory: &'a Path,
 }
 
@@ -33,10 +37,17 @@ impl<'a> Args<'a> {
         let days =
             days.ok_or_else(|| Failure::new(exit::BAD_ARGS, format!("--days must be from 1 to {DAYS_MAX}")))?;
 
+        let secret_file = match flags.changed("secret-file") {
+            true => flags.string("secret-file").into(),
+            false => env::var_os("ETCDCTL_SECRET_FILE").filter(|path| !path.is_empty()).ok_or_else(|| {
+                Failure::new(exit::ERROR, "give --secret-file, or export ETCDCTL_SECRET_FILE")
+            })?,
+        };
+
         Ok(Args {
             usage,
             days,
-            secret_file: Path::new(flags.string("secret-file")),
+            secret_file: secret_file.into(),
             directory: Path::new(flags.string("output")),
         })
     }
@@ -44,7 +55,7 @@ impl<'a> Args<'a> {
 
 pub fn run(args: Args<'_>) -> Outcome {
     let Args { usage, days, secret_file, directory } = args;
-    let keyring = Keyring::open(secret_file).map_err(exit::with(exit::BAD_ARGS))?;
+    let keyring = Keyring::open(&secret_file).map_err(exit::with(exit::BAD_ARGS))?;
     let secrets = keyring.secrets();
     let unix_seconds = UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs() as i64);
 
@@ -85,6 +96,9 @@ fn usage(flags: &Flags) -> Result<Usage, String> {
         (true, true) => Err("a member acts as no user; give either --user or --member".into()),
         (true, false) if user.is_empty() => {
             Err("--user is empty; leave it out for a certificate without a user".into())
+        }
+        (true, false) if user.starts_with("root:") => {
+            Err("--user takes only a name; the certificate would show the password to everyone".into())
         }
         (has_user, false) => Ok(Usage::Client { user: has_user.then(|| user.to_owned()) }),
         (false, true) if hosts.is_empty() => Err("--member needs the member's names and addresses".into()),
@@ -133,6 +147,10 @@ fn instructions(usage: &Usage, directory: &Path) -> String {
     };
 
     let rights = match user {
+        // Kubernetes has such names, so they cannot be refused.
+        Some(user) if user.contains(':') => {
+            "its user is the whole text of --user.\nIf a password follows the colon, issue the files again without it".to_owned()
+        }
         Some(user) => format!("it acts as the user {}", argument(user)),
         None => "it must also log in".to_owned(),
     };

@@ -1,7 +1,7 @@
 //! Sets flags from `ETCD_*` variables. Setting both a variable and its command-line flag is an error, even if the
 //! variable is empty. Only Quorate's own flags win over their variables.
 
-use super::{Flags, table};
+use super::{Flags, hidden::shown_value, table};
 use notation::quote;
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), Stri
         let found = variables.iter().find(|(key, _)| *key == name && key != SPECIAL);
         let Some((_, value)) = found.filter(|(_, value)| !value.is_empty()) else { continue };
 
-        let logged = if row.name == "discovery-password" { "<hidden>" } else { value };
+        let logged = shown_value(row.name, value);
         match flags.set(row, value) {
             Ok(()) => log::info!(
                 "variable-name":% = name, "variable-value":% = logged;
