@@ -41,7 +41,8 @@ pub struct Remote {
     password_file: Option<PathBuf>,
     log: Log,
     runtime: Handle,
-    client: Mutex<Option<Client>>,
+    /// With the [`Remote::signer`] from before it has connected.
+    client: Mutex<Option<(Client, Option<String>)>>,
     /// The last checks that a Quorate member has reported. They stand in for an answer that fails.
     reported_checks: Mutex<Option<ApplyChecks>>,
 }
@@ -73,13 +74,23 @@ impl Remote {
         Ok(login)
     }
 
-    fn remember(&self, client: Option<Client>) {
+    /// The fingerprint of the secret that a new connection would use. A rotation waits until no client uses the old one.
+    fn signer(&self) -> Option<String> {
+        let keyring = &self.session.config.tls.as_ref()?.connector.settings().identity.as_ref()?.keyring;
+        keyring.refresh();
+        Some(keyring.secrets().signer().fingerprint.clone())
+    }
+
+    fn remember(&self, client: Option<(Client, Option<String>)>) {
         *self.client.lock().unwrap_or_else(PoisonError::into_inner) = client;
     }
 
     async fn client(&self) -> Result<Client, Error> {
         let known = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(client) = known {
+        let signer = self.signer();
+        if let Some((client, used)) = known
+            && used == signer
+        {
             return Ok(client);
         }
 
@@ -90,7 +101,7 @@ impl Remote {
         for endpoint in &self.session.config.endpoints {
             match self.connect(endpoint, self.login()?).await {
                 Ok((client, found)) if id.as_ref().is_ok_and(|id| *id == found) => {
-                    self.remember(Some(client.clone()));
+                    self.remember(Some((client.clone(), signer)));
                     return Ok(client);
                 }
                 Ok((_, found)) => {
