@@ -63,6 +63,9 @@ impl Options<'_> {
     }
 }
 
+/// Without `--max-age`, an older backup passes with a warning.
+const STALE_AGE: SignedDuration = SignedDuration::from_hours(1);
+
 pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     let archive = options.store.open()?.archive;
     let work_dir = options.work_dir.check()?;
@@ -93,6 +96,13 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
                 age(time)
             ),
         )),
+        None if selector.is_empty() && listed.duration_since(time).abs() > STALE_AGE => {
+            cobra::complain!(
+                "Warning: the backup's newest moment is {}. To fail for that, add --max-age.",
+                age(time)
+            );
+            Ok(())
+        }
         _ => Ok(()),
     }
 }
