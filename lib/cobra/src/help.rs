@@ -2,7 +2,7 @@
 
 use notation::quote;
 
-use crate::exit::{self, Failure, Outcome, write_out};
+use crate::exit::{Failure, Outcome, write_out};
 use crate::flag::{Flag, Kind};
 use crate::parse::Arg;
 use crate::resolve::{HELP, Path, find};
@@ -34,7 +34,9 @@ pub fn usage<A>(program: &Program<A>, path: &Path<A>) -> String {
 pub fn topic<A>(program: &Program<A>, words: &[Arg]) -> Outcome {
     let root = match find(program.root, words) {
         Ok((path, _)) => return write_out(help(program, &path).as_bytes()),
-        Err((_, error)) if program.root.strict => return Err(Failure::new(exit::ERROR, error.trim_end())),
+        Err((_, error)) if program.root.strict => {
+            return Err(Failure::new(program.root.usage_code, error.trim_end()));
+        }
         Err((root, _)) => root,
     };
 

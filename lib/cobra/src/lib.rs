@@ -61,21 +61,21 @@ pub fn run<A: Copy>(
         return completion::complete(program, &args[1..], with_descriptions);
     }
 
-    let (path, error) = match resolve(program.root, args) {
+    let (code, error) = match resolve(program.root, args) {
         Resolved::Run(run) => return act(run, argv),
         Resolved::Help(path) => return write_out(help::help(program, &path).as_bytes()),
         Resolved::UnknownCommand(path, error) => {
             complain!("Error: {error}");
             complain!("Run '{} --help' for usage.", path.text());
-            (path, error)
+            (program.root.usage_code, error)
         }
         Resolved::BadUsage(path, error) => {
             complain!("Error: {error}");
             complain!("{}", help::usage(program, &path));
-            (path, error)
+            (path.command().usage_code, error)
         }
     };
 
     let repeated = program.repeats_usage_errors.then_some(error);
-    Err(Failure { code: path.command().usage_code, message: repeated })
+    Err(Failure { code, message: repeated })
 }

@@ -3,7 +3,7 @@
 
 use cobra::{
     completion,
-    exit::{Outcome, write_line, write_out},
+    exit::{self, Outcome, write_line, write_out},
     flag::Flag,
     help,
     parse::Arg,
@@ -109,6 +109,7 @@ fn program(tools: &[Tool]) -> Program<Action> {
         persistent: &ctl::GLOBAL,
         children: tools.iter().map(listed).chain(COMMANDS).collect::<Vec<_>>().leak(),
         strict: true,
+        usage_code: exit::BAD_ARGS,
         ..Command::NONE
     };
 

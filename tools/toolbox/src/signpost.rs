@@ -42,5 +42,5 @@ pub fn check(args: &[Arg], mut is_known: bool) -> Outcome {
         command if of_etcdctl.is_some() && !is_known => format!(r#""etcdctl {command}""#),
         _ => return Ok(()),
     };
-    Err(Failure::new(exit::ERROR, format!(r#"unknown command "{command}" for "quorate"; use {advice}"#)))
+    Err(Failure::new(exit::BAD_ARGS, format!(r#"unknown command "{command}" for "quorate"; use {advice}"#)))
 }

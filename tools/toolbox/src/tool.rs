@@ -6,7 +6,7 @@
 use std::slice;
 
 use cobra::{
-    exit::Outcome,
+    exit::{self, Outcome},
     flag::Flag,
     help,
     parse::Arg,
@@ -52,7 +52,14 @@ impl Tool {
         act: Act<A>,
     ) -> Tool {
         let children = slice::from_ref(command);
-        let root = Command { usage: PROGRAM, persistent, children, strict: true, ..Command::NONE };
+        let root = Command {
+            usage: PROGRAM,
+            persistent,
+            children,
+            strict: true,
+            usage_code: exit::BAD_ARGS,
+            ..Command::NONE
+        };
         // cobra's trees live as long as the process.
         let root = Box::leak(Box::new(root));
         let program = Program { root, groups: &[], flags_hint: Some(hint), repeats_usage_errors: false };

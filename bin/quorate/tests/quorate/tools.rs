@@ -67,13 +67,14 @@ fn the_charts_internals_are_hidden_and_still_work() {
 fn a_mistyped_tool_is_an_error_with_a_suggestion() {
     for (line, suggestion) in [
         ("membr replace", "member"),
+        ("docter", "doctor"),
         ("mem replace", "member"),
         ("--endpoints a --debug clustr keep", "cluster"),
         ("member stopable", "stoppable"),
         ("help verfy", "verify"),
         ("help cluster recovr", "recover"),
     ] {
-        let text = expect(run("quorate", line), 1, &format!("Did you mean this?\n\t{suggestion}\n"));
+        let text = expect(run("quorate", line), 128, &format!("Did you mean this?\n\t{suggestion}\n"));
         assert!(text.starts_with("Error: unknown command"), "{text}");
     }
 }
@@ -149,7 +150,7 @@ fn a_command_with_another_name_points_there() {
         ("ui", "quorate console"),
         ("-w table member --debug list", "etcdctl member list"),
     ] {
-        expect(run("quorate", line), 1, &format!("use \"{advice}\""));
+        expect(run("quorate", line), 128, &format!("use \"{advice}\""));
     }
     assert!(!run("quorate", "").stderr.contains("quorate demo"), "a pipe is no terminal");
 }
