@@ -124,6 +124,9 @@ impl Report {
         if needs_permission {
             flags += " --allow-other-history";
         }
+        if undo.prefix.starts_with(b"-") {
+            flags += " before the --";
+        }
         if has_time {
             flags += &format!(", and replace --to-time with --to-revision {to_revision}");
         }
@@ -168,6 +171,10 @@ fn draw_way_back(applied: &Applied, undo: Undo<'_>, shell: &Shell) -> String {
 
     match runs {
         [] => String::new(),
+        // An undo keeps what a controller has updated since. So it could delete the pods, and keep their Deployment.
+        _ if applied.restores_objects => {
+            "To remove the restored objects again, use kubectl delete.\n".to_owned()
+        }
         [run] => format!("To take this undo back: {}\n", command(run)),
         // The command for one run would keep a key that a later run has written again.
         [(first, _), .., (_, last)] if runs.len() > RUNS_MAX || applied.written_twice > 0 => {

@@ -49,6 +49,9 @@ pub struct Applied {
     pub written_twice: u64,
     /// Set if the run has ended early in a way that another run may not mend.
     pub warning: Option<Warning>,
+    /// True if deleted objects of Kubernetes were to come back.
+    #[serde(skip)]
+    pub restores_objects: bool,
     /// The error that ended the run early.
     #[serde(skip)]
     pub error: Option<Error>,
@@ -140,6 +143,7 @@ impl Writer<'_> {
                 (Action::LeaseEnded, _) => self.skip(&mismatch.row().key, Reason::LeaseEnded),
                 (Action::Terminating, _) => self.skip(&mismatch.row().key, Reason::Terminating),
                 (Action::Restore | Action::ChangeBack, Some(object)) => {
+                    self.applied.restores_objects |= mismatch.action == Action::Restore;
                     let Write { key, mod_revision, .. } = Write::new(&mismatch);
                     held.push(Held { key, mod_revision, object });
                 }
