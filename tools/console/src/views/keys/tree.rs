@@ -115,6 +115,9 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
             @else if word_search(params).is_none() {
                 (empty(Icon::SEARCH, "No key has this prefix", html! { span.key { (name(&search)) } }))
             }
+            @if parent == 0 && !params.has("from") && (1..=KEY_BYTES_MAX).contains(&search.len()) {
+                p.muted.more { a href=(to_key(&search, params)) { "Look for a deleted key of this name" } }
+            }
         } @else {
             ul { @for one in &listing.entries { li { (entry(one, parent, params)) } } }
         }
