@@ -1,27 +1,28 @@
 //! Runs this program as children that end with the demo.
 //!
-//! All children are in the process group of a guard: a shell that kills its group when its pipe from the demo closes. That
+//! All children are in the process group of a guard: a child that kills its group when its pipe from the demo closes. That
 //! covers `kill -9`. A parent-death signal would not, since a member loses it when it restarts itself for a repair.
 
 use std::{
     env,
     fs::{self, File},
+    io,
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{self, Command, Stdio},
     time::Duration,
 };
 
+use cobra::flag::Flag;
 use rustix::{
     fs::statvfs,
-    process::{Pid, Signal, kill_process},
+    process::{Pid, Signal, getpid, kill_process, kill_process_group},
 };
 use tokio::time::sleep;
 
 use crate::error::{Error, Result, cannot};
 
-/// The kernel sends SIGHUP to an orphaned group in which a process is paused.
-const GUARD: &str = "trap '' HUP INT TERM; read line; kill -9 0";
+pub const GUARD: Flag = Flag::bool("guard", "end this process's own group when its input ends").hidden();
 /// With less room, the disk counts as full. A log may then lack its last line.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
@@ -38,14 +39,24 @@ pub struct Child {
     log: PathBuf,
 }
 
+/// The caller must handle SIGHUP, which the kernel sends to an orphaned group in which a process is paused.
+pub fn guard() {
+    let _ended = io::copy(&mut io::stdin(), &mut io::sink());
+    let _leads_no_group = kill_process_group(getpid(), Signal::KILL);
+}
+
 impl Children {
     /// The children run in `dir`, and write their logs there.
     pub fn new(dir: &Path) -> Result<Children> {
         let program = env::current_exe().map_err(cannot("find this program"))?;
-        let mut guard = Command::new("/bin/sh");
-        guard.args(["-c", GUARD]).env_clear().process_group(0);
+        let mut guard = Command::new(&program);
+        guard.arg0("quorate").args(["demo", "--guard"]).env_clear().process_group(0);
         guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Children { program, dir: dir.to_owned(), guard: guard.spawn().map_err(cannot("start /bin/sh"))? })
+        Ok(Children {
+            program,
+            dir: dir.to_owned(),
+            guard: guard.spawn().map_err(cannot("start this program"))?,
+        })
     }
 
     /// Runs `quorate` with the words of `line`.

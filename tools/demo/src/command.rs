@@ -25,6 +25,7 @@ use tokio::{
 
 use crate::{
     action::{ACTIONS, play},
+    children,
     error::{Error, cannot},
     hosts::{BACKUP, Hosts},
     remote::{self, Remote},
@@ -38,7 +39,7 @@ pub static COMMAND: Command<()> = Command {
            console or the terminal, you can kill the leader, pause a member, damage a disk, lose a host and delete a folder.\n\
            The files are in a new directory below TMPDIR. Ctrl-C ends the members and removes it.\n",
     example: "  quorate demo\n  printf 'kill\\ndamage\\nquit\\n' | quorate demo\n  quorate demo --listen 0.0.0.0:8080 --listen-beyond-loopback",
-    flags: &[console::LISTEN, console::BEYOND],
+    flags: &[console::LISTEN, console::BEYOND, children::GUARD],
     action: Some(()),
     positional: Positional::Exactly(0),
     ..Command::NONE
@@ -55,6 +56,10 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let mut terminate = listen(SignalKind::terminate())?;
         let mut hangup = listen(SignalKind::hangup())?;
         let mut quit = listen(SignalKind::quit())?;
+        if run.flags.bool(children::GUARD.name) {
+            children::guard();
+            return Ok(());
+        }
 
         let port = Port::open(&run.flags).await?;
         // Dropping the future ends the hosts.
