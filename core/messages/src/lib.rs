@@ -14,6 +14,7 @@ pub mod process;
 pub mod refusal;
 pub mod release;
 pub mod rivals;
+pub mod settings;
 pub mod stoppable;
 pub mod top;
 pub mod usage;

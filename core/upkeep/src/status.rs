@@ -29,6 +29,8 @@ pub struct Process {
     pub data_dir: Option<String>,
     /// `--wal-dir` as an absolute path, if it is set.
     pub wal_dir: Option<String>,
+    /// For the operator's tools. They lack the member's ID.
+    pub settings: messages::settings::Settings,
 }
 
 impl Process {

@@ -354,6 +354,25 @@ pub struct Tracing {
 }
 
 impl Config {
+    /// The value in force of a flag, as on a command line. `None` if it is empty.
+    pub fn flag_text(&self, name: &str) -> Option<String> {
+        use flags::Value;
+        let text = match self.flags.value(name) {
+            // A member with data keeps its registered URLs, so this default says nothing.
+            _ if name == "initial-advertise-peer-urls" && !self.flags.is_given(name) => return None,
+            Value::Bool(value) => value.to_string(),
+            Value::Int(value) => value.to_string(),
+            Value::Uint(value) => value.to_string(),
+            Value::Duration(value) => value.to_string(),
+            Value::Text(value) => value.clone(),
+            Value::Texts(values) => values.join(","),
+            Value::Urls(urls) => urls.iter().map(Url::as_str).collect::<Vec<_>>().join(","),
+            Value::Gates(gates) => gates.to_string(),
+            Value::Ignored => return None,
+        };
+        (!text.is_empty()).then_some(text)
+    }
+
     /// Puts the `detected` host into the default advertised URLs. Returns the host if a URL now uses it.
     pub fn apply_default_host(&mut self, detected: &Result<String, String>) -> Option<String> {
         advertise::apply_default_host(self, detected)

@@ -208,7 +208,25 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
             || config.corruption.compaction.is_some(),
         data_dir: absolute(&config.member.data_dir),
         wal_dir: config.member.wal_dir.as_deref().and_then(absolute),
+        settings: told_settings(config),
     })
+}
+
+fn told_settings(config: &Config) -> messages::settings::Settings {
+    use messages::settings::{FLAGS, PeerTls, Settings};
+
+    let config::Security { members, secret, .. } = &config.security;
+    let has_files = members.settings.certificate.is_some() || members.settings.ca_file.is_some();
+    let peer_tls = if config.security.guards_peers() {
+        PeerTls::Required
+    } else if has_files || members.automatic || secret.is_some() {
+        PeerTls::Optional
+    } else {
+        PeerTls::Unset
+    };
+
+    let flags = FLAGS.iter().filter_map(|name| Some((name.to_string(), config.flag_text(name)?))).collect();
+    Settings { flags, peer_tls, ..Settings::default() }
 }
 
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {

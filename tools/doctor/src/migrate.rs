@@ -232,7 +232,7 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
         report.add(way_back(member, release, "when it restarts without its limit").fix([advice]));
     }
 
-    let setting = match member.flag("quorate-cluster-version-max") {
+    let setting = match member.arguments().and_then(|it| it.value("quorate-cluster-version-max")) {
         Some(_) => "the flag --quorate-cluster-version-max".into(),
         None => cap(member, member.release().unwrap_or(release)),
     };

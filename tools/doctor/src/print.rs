@@ -48,9 +48,9 @@ pub fn text(report: &Report, palette: Palette) -> String {
         out += &(Columns { headings, rows: report.members.iter().map(row).collect() }.draw(palette) + "\n");
     }
 
-    if report.findings.is_empty() {
-        out.extend(report.passed.iter().map(|it| format!("passed: {}\n", line(&it.message))));
-    }
+    // The caller has asked for the backup's check, so its result shows beside other findings too.
+    let passed = report.passed.iter().filter(|it| report.findings.is_empty() || it.check == "backup");
+    out.extend(passed.map(|it| format!("passed: {}\n", line(&it.message))));
     out.extend(report.notes.iter().map(|note| format!("note {}: {}\n", note.id, line(&note.message))));
     for gap in &report.unchecked {
         let whose =

@@ -6,7 +6,7 @@ mod sides;
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use client::metrics::{Metrics, Sample};
-use messages::refusal::ClientRefusal;
+use messages::{refusal::ClientRefusal, settings::Settings};
 use notation::hex;
 use proto::{authpb::Permission, etcdserverpb as pb};
 
@@ -74,6 +74,8 @@ pub struct Member {
     /// Set if there is no answer.
     pub silence: Option<Silence>,
     pub handshakes: Vec<Handshake>,
+    /// Only Quorate tells them, and with authentication only to root.
+    pub settings: Option<Settings>,
     /// Whether one of `peer_urls` accepts a connection from this host. It is tried only if a check needs it.
     pub accepts_peers: Option<bool>,
     /// The ID of another cluster that answers at the member's client URL.
@@ -301,9 +303,13 @@ impl Member {
         Some(&self.reading()?.variables.as_ref().ok()?.arguments)
     }
 
+    /// Without [`Member::settings`], a flag that is missing here may still be set.
     #[must_use]
     pub fn flag(&self, name: &str) -> Option<&str> {
-        self.arguments()?.value(name)
+        match &self.settings {
+            Some(settings) => settings.flag(name),
+            None => self.arguments()?.value(name),
+        }
     }
 
     /// Returns `urls` if none of them is in the member list.
@@ -312,7 +318,7 @@ impl Member {
         (!urls.is_empty() && !self.peer_urls.is_empty() && !urls.split(',').any(is_listed)).then_some(urls)
     }
 
-    /// The peer URLs of the member's command line, if the member list has others.
+    /// The peer URLs of the member's settings, if the member list has others.
     pub(crate) fn moved_to(&self) -> Option<&str> {
         self.unlisted(self.flag("initial-advertise-peer-urls")?)
     }

@@ -65,7 +65,7 @@ fn each_route_enforces_its_role() {
     for (route, port) in routes_by_port() {
         let expected = match (port, route.method, route.path) {
             (Port::Peer, _, _) | (_, "GET", "/quorate/log") => ANYONE,
-            (_, _, "/quorate/top" | "/quorate/usage") => ROOT,
+            (_, _, "/quorate/settings" | "/quorate/top" | "/quorate/usage") => ROOT,
             (_, "GET", _) => USER,
             _ => ROOT,
         };

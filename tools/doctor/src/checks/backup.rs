@@ -80,10 +80,17 @@ pub fn prospect(survey: &Survey, shell: &Shell, report: &mut Report) {
     };
 
     let other = states.get(if own == 0 { 1 } else { 0 });
-    if let Some(finding) = ahead(survey, backup, states).or_else(|| Some(forked(survey, backup, other?))) {
-        report.add(finding);
+    let history = ahead(survey, backup, states).or_else(|| Some(forked(survey, backup, other?)));
+    let findings: Vec<Finding> =
+        history.into_iter().chain(age(survey, shell, backup, &states[own])).collect();
+    if findings.is_empty() {
+        let revision = states[own].revision;
+        report.pass(
+            "backup",
+            format!("the backup of this cluster is current, and reaches revision {revision}"),
+        );
     }
-    if let Some(finding) = age(survey, shell, backup, &states[own]) {
+    for finding in findings {
         report.add(finding);
     }
 }

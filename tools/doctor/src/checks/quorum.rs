@@ -151,10 +151,13 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
                 "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
             )
         } else if member.peer_urls.is_empty() {
-            Step::note("If its data is lost, never start it empty, but replace it (docs/members.md).")
+            Step::note("If its data is lost, refill or replace it instead (docs/recovery.md).")
         } else {
             let replace = replacement(shell, member, &survey.endpoints());
-            Step::offer("If its data is lost, never start it empty, but replace it:", &replace)
+            Step::offer(
+                "If its data is lost, do not just start it; refill it (docs/recovery.md), or replace it:",
+                &replace,
+            )
         };
 
         let finding =

@@ -153,8 +153,8 @@ fn is_local(url: &str) -> bool {
         || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
 }
 
-/// Returns the URLs that other hosts can use without a certificate. The command line says where the member listens;
-/// without it, the advertised URLs stand in.
+/// Returns the URLs that other hosts can use without a certificate. The settings say where the member listens;
+/// without them, the advertised URLs stand in.
 fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<&'a str> {
     let (flag, advertised) = if is_peer {
         ("listen-peer-urls", &member.peer_urls)
@@ -163,7 +163,14 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
     };
     let mut urls: Vec<&str> = match member.flag(flag) {
         Some(urls) => urls.split(',').collect(),
-        None => advertised.iter().map(String::as_str).collect(),
+        None => {
+            let cause = match member.is_quorate() {
+                Some(true) => "which Quorate tells only to root, and not before 0.4.0",
+                _ => "which may be in a variable or a file",
+            };
+            report.skip("ports", Some(member), format!("the advertised URLs stand in for --{flag}, {cause}"));
+            advertised.iter().map(String::as_str).collect()
+        }
     };
     if !is_peer
         && let Some(http_urls) = member.flag("listen-client-http-urls")

@@ -123,7 +123,7 @@ fn a_silent_member_is_down_only_if_its_peers_agree() {
 fn an_empty_start_is_advised_if_the_cluster_replaces_the_member() {
     for (note, is_replaceable, advice) in [
         ("leaving, reserved until it is removed; unreachable for 9s", true, "start an empty host"),
-        ("unreachable for 9s", false, "never start it empty"),
+        ("unreachable for 9s", false, "replace it"),
     ] {
         let mut survey = cluster(3);
         silence(&mut survey, 3);
@@ -264,7 +264,7 @@ fn a_disk_is_full_by_its_share_and_its_bytes() {
             "quorate_disk_free_bytes{{disk=\"wal\"}} {free}\nquorate_disk_size_bytes{{disk=\"wal\"}} {size}"
         );
         set_metrics(&mut survey, &[1], &lines);
-        assert!(!expect(&survey, findings).contains("not checked"));
+        assert!(!expect(&survey, findings).contains("not checked: disk"));
     }
 }
 

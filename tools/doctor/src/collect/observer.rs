@@ -121,6 +121,7 @@ impl Observer {
         let is_due = self.is_outdated && (is_rested || self.thorough.answering().next().is_none());
         let is_thorough = depth == Depth::Thorough || is_due;
 
+        self.add_settings(&mut survey, &answered, is_thorough).await;
         proof::gather(&mut survey, &answered, self.options).await;
         if is_thorough {
             complete(&mut survey, &mut answered, &self.probes.config, self.options).await;
@@ -141,6 +142,22 @@ impl Observer {
         self.last = survey.clone();
         self.answered = answered;
         Ok(survey)
+    }
+
+    /// Settings change only with a restart, so a quick survey asks only a member that has started.
+    async fn add_settings(&self, survey: &mut Survey, answered: &[(Probe, Instant)], is_thorough: bool) {
+        let call = CallOptions::with_timeout(self.options.timeout / 3);
+        let add = async |member: &mut Member| {
+            if !is_thorough && self.earlier(member).is_some() {
+                let known = self.last.members.iter().find(|known| known.id == member.id);
+                member.settings = known.and_then(|known| known.settings.clone());
+            } else if let Some((probe, _)) =
+                answered.iter().find(|(probe, _)| probe.member == Some(member.id))
+            {
+                member.settings = probe.settings(call).await;
+            }
+        };
+        join_all(survey.members.iter_mut().filter(|member| member.is_quorate() == Some(true)).map(add)).await;
     }
 
     /// Adds the roles to the survey that was just taken.

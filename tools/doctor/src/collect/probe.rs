@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
+    settings::Settings,
 };
 use proto::{authpb::Permission, etcdserverpb as pb};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -280,7 +281,7 @@ impl Probe {
             let lacks_tls =
                 tokio::time::timeout(ACCEPT_TIMEOUT, client::probe::lacks_tls(&self.client, &self.endpoint));
             if !is_late && lacks_tls.await == Ok(true) {
-                reason = "the port speaks TLS; use https://, and --cacert".into();
+                reason = "the port speaks TLS; use https://, and --cacert or --secret-file".into();
             }
             return Err(Silence {
                 reason,
@@ -358,6 +359,11 @@ impl Probe {
             ..Member::default()
         };
         Ok(Listing { cluster_id: page.cluster_id, members: page.members.into_iter().map(member).collect() })
+    }
+
+    pub async fn settings(&self, call: CallOptions) -> Option<Settings> {
+        let ask = || self.json::<Settings>(messages::settings::PATH, call);
+        self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()
     }
 
     pub async fn notes(&self, call: CallOptions) -> Option<Vec<MemberNote>> {

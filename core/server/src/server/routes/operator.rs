@@ -1,4 +1,4 @@
-//! The handlers of the routes for operators: stop reservations, notes on members, rivals, and the end of the log.
+//! The handlers of the routes for operators: stop reservations, notes on members, rivals, settings, and the end of the log.
 
 use super::{Port, RouteReply, RouteRequest, Server};
 use auto::Verdict;
@@ -11,6 +11,7 @@ use messages::{
     keep::Kept,
     log::Survivor,
     release::Released,
+    settings::Settings,
     stoppable::{Answer, StopAction},
 };
 use notation::path::query_values;
@@ -39,6 +40,11 @@ pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply
     }
 
     RouteReply::Now(json(&survivor))
+}
+
+pub(super) fn settings(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
+    let member_id = server.member.settings().member_id;
+    RouteReply::Now(json(&Settings { member_id, ..server.upkeep.process().settings.clone() }))
 }
 
 pub(super) fn members(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
