@@ -171,6 +171,7 @@ families! {
     proposals_repeated: Labelled<Counter, 0> = labelled("quorate_proposals_repeated_total", "Writes that were proposed again because a change of leader had lost them.", []),
     db_part_bytes: Labelled<Gauge, 1> = labelled("quorate_db_part_bytes", "Bytes of the database file that are data, history or free. Data and history are 0 below 80 % of the quota.", ["part"]),
     db_full_in: Labelled<Gauge, 0> = labelled("quorate_db_full_in_seconds", "Time until the database reaches its quota at the current growth, if nothing is compacted; -1 without growth.", []),
+    aside_bytes: Labelled<Gauge, 0> = labelled("quorate_aside_bytes", "Size of the old data in the folder aside of the data directory.", []),
     disk_free_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_free_bytes", "Free bytes on the disk of the WAL or of the database.", ["disk"]),
     disk_size_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_size_bytes", "Size of the disk of the WAL or of the database; 0 if it is unknown.", ["disk"]),
     memory_limit: Labelled<Gauge, 0> = labelled("quorate_memory_limit_bytes", "Memory of the machine or container, from which the member sizes its caches and queues.", []),

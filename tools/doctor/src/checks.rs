@@ -63,6 +63,7 @@ const CHECKS: &[Check] = &[
     security::audit,
     backup::prospect,
     host::past_damage,
+    host::old_data,
 ];
 
 /// Runs all checks.

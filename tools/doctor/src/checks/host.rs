@@ -1,4 +1,4 @@
-//! Checks a member's process and its past: descriptors, repairs and failed reads.
+//! Checks a member's process and its past: descriptors, repairs, failed reads and old data.
 
 use super::span;
 use crate::{
@@ -54,6 +54,21 @@ pub fn past_damage(survey: &Survey, _: &Shell, report: &mut Report) {
                     Finding::new(id, Severity::Warning, message).about([member]).figure(age, "seconds"),
                 );
             }
+        }
+    }
+}
+
+pub fn old_data(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        if let Some(bytes) = answer.last.metric("quorate_aside_bytes").filter(|bytes| *bytes > 0.0) {
+            let message = format!(
+                "{} keeps {} in the folder aside of its data directory; delete that once you have a new backup and miss no write",
+                member.label(),
+                notation::si_size(bytes as u64)
+            );
+            report.notes.push(
+                Finding::new("old-data", Severity::Warning, message).about([member]).figure(bytes, "bytes"),
+            );
         }
     }
 }
