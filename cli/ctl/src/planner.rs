@@ -11,6 +11,7 @@ mod host;
 mod plan;
 pub mod report;
 pub mod running;
+pub(crate) mod scheme;
 mod source;
 
 pub use directory::Directory;

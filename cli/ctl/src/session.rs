@@ -102,6 +102,10 @@ impl Session {
         Client::connect(self.config.clone()).await.map_err(exit::with(exit::BAD_CONNECTION))
     }
 
+    pub(crate) fn has_secret(&self) -> bool {
+        !self.secret_file.as_os_str().is_empty()
+    }
+
     /// Returns a session for requests to peer URLs. With `--secret-file` it uses the peer CA, which differs from the
     /// client CA. Otherwise it keeps the client's TLS settings, since no others are known.
     pub(crate) fn for_peer_port(&self) -> Session {

@@ -100,6 +100,8 @@ pub async fn promote(run: &mut Invocation) -> Outcome {
     let id = member_id(run)?;
     let request = pb::MemberPromoteRequest { id };
     let (session, response) = super::call(run, &method::MEMBER_PROMOTE, true, request).await?;
+    let serving = response.header.map_or(0, |header| header.member_id);
+    quorum::warn_of_quota(&session, &response.members, id, serving).await;
     session.printer.show(&MemberChange::Promoted(id, response))
 }
 

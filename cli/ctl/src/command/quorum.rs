@@ -1,8 +1,9 @@
-//! Warns before a membership change that would lose the quorum. The warning does not prevent the change.
+//! Warns of a membership change that loses the quorum, or stops the writes. No warning prevents the change.
 
 use client::{CallOptions, Client, Config, method};
 use cobra::complain;
 use proto::etcdserverpb as pb;
+use state::space::{QuotaTooLow, check_new_quota};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -50,8 +51,36 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
     }
 }
 
+/// Warns on standard error if a member that was just promoted has a lower quota than the one that has served the call.
+pub async fn warn_of_quota(session: &Session, members: &[pb::Member], promoted: u64, serving: u64) {
+    let status = async |id| status_of(session, members.iter().find(|member| member.id == id)?).await;
+    if let Some(new) = status(promoted).await
+        && let Some(voter) = status(serving).await
+        && new.db_size_quota > 0
+        && (voter.db_size_quota < 0
+            || new.db_size_quota < voter.db_size_quota
+            || check_quota(&new, &voter).is_err())
+    {
+        complain!(
+            "Warning: the new voter has a quota of only {} bytes, and stops all writes at that size. Restart it with the others' \
+             --quota-backend-bytes.",
+            new.db_size_quota
+        );
+    }
+}
+
+/// Fails if the successor's quota cannot hold the database. etcd before 3.6 reports no quota.
+pub fn check_quota(successor: &pb::StatusResponse, voter: &pb::StatusResponse) -> Result<(), QuotaTooLow> {
+    let quota =
+        |status: &pb::StatusResponse| u64::try_from(status.db_size_quota).ok().filter(|bytes| *bytes > 0);
+    // A voter that does not tell its quota may be full itself.
+    let running =
+        if voter.db_size_quota == 0 && !voter.errors.is_empty() { quota(successor) } else { quota(voter) };
+    check_new_quota(quota(successor), voter.db_size.unsigned_abs(), running)
+}
+
 /// Returns the member's client URLs that may get the user's login.
-fn safe_urls(config: &Config, member: &pb::Member) -> Vec<String> {
+pub fn safe_urls(config: &Config, member: &pb::Member) -> Vec<String> {
     member.client_ur_ls.iter().filter(|url| check_advertised(config, url).is_ok()).cloned().collect()
 }
 

@@ -1,29 +1,28 @@
 //! `member replace`: removes a member, adds its successor as a learner, and promotes the successor once it has caught
-//! up. Nothing is changed until [`plan`] has accepted the whole replacement.
+//! up. Nothing is changed until [`plan`] and [`admission`] have accepted the whole replacement.
 //!
-//! An interrupted replacement is resumed by running the same command again, on any host. The old member may be gone by
-//! then, which would look like a mistyped name. To tell the two cases apart, the command keeps a *marker* in the
-//! cluster until it has finished: a lease without keys, whose ID is derived from the arguments.
+//! An interrupted replacement is resumed by running the command again, on any host; see [`markers`].
 
+mod admission;
 mod liveness;
+mod markers;
 mod plan;
 
-use client::{CallOptions, Client, EtcdError, method};
+use client::{CallOptions, Client, Config, EtcdError, method};
 use proto::etcdserverpb as pb;
-use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
 
+use self::admission::Admission;
+use self::markers::Markers;
 use self::plan::{Options, ReplacementPlanner, Step};
 use super::member::{check_urls, environment, initial_cluster, peer_urls};
-use super::quorum::status_of;
+use super::quorum::{check_quota, safe_urls, status_of};
 use super::text;
 use crate::cli::Invocation;
 use crate::session::Session;
 use cobra::complain;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
-/// The marker lease's TTL in seconds: an interrupted replacement can be resumed for a week.
-const MARKER_TTL_S: i64 = 7 * 24 * 3600;
 /// Interval between polls of the successor, and between retries of a refused change.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The successor counts as caught up when it lags by at most this many log entries.
@@ -44,29 +43,16 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 fn parse_options(run: &Invocation) -> Result<Options, Failure> {
     let [target] = run.args.as_slice() else { return Err(bad_args("one member ID or name is needed")) };
     let target = text(target);
-    let mut urls = peer_urls(run)?;
+    let urls = peer_urls(run)?;
     check_urls(&urls)?;
-    urls.sort();
+    // The member list has them in this form.
+    let urls = state::member::peer_urls(&urls).map_err(|_| refused("--peer-urls has an invalid URL"))?;
 
     Ok(Options { target, urls, name: run.flags.string("name").to_owned(), forced: run.flags.bool("force") })
 }
 
-/// Refuses a successor whose quota cannot hold the database. etcd before 3.6 reports no quota.
-fn check_quota(successor: &pb::StatusResponse, voter: &pb::StatusResponse) -> Result<(), String> {
-    let quota =
-        |status: &pb::StatusResponse| u64::try_from(status.db_size_quota).ok().filter(|bytes| *bytes > 0);
-    let size = voter.db_size.unsigned_abs();
-    // A voter that does not tell its quota may be full itself.
-    let running =
-        if voter.db_size_quota == 0 && !voter.errors.is_empty() { quota(successor) } else { quota(voter) };
-    state::space::check_new_quota(quota(successor), size, running)
-        .map_err(|cause| format!("the new member gets no vote: {cause}, and run this command again"))
-}
-
-/// True if the successor would be the only member with an `http` peer URL.
-fn alone_lacks_tls(urls: &[String], members: &[pb::Member]) -> bool {
-    let mut others = members.iter().flat_map(|member| &member.peer_ur_ls).filter(|url| !urls.contains(url));
-    urls.iter().any(|url| url.starts_with("http://")) && others.all(|url| url.starts_with("https://"))
+fn refused(cause: impl AsRef<str>) -> Failure {
+    crate::planner::refused(terminal::line(cause.as_ref()))
 }
 
 /// Returns `text` as one word of a shell. Even a plain word gets quotes, since scripts may look for them.
@@ -76,6 +62,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// The changes of membership that bring a new member in.
+#[derive(Clone)]
 pub struct Replacement {
     session: Session,
     client: Client,
@@ -99,13 +86,19 @@ impl Replacement {
         self.promote(id).await
     }
 
+    /// Fails if the cluster of `members` would not take the new member's URLs from this caller.
+    ///
+    /// # Errors
+    /// The text names the cause.
+    pub async fn check_new_member(&self, members: &[pb::Member], is_forced: bool) -> Outcome {
+        let admission = Admission::ask(&self.session, &self.client, is_forced).await.map_err(refused)?;
+        admission.check_urls(&self.options.urls, members).map_err(refused)
+    }
+
     async fn run(&self, is_dry_run: bool) -> Outcome {
-        let refused = |cause: String| {
-            Failure::new(exit::ERROR, format!("nothing was changed: {}", terminal::line(cause)))
-        };
         let members = self.members().await?;
-        let resumed = self.is_marked().await?;
-        let planner = ReplacementPlanner::find(&self.options, &members, resumed).map_err(refused)?;
+        let earlier = self.markers().read(&members).await?;
+        let planner = ReplacementPlanner::find(&self.options, &members, earlier).map_err(refused)?;
         let running = match planner.old {
             Some(old) => liveness::is_running(&self.session, &self.client, old, &members).await,
             None => None,
@@ -113,22 +106,64 @@ impl Replacement {
         let steps = planner.steps(running).map_err(refused)?;
 
         write_line(&planner.describe(&steps))?;
-        if alone_lacks_tls(&self.options.urls, &members) {
-            complain!(
-                "Warning: the other members use https://, but the host at this http:// URL gets all data without a \
-                 certificate. If that is a mistake, interrupt this command and remove the new learner."
-            );
-        }
-
+        self.check(&steps, &members, is_dry_run).await.map_err(refused)?;
         if is_dry_run {
             return write_line("Nothing was changed. Run the command without --dry-run to begin.");
         }
 
-        // The marker must exist before the first change, after which the old member may be gone.
-        if !resumed {
-            self.mark().await;
+        // The markers must exist before the first change, after which the old member may be gone.
+        self.markers().set(earlier).await;
+        let lasting = self.outlasting(planner.old, &members).await;
+        lasting.carry_out(&planner, steps).await?;
+        lasting.markers().clear(earlier).await;
+        Ok(())
+    }
+
+    fn markers(&self) -> Markers<'_> {
+        Markers { session: &self.session, client: &self.client, options: &self.options }
+    }
+
+    async fn check(&self, steps: &[Step], members: &[pb::Member], is_dry_run: bool) -> Result<(), String> {
+        let Some(at) = steps.iter().position(|step| *step == Step::Add) else { return Ok(()) };
+        let mut remaining = members.to_vec();
+        remaining.retain(|member| !steps[..at].contains(&Step::Remove(member.id)));
+
+        let admission = Admission::ask(&self.session, &self.client, self.options.forced).await?;
+        admission.check_urls(&self.options.urls, &remaining)?;
+        admission.check_learners(&remaining)?;
+
+        // A voter may only be restarting.
+        let started = Instant::now();
+        loop {
+            match admission.check_voters(&remaining).await {
+                Err(_) if !is_dry_run && started.elapsed() < RETRY_TIMEOUT => {
+                    tokio::time::sleep(POLL_INTERVAL).await
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Moves to another voter if the only endpoint is the old member, which stops before its successor is promoted.
+    async fn outlasting(&self, old: Option<&pb::Member>, members: &[pb::Member]) -> Replacement {
+        let status = self.client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await;
+        let serving = status.ok().and_then(|status| Some(status.header?.member_id));
+        if self.session.config.endpoints.len() > 1 || old.is_none_or(|old| Some(old.id) != serving) {
+            return self.clone();
         }
 
+        for voter in members.iter().filter(|member| !member.is_learner && Some(member.id) != serving) {
+            let endpoints = safe_urls(&self.session.config, voter);
+            if status_of(&self.session, voter).await.is_some()
+                && let Ok(client) = Client::connect(Config { endpoints, ..self.session.config.clone() }).await
+            {
+                return Replacement { client, ..self.clone() };
+            }
+        }
+        self.clone()
+    }
+
+    async fn carry_out(&self, planner: &ReplacementPlanner<'_>, steps: Vec<Step>) -> Outcome {
         let mut successor = planner.successor.map_or(0, |member| member.id);
         for step in steps {
             match step {
@@ -142,34 +177,7 @@ impl Replacement {
                 Step::Promote => self.promote(successor).await?,
             }
         }
-
-        let marker = pb::LeaseRevokeRequest { id: self.marker() };
-        let _expires_anyway = self.client.call(&method::LEASE_REVOKE, self.session.call(), marker).await;
         Ok(())
-    }
-
-    /// Returns the ID of the marker lease: a hash of the old member's name or ID and the successor's peer URLs.
-    fn marker(&self) -> i64 {
-        let digest =
-            Sha256::digest(format!("member replace {} {}", self.options.target, self.options.urls.join(",")));
-        i64::from_be_bytes(digest[..8].try_into().expect("a digest has 32 bytes")) & i64::MAX
-    }
-
-    async fn is_marked(&self) -> Result<bool, Failure> {
-        let request = pb::LeaseTimeToLiveRequest { id: self.marker(), keys: false };
-        let lease = self.client.call(&method::LEASE_TIME_TO_LIVE, self.session.call(), request).await;
-        Ok(lease.map_err(exit::with(exit::ERROR))?.ttl > 0)
-    }
-
-    /// Grants the marker lease. Failure is only a warning: a cluster with an alarm grants no leases, but its members
-    /// must remain replaceable.
-    async fn mark(&self) {
-        let request = pb::LeaseGrantRequest { id: self.marker(), ttl: MARKER_TTL_S };
-        if let Err(error) = self.client.call(&method::LEASE_GRANT, self.session.call(), request).await {
-            complain!(
-                "Warning: cannot record the replacement ({error}); if it is interrupted, repeat it with --force"
-            );
-        }
     }
 
     async fn members(&self) -> Result<Vec<pb::Member>, Failure> {
@@ -239,7 +247,12 @@ impl Replacement {
                 // Stop waiting also if the lag is unknown: the successor has joined, and the cluster checks its progress
                 // at the promotion.
                 let Some((successor, voter)) = self.statuses(member).await else { return Ok(()) };
-                check_quota(&successor, &voter).map_err(|cause| Failure::new(exit::ERROR, cause))?;
+                check_quota(&successor, &voter).map_err(|cause| {
+                    Failure::new(
+                        exit::ERROR,
+                        format!("the new member gets no vote: {cause}, and run this command again"),
+                    )
+                })?;
                 if voter.raft_index.saturating_sub(successor.raft_applied_index) <= LAG_ENTRIES_MAX {
                     return Ok(());
                 }
@@ -326,20 +339,7 @@ mod tests {
             );
         }
         let full = pb::StatusResponse { errors: vec!["alarm:NOSPACE".into()], ..status(0) };
-        assert_eq!(check_quota(&status(90), &full), Ok(()));
-    }
-
-    #[test]
-    fn a_plain_successor_among_tls_members_is_noticed() {
-        for (new, other, is_noticed) in [
-            ("http://a:1", "https://b:1", true),
-            ("http://a:1", "http://b:1", false),
-            ("https://a:1", "https://b:1", false),
-        ] {
-            let members =
-                [new, other].map(|url| pb::Member { peer_ur_ls: vec![url.into()], ..Default::default() });
-            assert_eq!(alone_lacks_tls(&[new.into()], &members), is_noticed, "{new} beside {other}");
-        }
+        assert!(check_quota(&status(90), &full).is_ok());
     }
 
     #[test]

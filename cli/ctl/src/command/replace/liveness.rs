@@ -33,25 +33,32 @@ pub async fn is_running(
         return Some(true);
     }
 
-    let others = members.iter().filter(|other| other.id != member.id).flat_map(|other| &other.client_ur_ls);
-    let endpoints: Vec<String> = client.endpoints().iter().chain(others).cloned().collect();
+    let others: Vec<pb::Member> = members.iter().filter(|other| other.id != member.id).cloned().collect();
     loop {
-        let mut scrapes = JoinSet::new();
-        for endpoint in endpoints.clone() {
-            let client = client.clone();
-            scrapes.spawn(async move {
-                metrics::fetch(&client, &endpoint, CallOptions::with_timeout(SCRAPE_TIMEOUT)).await
-            });
-        }
-
-        let pages = scrapes.join_all().await.into_iter().flatten();
-        // One member that is connected to it outweighs all that are not.
-        let connected = pages.filter_map(|page| is_connected(&page, member.id, members)).max();
+        let connected = is_seen(&scrape(client, &others).await, member.id, members);
         if connected != Some(true) || started.elapsed() >= STALE_MAX {
             return connected;
         }
         tokio::time::sleep(SCRAPE_INTERVAL).await;
     }
+}
+
+/// Reads the metrics at the client's endpoints and at those of `members`.
+pub async fn scrape(client: &Client, members: &[pb::Member]) -> Vec<Metrics> {
+    let mut scrapes = JoinSet::new();
+    for endpoint in client.endpoints().iter().chain(members.iter().flat_map(|member| &member.client_ur_ls)) {
+        let client = client.clone();
+        let endpoint = endpoint.clone();
+        scrapes.spawn(async move {
+            metrics::fetch(&client, &endpoint, CallOptions::with_timeout(SCRAPE_TIMEOUT)).await
+        });
+    }
+    scrapes.join_all().await.into_iter().flatten().collect()
+}
+
+/// One member that is connected to member `id` outweighs all that are not.
+pub fn is_seen(pages: &[Metrics], id: u64, members: &[pb::Member]) -> Option<bool> {
+    pages.iter().filter_map(|page| is_connected(page, id, members)).max()
 }
 
 /// Returns whether `metrics` come from member `id` or show a connection to it. Only metrics from one of

@@ -11,6 +11,7 @@ use proto::etcdserverpb::Member;
 use crate::command::member::parse_member_id;
 
 /// The arguments of `member replace`.
+#[derive(Clone)]
 pub struct Options {
     /// Name or ID of the old member.
     pub target: String,
@@ -19,6 +20,15 @@ pub struct Options {
     /// The successor's name; if empty, the old member's name is reused.
     pub name: String,
     pub forced: bool,
+}
+
+/// The traces of interrupted commands for the same old member.
+#[derive(Clone, Copy)]
+pub struct Earlier<'a> {
+    pub has_begun: bool,
+    pub had_same_urls: bool,
+    /// A learner that such a command has added at other URLs, and that has never started.
+    pub mistake: Option<&'a Member>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +45,7 @@ pub struct ReplacementPlanner<'a> {
     pub successor: Option<&'a Member>,
     options: &'a Options,
     members: &'a [Member],
-    /// True if this run resumes an interrupted run of the same command.
-    resumed: bool,
+    earlier: Earlier<'a>,
 }
 
 impl Options {
@@ -49,7 +58,7 @@ impl<'a> ReplacementPlanner<'a> {
     pub fn find(
         options: &'a Options,
         members: &'a [Member],
-        resumed: bool,
+        earlier: Earlier<'a>,
     ) -> Result<ReplacementPlanner<'a>, String> {
         let Options { target, urls, forced, .. } = options;
         let id = parse_member_id(target).ok();
@@ -59,10 +68,12 @@ impl<'a> ReplacementPlanner<'a> {
 
         // The member at the new URLs is the successor if it is a learner. In a resumed run, it may also be a voter,
         // promoted by the earlier run. But if only that voter matches `target`, it is taken as the old member.
-        let is_successor = |member: &&Member| member.is_learner || resumed && named != [*member];
+        let is_successor =
+            |member: &&Member| member.is_learner || earlier.had_same_urls && named != [*member];
         let successor = members.iter().find(|member| member.peer_ur_ls == *urls).filter(is_successor);
-        named.retain(|member| Some(*member) != successor);
+        named.retain(|member| Some(*member) != successor && Some(*member) != earlier.mistake);
 
+        let resumed = earlier.has_begun || earlier.had_same_urls || earlier.mistake.is_some();
         let old = match named[..] {
             [] if successor.is_some() || resumed || *forced => None,
             [] => return Err(format!("no member has the ID or name {target}")),
@@ -70,7 +81,7 @@ impl<'a> ReplacementPlanner<'a> {
             _ => return Err(format!("several members have the name {target}; give the ID")),
         };
 
-        let planner = ReplacementPlanner { old, successor, options, members, resumed };
+        let planner = ReplacementPlanner { old, successor, options, members, earlier };
         if successor.is_none() {
             members.iter().try_for_each(|member| planner.check_conflict_with(member))?;
         }
@@ -79,7 +90,7 @@ impl<'a> ReplacementPlanner<'a> {
 
     fn check_conflict_with(&self, other: &Member) -> Result<(), String> {
         let id = other.id;
-        if Some(other) == self.old {
+        if [self.old, self.earlier.mistake].contains(&Some(other)) {
             Ok(())
         } else if self.options.shares_url_with(other) {
             Err(format!("member {id:x} has the peer URLs {} already", other.peer_ur_ls.join(",")))
@@ -109,6 +120,9 @@ impl<'a> ReplacementPlanner<'a> {
             Some(successor) if successor.is_learner => vec![Step::CatchUp, Step::Promote],
             Some(_) => Vec::new(),
         };
+        if let Some(mistake) = self.earlier.mistake {
+            steps.insert(0, Step::Remove(mistake.id));
+        }
         let Some(old) = self.old else { return Ok(steps) };
         let target = &self.options.target;
 
@@ -129,7 +143,9 @@ impl<'a> ReplacementPlanner<'a> {
         let at = match running {
             false => 0,
             // The voter at the new URLs is the successor, which the interrupted run has promoted.
-            true if self.resumed && old.peer_ur_ls == self.options.urls => return Ok(Vec::new()),
+            true if self.earlier.had_same_urls && old.peer_ur_ls == self.options.urls => {
+                return Ok(Vec::new());
+            }
             true if self.options.shares_url_with(old) => {
                 return Err(format!(
                     "member {target} is running at {}; stop it first, or give its successor other peer URLs",
@@ -158,6 +174,9 @@ impl<'a> ReplacementPlanner<'a> {
         }
 
         let lines = (1..).zip(steps).map(|(number, step): (u32, _)| match step {
+            Step::Remove(id) if self.old.is_none_or(|old| old.id != *id) => {
+                format!("\n  {number}. remove the learner of the earlier command (ID {id:x})")
+            }
             Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.options.target),
             Step::Add => format!("\n  {number}. add {name} at {urls}, without a vote"),
             Step::CatchUp => format!("\n  {number}. wait until you have started {name} and it has caught up"),
@@ -193,8 +212,11 @@ mod tests {
             name,
             forced: words.contains(&"force"),
         };
-        let steps = ReplacementPlanner::find(&options, &members, words.contains(&"resumed"))
-            .and_then(|planner| planner.steps(running));
+        let has_begun = words.contains(&"corrected");
+        let mistake = members.iter().find(|member| has_begun && member.is_learner);
+        let earlier = Earlier { has_begun, had_same_urls: words.contains(&"resumed"), mistake };
+        let steps =
+            ReplacementPlanner::find(&options, &members, earlier).and_then(|planner| planner.steps(running));
         steps.map_or_else(|cause| cause, |steps| format!("{steps:?}"))
     }
 
@@ -216,6 +238,10 @@ mod tests {
             (three, "x D", None, "no member has"),
             ("a@A b@B b@C", "b D", down, "several members"),
             ("a@A b@B c@C @L?", "b D", down, "member 4 is a learner"),
+            ("a@A c@C", "b D corrected", None, "[Add, CatchUp, Promote]"),
+            ("a@A c@C @L?", "b D corrected", None, "[Remove(3), Add, CatchUp, Promote]"),
+            ("a@A b@B @L?", "b D name=d corrected", up, "[Remove(3), Add, CatchUp, Remove(2), Promote]"),
+            (three, "b C corrected", down, "member 3 has the peer URLs"),
             // The remaining cases resume a replacement that was interrupted at each of its steps.
             (three, "b B resumed", down, "[Remove(2), Add, CatchUp, Promote]"),
             ("a@A c@C", "b B resumed", None, "[Add, CatchUp, Promote]"),
