@@ -120,7 +120,7 @@ def leads(member):
 
 
 def deploy(members, successor):
-    install, create, install_secret, settings, start, check = Section("deploy.md", "Start a cluster with systemd").blocks
+    install, create, install_secret, settings, start, check, founded = Section("deploy.md", "Start a cluster with systemd").blocks
     for machine in [*members, successor]:
         machine.run(install)
     members[0].run(create)
@@ -136,6 +136,7 @@ def deploy(members, successor):
         assert member.finish(process)[0] == 0
     for member in members:
         assert member.run(check).count("is healthy") == 3
+        member.append(SETTINGS, founded)
 
 
 def add_users(members):
@@ -210,7 +211,7 @@ def replace(old, new, healthy):
     code, printed = healthy.finish(process)
     assert code == 0 and "promoted: it votes now" in printed, printed
     new.run(start_writer)
-    new.run(Section("deploy.md", "Start a cluster with systemd").blocks[-1])
+    new.run(Section("deploy.md", "Start a cluster with systemd").blocks[-2])
 
 
 def verify_daily(machine, member):

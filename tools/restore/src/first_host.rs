@@ -6,7 +6,7 @@ use ctl::{
     Session, Shell,
     planner::{
         Data, Host, Kind, Plan, Source,
-        choice::{self, Eligible},
+        choice::{self, ChoiceError, Eligible},
         refused, report, running,
     },
 };
@@ -45,8 +45,11 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: 
     plan.is_copy = is_copy;
     if !is_copy {
         check_needed_here(&plan, options)?;
-        host.identify(&running::known_members(&plan.sources))?;
+        let members = running::known_members(&plan.sources);
+        host.identify(&members)?;
+        host.check_scheme(&members, session, options.is_forced)?;
     }
+    host.check_writable()?;
     runtime.block_on(host.check_stopped())?;
 
     write_line(&report::plan(&host, &plan))?;
@@ -88,18 +91,31 @@ pub fn choose(
         Some(name) => Ok(named(host, &sources, name)),
         None => choice::newest(&sources, eligible).map(Some),
     };
-    write_line(&report::table(&sources, choice.ok().flatten()))?;
-
-    let at = choice.map_err(|error| refused(report::choice_error(error, &sources, flag)))?;
-    let at =
-        at.ok_or_else(|| bad_args("--use must name a source of this table, and one that has intact data"))?;
-    if is_point_in_time && sources[at].kind != Kind::Backup {
-        return Err(bad_args("only a continuous backup has earlier moments"));
-    }
+    let at = match choice {
+        Ok(Some(at)) if !is_point_in_time || sources[at].kind == Kind::Backup => at,
+        Ok(Some(_)) => return fail(&sources, bad_args("only a continuous backup has earlier moments")),
+        Ok(None) => {
+            return fail(
+                &sources,
+                bad_args("--use must name a source of this table, and one that has intact data"),
+            );
+        }
+        Err(error) => return fail(&sources, refused(report::choice_error(error, &sources, flag))),
+    };
 
     let mut plan = Plan::new(sources, at);
     plan.is_point_in_time = is_point_in_time;
+    if plan.is_guess() && options.is_attended && options.chosen_source.is_none() && !is_point_in_time {
+        return fail(&plan.sources, refused(report::choice_error(ChoiceError::Guess, &plan.sources, flag)));
+    }
+
+    write_line(&report::table(&plan.sources, Some(at)))?;
     Ok(plan)
+}
+
+/// Prints the sources, none of which is chosen.
+fn fail(sources: &[Source], failure: Failure) -> Result<Plan, Failure> {
+    write_line(&report::table(sources, None)).and(Err(failure))
 }
 
 /// After an earlier restore, the name of the data directory stands for the data that was there at first.

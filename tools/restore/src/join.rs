@@ -57,6 +57,13 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
     let joined = members.iter().find(|member| old_id == Some(MemberId(member.id)));
     let has_moved = |member: &pb::Member| !host.peer_urls.is_empty() && member.peer_ur_ls != host.peer_urls;
 
+    let check_urls = |host: &Host| {
+        Handle::current().block_on(cluster.changes(host).check_new_member(&members, options.is_forced))
+    };
+    if joined.is_some_and(|member| member.is_learner && has_moved(member)) {
+        check_urls(&host)?;
+    }
+
     let id = match joined {
         Some(member) if !member.is_learner => {
             let urls = name(member.peer_ur_ls.join(","));
@@ -83,6 +90,9 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
             host.identify(&running::known_members(&own))?;
             Handle::current().block_on(host.check_stopped())?;
             check_peer_urls_free(&host, &members)?;
+            check_urls(&host)?;
+            host.check_writable()?;
+            options.read.work_dir.check()?;
             cluster.check_endpoints()?;
             cluster.show_losses(&own)?;
 
@@ -176,6 +186,7 @@ impl Cluster<'_> {
         }
 
         let (cluster, _copy) = self.snapshot()?;
+        let is_guess = cluster.origin.as_ref().is_some_and(|origin| origin.is_unconfirmed);
         for (name, data) in stored() {
             // Users have no history, so only a restore's record of this member's cluster vouches for them.
             let is_recorded = cluster
@@ -188,16 +199,21 @@ impl Cluster<'_> {
             }
 
             let loss = choice::loss(&cluster, data);
+            if report::is_merely_behind(data, loss, is_guess) {
+                continue;
+            }
             let Some(text) = report::given_up(&cluster, name, data, loss) else { continue };
             write_line(&text)?;
 
-            if loss > Loss::Overruled && !self.options.is_forced && !choice::was_given_up(&cluster, data) {
+            let needs_consent = loss > Loss::Overruled || is_guess && loss != Loss::Overruled;
+            if needs_consent && !self.options.is_forced && !choice::was_given_up(&cluster, data) {
                 let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
                 return Err(refused(format!(
-                    "{} has newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
+                    "{} {} newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
                      To keep it, stop the restored cluster, and repeat the restore on this host; that gives up the writes since \
                      the restore.\nTo set it aside instead, add --force.",
                     argument(name),
+                    if loss > Loss::Overruled { "has" } else { "may have" },
                     data.revision(),
                     restored.old_revision
                 )));

@@ -29,6 +29,8 @@ pub struct Options<'a> {
     /// The first given flag that needs a continuous backup.
     pub backup_flag: Option<&'static str>,
     pub confirmation: Confirmation,
+    /// False if no person is there to choose: with `--yes`, also in a dry run, and with `--once`.
+    pub is_attended: bool,
     pub is_forced: bool,
     /// False if the session has only the default endpoint.
     pub has_endpoints: bool,
@@ -84,6 +86,7 @@ impl Options<'_> {
             read: ReadOptions::parse(flags),
             backup_flag: BACKUP_FLAGS.into_iter().find(|name| flags.changed(name)),
             confirmation,
+            is_attended: !flags.bool("yes") && !flags.changed("once"),
             is_forced: flags.bool("force"),
             has_endpoints: flags.changed("endpoints") || flags.changed("discovery-srv"),
             repeated_arguments: repeated_arguments(flags),

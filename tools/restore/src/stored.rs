@@ -50,6 +50,10 @@ pub fn read_all(host: &Host, options: &Options<'_>, interrupt: &Interrupt) -> Re
     let given = options.from.iter().zip(kinds(options)?);
     let mut sources = Vec::new();
     for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
+        // Opening a store refuses a URL with credentials, which must not be printed.
+        if name.contains("://") {
+            backup::Source::open_with(name, &options.read.access)?;
+        }
         complain!("Reading {} ...", argument(name));
         sources.push(match kind {
             Kind::File => file(name, &options.read.work_dir.check()?)?,

@@ -2,6 +2,8 @@
 //!
 //! Sources are compared by their keys, as far as compaction has left them. Beyond that, and for a running member, they
 //! are compared by their last log entries, but only within one cluster. In any other case the operator must choose.
+//!
+//! Without a member, a longer log is only a *guess*: after a rollback by `etcdutl`, the abandoned past has the longer one.
 
 use std::cmp::Reverse;
 
@@ -20,6 +22,8 @@ pub enum ChoiceError {
     NothingIntact,
     /// No source supersedes all others.
     Unrelated,
+    /// The choice would be a guess; see [`is_guess`].
+    Guess,
     /// An earlier restore, whose result has had no write yet, used newer data than any that this command names.
     NewerAlreadyRestored,
     /// A source may have wrong keys, and then so may one that contains it.
@@ -167,12 +171,37 @@ pub fn loss(chosen: &Data, other: &Data) -> Loss {
     }
 }
 
+/// The members that have served the past of `chosen`.
+pub(super) fn witnesses<'a>(chosen: &Data, sources: &'a [Source]) -> impl Iterator<Item = &'a Data> {
+    let members = candidates(sources).map(|it| it.data).filter(|it| it.is_member());
+    members
+        .filter(|it| !it.is_blank() && !it.is_just_restored())
+        .filter(|it| matches!(loss(chosen, it), Loss::Nothing | Loss::Overruled | Loss::Later))
+}
+
+/// For a source whose loss is [`Loss::Unproven`]: true unless a member shows that `chosen` continues it.
+pub(super) fn is_guess(chosen: &Data, other: &Data, sources: &[Source]) -> bool {
+    !witnesses(chosen, sources)
+        .any(|member| std::ptr::eq(member, chosen) || contains(member, other).is_some())
+}
+
 /// The first revision at which two sources are known to differ.
 pub fn divergence(one: &Data, other: &Data) -> Option<i64> {
-    let (newer, older) = if one.revision() < other.revision() { (other, one) } else { (one, other) };
-    match newer.remains.as_ref()?.compare(older.remains.as_ref()?, older.revision()) {
-        Ok(Likeness::Differs(revision)) => Some(revision),
-        _ => None,
+    one.remains
+        .as_ref()?
+        .first_conflict(other.remains.as_ref()?, one.revision().min(other.revision()))
+        .ok()?
+}
+
+/// True if nothing shows that `old` has another past than the data that was restored when `listed` was given up.
+fn shares_restored_past(cluster: &Data, old: &Data, listed: &RecoveryPoint) -> bool {
+    let Some((new_keys, old_keys)) = cluster.remains.as_ref().zip(old.remains.as_ref()) else { return true };
+    let kept = cluster.kept_points().filter(|kept| kept.revision == listed.revision);
+    match kept.map(|kept| kept.old_revision).max() {
+        Some(restored) if restored < old.revision() => {
+            matches!(new_keys.first_conflict(old_keys, restored), Ok(None))
+        }
+        _ => new_keys.compare(old_keys, old.revision()).is_ok_and(|likeness| likeness != Likeness::Differs),
     }
 }
 
@@ -190,7 +219,8 @@ pub fn was_given_up(cluster: &Data, old: &Data) -> bool {
             if !is_same_cluster(&old.point, listed) || listed.first_revision != old.point.first_revision {
                 return false;
             }
-            listed.last == ANY_END || (listed.spans(old.revision()) && divergence(cluster, old).is_none())
+            listed.last == ANY_END
+                || (listed.spans(old.revision()) && shares_restored_past(cluster, old, listed))
         }
         Fate::Other => false,
     })
@@ -275,6 +305,6 @@ fn contains_up_to(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Los
         Likeness::SameWrite if !has_holes => Some(Loss::Nothing),
         Likeness::SameWrite | Likeness::Hidden(0) => is_in_log.then_some(Loss::Nothing),
         Likeness::Hidden(missing) => is_in_log.then_some(Loss::Unproven(missing)),
-        Likeness::Differs(_) => None,
+        Likeness::Differs => None,
     }
 }

@@ -16,11 +16,12 @@ use member::restart::{
 };
 use messages::log::Peer;
 use notation::os_error;
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{Access, FlockOperation, access, flock};
 use terminal::{argument, name};
 use tokio::time::timeout;
 
-use super::{Directory, refused};
+use super::{Directory, refused, scheme};
+use crate::session::Session;
 
 /// Only the owner may enter a new data directory.
 const DIR_MODE: u32 = 0o700;
@@ -79,6 +80,39 @@ impl Host {
     /// Names the member for the operator. The member publishes its own name when it starts.
     pub fn label(&self) -> String {
         if self.name.is_empty() { "this host's member".into() } else { name(&self.name) }
+    }
+
+    /// Refuses a scheme that cannot work beside the caller's secret, and warns of one that none of the old `members` has.
+    pub fn check_scheme(&self, members: &[Peer], session: &Session, is_forced: bool) -> Outcome {
+        let others: Vec<String> = members.iter().flat_map(|peer| peer.peer_urls.clone()).collect();
+        if !is_forced {
+            scheme::check_secret(session, &self.peer_urls, &others).map_err(refused)?;
+        }
+
+        for (own, other) in [(scheme::PLAIN, scheme::TLS), (scheme::TLS, scheme::PLAIN)] {
+            if !others.is_empty() && scheme::is_alone_with(own, other, &self.peer_urls, &others) {
+                write_line(&format!(
+                    "Warning: the old members use {other}//. No host can join unless this member's own settings have {own}// too."
+                ))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if this process could not create files in the member's directories.
+    pub fn check_writable(&self) -> Outcome {
+        for dir in [&self.directory.data].into_iter().chain(&self.directory.wal) {
+            let existing = Path::new(dir).ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+            // The dot makes a plain file fail.
+            access(existing.join("."), Access::WRITE_OK).map_err(|error| {
+                refused(format!(
+                    "{}: {}. Run this as root or as the owner of the data.",
+                    argument(dir),
+                    os_error(&error.into())
+                ))
+            })?;
+        }
+        Ok(())
     }
 
     /// Fails if a process listens at a peer URL. The file lock is not enough, since a process without data holds none.

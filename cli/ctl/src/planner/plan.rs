@@ -10,7 +10,7 @@ use super::{
     Host,
     choice::{self, Loss},
     refused,
-    source::{Data, Source},
+    source::{Candidate, Data, Source, candidates},
 };
 
 /// The number of points that an [`Origin`] keeps beside its own. Members under `auto` send the points in each query,
@@ -22,6 +22,8 @@ pub(super) struct Rejected<'a> {
     pub source: &'a Source,
     pub data: &'a Data,
     pub loss: Loss,
+    /// See [`choice::is_guess`].
+    pub is_guess: bool,
 }
 
 pub struct Plan {
@@ -30,6 +32,8 @@ pub struct Plan {
     at: usize,
     /// One for each source that was compared.
     losses: Vec<Loss>,
+    /// The positions of the sources for which [`choice::is_guess`] holds.
+    guesses: Vec<usize>,
     /// True if the operator has named a time or a revision to restore.
     pub is_point_in_time: bool,
     /// True for a second cluster beside the original.
@@ -39,11 +43,39 @@ pub struct Plan {
 impl Plan {
     /// The source at `at` must have data.
     pub fn new(sources: Vec<Source>, at: usize) -> Plan {
-        let mut plan = Plan { sources, at, losses: Vec::new(), is_point_in_time: false, is_copy: false };
+        let mut plan = Plan {
+            sources,
+            at,
+            losses: Vec::new(),
+            guesses: Vec::new(),
+            is_point_in_time: false,
+            is_copy: false,
+        };
         let loss =
             |other: &Source| other.data.as_ref().map_or(Loss::Nothing, |it| choice::loss(plan.data(), it));
         plan.losses = plan.sources.iter().map(loss).collect();
+
+        let unproven = candidates(&plan.sources).filter(|it| matches!(plan.losses[it.at], Loss::Unproven(_)));
+        plan.guesses = unproven
+            .filter(|it| choice::is_guess(plan.data(), it.data, &plan.sources))
+            .map(|it| it.at)
+            .collect();
         plan
+    }
+
+    /// True if only its longer log puts the chosen source before a file or a backup.
+    pub fn is_guess(&self) -> bool {
+        self.rejected().any(|it| it.is_guess && it.source.kind.is_given() && !it.data.is_member())
+    }
+
+    /// See [`Origin::is_unconfirmed`]. A backup with one history confirms itself, since its writer has followed the members.
+    fn is_unconfirmed(&self) -> bool {
+        let is_only_history = self.chosen().backup.as_ref().is_some_and(|backup| !backup.has_other_history);
+        match self.data().unchanged_origin() {
+            _ if self.is_guess() => true,
+            Some(previous) => previous.is_unconfirmed,
+            None => !is_only_history && choice::witnesses(self.data(), &self.sources).next().is_none(),
+        }
     }
 
     pub fn chosen(&self) -> &Source {
@@ -56,9 +88,9 @@ impl Plan {
 
     /// The sources with data, apart from the chosen one.
     pub(super) fn rejected(&self) -> impl Iterator<Item = Rejected<'_>> {
-        let others =
-            self.sources.iter().zip(&self.losses).filter(|(it, _)| !std::ptr::eq(*it, self.chosen()));
-        others.filter_map(|(source, &loss)| Some(Rejected { source, data: source.data.as_ref()?, loss }))
+        candidates(&self.sources).filter(|it| it.at != self.at).map(|Candidate { at, source, data }| {
+            Rejected { source, data, loss: self.losses[at], is_guess: self.guesses.contains(&at) }
+        })
     }
 
     /// Builds the record of this restore: the sources that [`super::report::plan`] has shown, and the points that they
@@ -137,6 +169,7 @@ impl Plan {
             members: previous.map_or(&chosen.facts.members, |origin| &origin.members).clone(),
             others: points,
             is_newest: !is_rollback && !gives_up_writes,
+            is_unconfirmed: self.is_unconfirmed(),
         }
     }
 
@@ -210,13 +243,14 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_of_judging_other_hosts_is_printed() {
+    fn the_limit_of_judging_other_hosts_is_printed_only_beside_another_past() {
         let mut plan = Plan::new(vec![source(1, 5)], 0);
-        assert!(report::losses(&plan).is_empty());
-
         let members = &mut plan.sources[0].data.as_mut().unwrap().facts.members;
         members.push(Peer { id: MemberId(2), ..members[0].clone() });
-        assert!(report::losses(&plan).concat().contains("volume snapshot"));
+        assert!(report::losses(&plan).is_empty());
+
+        plan.sources.push(source(3, 9));
+        assert!(report::losses(&Plan::new(plan.sources, 0)).concat().contains("volume snapshot"));
     }
 
     #[test]

@@ -75,26 +75,36 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     Some(match (loss, u64::try_from(last - chosen.revision())) {
         (Loss::Nothing, _) => return None,
         (Loss::Unproven(count), _) => format!(
-            "The result lacks {} of {name}. Its log is older, so they count as overwritten or deleted, but compaction has removed the proof.",
+            "The result lacks {} of {name}. They are lost unless later ones have replaced them, and compaction has removed the proof.",
             counted(count, "write")
         ),
         (Loss::Overruled, _) => format!(
             "You give up the entries after revision {} in {name}. They are not known to be committed, and a later leader has others.",
             other.facts.revision
         ),
+        (Loss::Later, _)
+            if !other.is_member() && matches!(choice::loss(other, chosen), Loss::Unproven(_)) =>
+        {
+            format!("You give up later or abandoned data in {name}, up to revision {last}.")
+        }
         (Loss::Later, Ok(count @ 1..)) if other.point.spans(chosen.revision()) => {
             format!("You give up {} in {name}.", counted(count, "later revision"))
         }
         (Loss::Later, _) => format!("You give up later changes in {name}, up to revision {last}."),
         (Loss::Other, _) => {
             let divergence = choice::divergence(chosen, other)
-                .map(|first| format!(" It differs from revision {first} on."));
+                .map(|first| format!(" It differs from revision {first} on, at the latest."));
             format!(
                 "You give up other data in {name}, up to revision {last}.{}",
                 divergence.unwrap_or_default()
             )
         }
     })
+}
+
+/// True for writes that later ones have replaced, as far as anything tells. A warning of those would come with nearly every restore.
+pub fn is_merely_behind(data: &Data, loss: Loss, is_guess: bool) -> bool {
+    matches!(loss, Loss::Unproven(_)) && !is_guess && !data.is_from_etcdutl
 }
 
 /// Shows each choice with its loss. `flag` writes the text that chooses the source with this name.
@@ -111,6 +121,10 @@ pub fn choice_error(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) 
         }
         ChoiceError::Suspect => {
             "a source was outvoted by its cluster's majority, or is under the alarm CORRUPT"
+        }
+        ChoiceError::Guess => {
+            "compaction has left no proof that one source continues the others.\nThe highest revision is the newest, unless the \
+             cluster was taken back or started empty in between"
         }
         ChoiceError::NewerAlreadyRestored => "an earlier command has restored newer data than this one names",
         ChoiceError::Unrelated => {
@@ -170,14 +184,21 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     let chosen = argument(&plan.chosen().name);
     let mut lines = Vec::new();
     if plan.is_point_in_time && !plan.is_copy {
-        // An old member under `auto` is judged by its revision, which these changes do not raise.
         lines.push(format!(
-            "You give up the later writes in {chosen}, and those on all hosts of that cluster.\n\
-             You give up that cluster's later changes of users, roles and leases, and its unapplied writes, even future ones.\n\
-             So if you go back to that cluster, move this result aside. Under auto, its members may otherwise yield to it."
+            "You give up the later writes in {chosen}, and those on all hosts of that cluster."
         ));
+        // An old member under `auto` is judged by its revision, which these changes do not raise.
+        if candidates(&plan.sources).any(|it| it.data.may_be_auto()) {
+            lines.push(
+                "You give up that cluster's later changes of users, roles and leases, and its unapplied writes, even future ones.\n\
+                 So if you go back to that cluster, move this result aside. Under auto, its members may otherwise yield to it."
+                    .into(),
+            );
+        }
     }
-    lines.extend(plan.rejected().filter_map(|it| given_up(plan.data(), &it.source.name, it.data, it.loss)));
+
+    let losing = plan.rejected().filter(|it| !is_merely_behind(it.data, it.loss, it.is_guess));
+    lines.extend(losing.filter_map(|it| given_up(plan.data(), &it.source.name, it.data, it.loss)));
 
     for source in &plan.sources {
         let name = argument(&source.name);
@@ -190,7 +211,8 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         }
     }
 
-    if !plan.is_copy && plan.data().facts.members.len() > 1 {
+    let has_other_past = plan.rejected().any(|it| it.loss == Loss::Other || it.is_guess);
+    if !plan.is_copy && has_other_past && plan.data().facts.members.len() > 1 {
         // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(
             "Members on other hosts are judged by the end of their log. If any has run from a volume snapshot or an etcdutl restore,\n\
@@ -221,9 +243,11 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     ];
     lines.extend(losses(plan));
 
-    for Rejected { source, data, loss } in plan.rejected() {
-        if source.kind.is_given() && loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
-            let name = argument(&source.name);
+    for Rejected { source, data, loss, is_guess } in plan.rejected().filter(|it| it.source.kind.is_given()) {
+        let name = argument(&source.name);
+        if is_guess {
+            lines.push(format!("{name} has a shorter log, but after a rollback it may be the newer one. To take it, add --use {name}."));
+        } else if loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
             lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
         }
     }

@@ -19,12 +19,19 @@ use tokio::task::JoinSet;
 use units::{Index, MemberId, Term};
 
 use super::{
-    refused,
+    refused, scheme,
     source::{Candidate, Data, Kind, Source, candidates},
 };
 use crate::{program, session::Session};
 
 const STOP_AND_COMPARE: &str = "Stop that member, and run this command again. If its data may be newer, first compare a --dry-run on its host.";
+
+const ADD_TLS: &str =
+    "To ask it, add --secret-file, or --cacert, --cert and --key. Otherwise stop that process.";
+
+fn lacks_tls(session: &Session, url: &str) -> bool {
+    session.config.tls.is_none() && url.starts_with(scheme::TLS)
+}
 
 /// A peer URL of member `id` that accepts connections.
 pub struct Listener {
@@ -102,7 +109,9 @@ pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -
         let page = anonymous_page(session, endpoint, metrics::PATH).await;
         let metrics = Metrics::parse(&page.map(|page| page.body).unwrap_or_default());
         if metrics.has_leader() == Some(true) && metrics.value("etcd_server_is_learner") != Some(1.0) {
-            return Err(has_quorum(endpoint));
+            let revision =
+                metrics.value("etcd_debugging_mvcc_current_revision").map_or(i64::MAX, |it| it as i64);
+            return Err(has_quorum(endpoint, MemberId(metrics.member_id().unwrap_or(0)), revision, sources));
         }
         return Err(refused(format!(
             "{} does not tell the end of its log. {STOP_AND_COMPARE}",
@@ -111,7 +120,7 @@ pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -
     };
 
     if has_leader(&survivor) {
-        return Err(has_quorum(endpoint));
+        return Err(has_quorum(endpoint, survivor.member_id, survivor.revision, sources));
     }
     if running_members(sources).all(|peer| peer.id != survivor.member_id) {
         sources.push(Source::running(endpoint, survivor));
@@ -119,10 +128,24 @@ pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -
     Ok(())
 }
 
-fn has_quorum(endpoint: &str) -> Failure {
+/// Hosts that have lost their disks bootstrap a cluster with the old IDs, so a quorum need not have the data.
+fn has_quorum(endpoint: &str, id: MemberId, revision: i64, sources: &[Source]) -> Failure {
+    let is_ahead = |facts: &Survivor| facts.peer(id).is_some() && facts.revision > revision;
+    if let Some(Candidate { source, data, .. }) = candidates(sources).find(|it| is_ahead(&it.data.facts)) {
+        return refused(format!(
+            "the cluster at {} still has a quorum, but lacks data of {}: it is at revision {revision}, against {}.\n\
+             If that member is only catching up, try again in a few seconds.\n\
+             Otherwise its hosts have come back empty, or were taken back. Keep this data, stop them, and run this command again.\n{COPY}",
+            name(endpoint),
+            terminal::argument(&source.name),
+            data.facts.revision
+        ));
+    }
+
     refused(format!(
         "the cluster still has a quorum, since {} has a leader. If members have only just failed, try again in a few seconds.\n\
-         To bring one member back, use `{} member replace`. To replace the cluster's data, stop all members first.\n{COPY}",
+         If its hosts have come back empty, stop them. To bring one member back, use `{} member replace`.\n\
+         To replace the cluster's data, stop all members first.\n{COPY}",
         name(endpoint),
         program::name()
     ))
@@ -195,6 +218,9 @@ pub async fn find(
     let mut peer_urls = listed_urls.to_vec();
     peer_urls.retain(|url| members.iter().all(|peer| !peer.peer_urls.contains(url)));
     match find_occupied(session, peer_urls).await {
+        Some(url) if lacks_tls(session, &url) => {
+            Err(refused(format!("a member may run at {}.\n{ADD_TLS}", name(url))))
+        }
         Some(url) => Err(refused(format!(
             "a member that no source knows may run at {}, so the cluster may still have a quorum.\n\
              Name its client URL in --endpoints. If it has nothing to do with this cluster, add --force.\n{COPY}",
@@ -232,6 +258,7 @@ async fn ask_members(
             continue;
         }
 
+        let lacks_tls = lacks_tls(session, &url);
         let url = name(&url);
         return Err(refused(match occupant {
             Occupant::Member => {
@@ -239,6 +266,7 @@ async fn ask_members(
                     "a member runs at {url}, and does not tell the end of its log.\n{STOP_AND_COMPARE}\n{COPY}"
                 )
             }
+            Occupant::Unidentified if lacks_tls => format!("a member may run at {url}.\n{ADD_TLS}"),
             Occupant::Unidentified => format!(
                 "a member may run at {url}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
             ),
@@ -264,7 +292,7 @@ pub fn in_place(sources: &[Source], is_own_enough: bool) -> impl Iterator<Item =
 pub fn check_minority(cluster: &Data, survivors: &[MemberId], advice: &str) -> Outcome {
     let count = cluster.voters().filter(|peer| survivors.contains(&peer.id)).count();
     let voters = cluster.voters().count();
-    if 2 * count <= voters {
+    if count < units::quorum(voters) {
         return Ok(());
     }
 

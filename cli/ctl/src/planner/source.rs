@@ -112,6 +112,12 @@ impl Data {
         self.remains.is_none()
     }
 
+    pub(super) fn may_be_auto(&self) -> bool {
+        self.remains
+            .as_ref()
+            .is_none_or(|it| it.state.members().iter().any(|member| member.attributes.is_auto))
+    }
+
     /// True if nothing was ever stored, as in a member that has come back empty.
     pub fn is_blank(&self) -> bool {
         let is_used = |it: &Remains| it.state.auth().was_changed() || !it.state.leases().is_empty();

@@ -134,6 +134,7 @@ pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) ->
         members: old.survivor.members.clone(),
         others: old.origin().iter().flat_map(Origin::points).cloned().collect(),
         is_newest: true,
+        is_unconfirmed: false,
     };
     let founder = Founder { name, peer_urls, random, revision, origin, label: None };
     prepare_from(disk, layout, old, founder)

@@ -122,8 +122,8 @@ class Restore:
         self.site.meet(f"asked for {flag}")
 
         if flag == "--use" and not (is_mistaken or self.has_gone_back or CHOICE.search(self.line)):
-            # A member that is a whole compaction behind a snapshot cannot be told from one of another past.
-            is_far_behind = re.search(r"The result lacks .*? of data", said)
+            # A source that is a whole compaction behind a file or a backup cannot be told from one of another past.
+            is_far_behind = re.search(r"The result lacks .*? of data|compaction has left no proof", said)
             assert is_far_behind or not self.is_ordinary(said), "an ordinary night needs --use"
         self.line += f" {offer}"
 

@@ -143,7 +143,7 @@ impl<'a> Roster<'a> {
                     }
                     (Occupant::Unidentified, _) => (
                         "may not be lost: a process listens",
-                        "If it has data, give it in --endpoints or --survivor. Otherwise name it in --lost, and add --force.",
+                        "Check --secret-file and the TLS flags. If it has data, give it in --endpoints or --survivor. Otherwise name it in --lost, and add --force.",
                     ),
                 };
                 return Err(refused(format!("{} {finding} at {}.\n{advice}", name(&row.label), name(url))));

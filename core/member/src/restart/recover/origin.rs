@@ -19,6 +19,9 @@ pub struct Origin {
     /// False if the operator may have gone back on purpose.
     #[serde(default)]
     pub is_newest: bool,
+    /// True if the data may be of an abandoned past. A member's shorter log then does not show that it is merely behind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unconfirmed: bool,
 }
 
 impl Origin {

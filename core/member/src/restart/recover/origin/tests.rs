@@ -15,7 +15,8 @@ fn origin() {
     pin::<Origin>(
         r#"{"point":{"cluster_id":1, "member_id":2, "last":{"term":3,"index":4}, "old_revision":5,
             "revision":6, "first_revision":7, "member_ids":[2], "digest":8, "fate":"later"},
-            "members":[{"id":2, "name":"a", "peer_urls":["u"], "is_voter":true}], "others":[], "is_newest":true}"#,
+            "members":[{"id":2, "name":"a", "peer_urls":["u"], "is_voter":true}], "others":[], "is_newest":true,
+            "is_unconfirmed":true}"#,
     );
     pin::<Vec<Fate>>(r#"["kept", "later", "other"]"#);
 }

@@ -11,8 +11,7 @@ use sha2::{Digest, Sha256};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Likeness {
-    /// The sources have different writes at this revision.
-    Differs(i64),
+    Differs,
     /// Nothing differs, but compaction has removed the older source's last write from the newer one. The newer lacks this many
     /// of the older one's last writes to a key. It has either replaced them, or never had them.
     Hidden(u64),
@@ -45,7 +44,50 @@ fn next_write(rows: &mut RowCursor) -> backend::Result<Option<Row>> {
     Ok(None)
 }
 
+/// Walks the writes of two sources side by side.
+struct Pairs {
+    cursors: [RowCursor; 2],
+    rows: [Option<Row>; 2],
+}
+
+impl Pairs {
+    fn new(one: &Remains, other: &Remains) -> backend::Result<Pairs> {
+        Ok(Pairs { cursors: [one.view.rows(0, 0)?, other.view.rows(0, 0)?], rows: [None, None] })
+    }
+
+    /// The next revision up to `last` that either source has, with the row of each.
+    fn next(&mut self, last: i64) -> backend::Result<Option<(Revision, [Option<Row>; 2])>> {
+        for (row, cursor) in self.rows.iter_mut().zip(&mut self.cursors).filter(|(row, _)| row.is_none()) {
+            *row = next_write(cursor)?;
+        }
+        let at = self.rows.iter().flatten().map(Row::revision).min().filter(|at| at.main <= last);
+        Ok(at.map(|at| (at, self.rows.each_mut().map(|row| row.take_if(|row| row.revision() == at)))))
+    }
+}
+
 impl Remains {
+    /// The first revision up to `last` at which the sources are proved to differ. Both may have gone on since.
+    pub fn first_conflict(&self, other: &Remains, last: i64) -> backend::Result<Option<i64>> {
+        let mut pairs = Pairs::new(self, other)?;
+        while let Some((at, rows)) = pairs.next(last)? {
+            let fits = match rows {
+                [Some(own), None] => other.may_have_removed(&own)?,
+                [None, Some(theirs)] => self.may_have_removed(&theirs)?,
+                [own, theirs] => own == theirs,
+            };
+            if !fits {
+                return Ok(Some(at.main));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A source that still has an earlier version of the key has never had this write.
+    fn may_have_removed(&self, row: &Row) -> backend::Result<bool> {
+        let at = row.revision();
+        Ok(at.main <= self.compacted() && self.version(row, at.main)?.is_none_or(|kept| kept > at))
+    }
+
     /// Compares the writes up to `revision`, which both sources must have reached.
     pub fn compare(&self, older: &Remains, revision: i64) -> backend::Result<Likeness> {
         // The versions that were current at `floor` must be in both sources. The other rows up to it may be compacted.
@@ -54,16 +96,10 @@ impl Remains {
         let mut proof = is_exact.then_some(Likeness::SameState);
         let mut missing = 0;
 
-        let mut new_rows = self.view.rows(0, 0)?;
-        let mut old_rows = older.view.rows(0, 0)?;
-        let mut new = next_write(&mut new_rows)?;
-        let mut old = next_write(&mut old_rows)?;
-        while let Some(at) = new.iter().chain(&old).map(Row::revision).min()
-            && at.main <= revision
-        {
-            let is_here = |row: &mut Row| row.revision() == at;
+        let mut pairs = Pairs::new(self, older)?;
+        while let Some((at, [new, old])) = pairs.next(revision)? {
             // A row that only one source has must be one that a compaction can have removed from the other.
-            let fits = match (new.take_if(is_here), old.take_if(is_here)) {
+            let fits = match (new, old) {
                 (Some(new), None) => at.main <= older.compacted() && !self.is_current(&new, floor)?,
                 (None, Some(old)) => {
                     let is_current = older.is_current(&old, floor.min(revision))?;
@@ -72,7 +108,6 @@ impl Remains {
                         old.key.tombstone && kept.is_some() && older.version(&old, revision)?.is_none();
                     missing += u64::from(is_current || is_undeleted);
 
-                    // A source that still has an earlier version of the key has never had this write.
                     at.main <= self.compacted()
                         && kept.is_none_or(|kept| kept > at)
                         && !(is_exact && is_current)
@@ -85,27 +120,20 @@ impl Remains {
                 }
             };
             if !fits {
-                return Ok(Likeness::Differs(at.main));
-            }
-
-            if new.is_none() {
-                new = next_write(&mut new_rows)?;
-            }
-            if old.is_none() {
-                old = next_write(&mut old_rows)?;
+                return Ok(Likeness::Differs);
             }
         }
 
         // A key that was overwritten since still tells when it was created.
-        while !is_exact && let Some(row) = new {
+        while !is_exact && let Some((_, [new, _])) = pairs.next(i64::MAX)? {
+            let Some(row) = new else { continue };
             let KeyValueRef { key, create_revision, .. } = KeyValueRef::decode(&row.value)?;
             let earlier = older.state.mvcc().find(key, revision.max(older.compacted()));
             if (1..=revision).contains(&create_revision)
                 && earlier.is_none_or(|earlier| earlier.created.main != create_revision)
             {
-                return Ok(Likeness::Differs(create_revision));
+                return Ok(Likeness::Differs);
             }
-            new = next_write(&mut new_rows)?;
         }
 
         Ok(proof.unwrap_or(Likeness::Hidden(missing)))
