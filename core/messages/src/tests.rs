@@ -127,3 +127,10 @@ fn short_messages() {
     pin::<release::Released>(r#"{"name":"a"}"#);
     pin::<Vec<apply_checks::ApplyChecks>>(r#"["any_grant", "current_root", "outer", "nested", "all"]"#);
 }
+
+#[test]
+fn settings() {
+    assert_eq!(settings::PATH, "/quorate/settings");
+    pin::<settings::Settings>(r#"{"member_id":1, "flags":{"data-dir":"d"}, "peer_tls":"unset"}"#);
+    pin::<Vec<settings::PeerTls>>(r#"["optional", "required"]"#);
+}

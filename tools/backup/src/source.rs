@@ -40,6 +40,11 @@ impl Source {
         })
     }
 
+    /// Call this before a URL is printed. It refuses one with credentials.
+    pub fn check_url(url: &str) -> Result<(), Failure> {
+        Location::parse(url).map(drop)
+    }
+
     /// Lists the chains of one cluster, or of all. It reads only names, so it needs no key.
     pub fn inventory(&self, cluster_id: Option<u64>) -> Result<Inventory, Error> {
         Inventory::of(&self.archive, Chain::load_concurrently(&self.archive)?, cluster_id)

@@ -29,7 +29,7 @@ const DECOMPRESSORS: [(&[u8], &str); 5] = [
 /// Classifies the values of `--from`, and checks the flags that depend on them.
 pub fn kinds(options: &Options<'_>) -> Result<Vec<Kind>, Failure> {
     let kind = |name: &String| match fs::metadata(name) {
-        _ if name.contains("://") => Ok(Kind::Backup),
+        _ if name.contains("://") => backup::Source::check_url(name).map(|()| Kind::Backup),
         Ok(found) if !found.is_dir() => Ok(Kind::File),
         Ok(_) if Path::new(name).join("member").exists() => Ok(Kind::Directory),
         Ok(_) => Ok(Kind::Backup),
@@ -50,10 +50,6 @@ pub fn read_all(host: &Host, options: &Options<'_>, interrupt: &Interrupt) -> Re
     let given = options.from.iter().zip(kinds(options)?);
     let mut sources = Vec::new();
     for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
-        // Opening a store refuses a URL with credentials, which must not be printed.
-        if name.contains("://") {
-            backup::Source::open_with(name, &options.read.access)?;
-        }
         complain!("Reading {} ...", argument(name));
         sources.push(match kind {
             Kind::File => file(name, &options.read.work_dir.check()?)?,

@@ -15,6 +15,7 @@ mod repair;
 mod restore;
 mod secret;
 mod site;
+mod slips;
 mod spare;
 mod stoppable;
 mod tools;

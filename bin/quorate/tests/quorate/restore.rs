@@ -113,6 +113,14 @@ fn keep_as(site: &mut Site, name: &str) {
     fs::rename(site.dir().join("m1"), site.dir().join(name)).unwrap();
 }
 
+/// Copies the data of the member while it is stopped.
+fn copy_as(site: &mut Site, name: &str) {
+    site.kill(&[1]);
+    assert_eq!(kit::Invocation::in_directory("cp", site.dir(), &format!("-a m1 {name}")).run().code, Some(0));
+    site.start(1, "");
+    site.until("get key @1", 0, "");
+}
+
 #[test]
 fn an_abandoned_past_is_a_doubt_although_it_is_compacted() {
     for bump in ["", "--bump-revision 100 --mark-compacted"] {
@@ -227,7 +235,7 @@ fn a_copy_is_made_beside_the_original_and_inherits_nothing() {
 #[test]
 fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
     let mut site = Site::new(1, "");
-    site.prepare(&["put gone 1", "snapshot save early"]);
+    site.prepare(&["put gone 1"]);
     keep_as(&mut site, "survivor");
     site.start(1, "");
     site.prepare(&[
@@ -246,12 +254,101 @@ fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
         1,
         "--use file\n      The result lacks 1 write of survivor",
     );
-    restore(
-        &site,
-        "--data-dir m1 --name m1 --from other --from early --yes",
-        0,
-        "The result lacks 1 write of early",
-    );
+}
+
+/// Renews a key until the revision `last`, and compacts there.
+fn beat(site: &Site, count: usize, last: i64) {
+    site.prepare(&vec!["put heartbeat alive"; count]);
+    site.prepare(&[&format!("compaction {last} --physical")]);
+}
+
+#[test]
+fn a_lossless_restore_and_join_warn_of_no_loss() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put heartbeat 1", "put gone 1", "snapshot save night", "del gone", "put heartbeat 2"]);
+    copy_as(&mut site, "behind");
+    beat(&site, 3, 8);
+    site.prepare(&["snapshot save latest"]);
+    keep_as(&mut site, "survivor");
+
+    let line = "--data-dir m1 --name m1 --from night --from latest --from survivor";
+    let mut said = restore(&site, &format!("{line} --dry-run"), 0, "night is older");
+    said += &restore(&site, &format!("{line} --yes"), 0, "Restored revision 8 ");
+    site.start(1, "");
+    site.until("get heartbeat @1", 0, "alive");
+    said += &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "joins");
+    assert!(["lacks", "give up", "lost"].iter().all(|word| !said.contains(word)), "{said}");
+}
+
+#[test]
+fn the_longer_log_of_a_file_is_no_proof() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put heartbeat 1", "snapshot save night"]);
+    copy_as(&mut site, "volume");
+    beat(&site, 9, 11);
+    site.prepare(&["snapshot save safety"]);
+    keep_as(&mut site, "abandoned");
+    fs::rename(site.dir().join("volume"), site.dir().join("m1")).unwrap();
+    site.start(1, "");
+    site.prepare(&["put new 1", "snapshot save present"]);
+    keep_as(&mut site, "survivor");
+
+    let line = "--data-dir m1 --name m1 --from safety";
+    for mode in ["", "--dry-run"] {
+        let said = restore(&site, &format!("{line} --from present {mode}"), 1, "no proof");
+        assert!(said.contains("--use safety\n") && said.contains("--use present\n"), "{said}");
+    }
+    restore(&site, &format!("{line} --from present --dry-run --yes"), 0, "To take it, add --use present");
+
+    restore(&site, &format!("{line} --yes"), 0, "Restored revision 11 ");
+    site.start(1, "");
+    site.until("get heartbeat @1", 0, "alive");
+    restore(&site, &format!("--data-dir survivor {JOIN}"), 1, "may have newer or other data");
+}
+
+#[test]
+fn a_rollback_covers_a_host_that_has_stopped_earlier() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put heartbeat 1", "put config 1", "snapshot save night", "del config"]);
+    beat(&site, 2, 6);
+    copy_as(&mut site, "first");
+    beat(&site, 1, 7);
+    site.kill(&[1]);
+
+    restore(&site, "--data-dir m1 --from night --use night --yes", 0, "You give up 4 later revisions");
+    site.start(1, "");
+    for last in [1_000_000_008, 1_000_000_009] {
+        site.until("get config @1", 0, "config");
+        let said = restore(&site, &format!("--data-dir first {JOIN}"), 0, "You give up");
+        assert!(!said.contains("revision 2 on") && !said.contains("revision 3 on"), "{said}");
+        beat(&site, 1, last);
+    }
+}
+
+#[test]
+fn a_quorum_without_the_data_is_shown_as_such() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "put key 2", "defrag"]);
+    keep_as(&mut site, "survivor");
+    site.start(1, "");
+    site.prepare(&["put heartbeat 1"]);
+
+    let said = restore(&site, "--data-dir survivor --yes", 1, "lacks data of survivor");
+    assert!(!said.contains("member replace"), "{said}");
+}
+
+#[test]
+fn a_dry_run_refuses_a_scheme_or_a_directory_that_cannot_work() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save file"]);
+    site.kill(&[1]);
+    for line in ["salvage file --output salvaged", "secret new --output secret"] {
+        assert_eq!(command("quorate", site.dir(), line).run().code, Some(0));
+    }
+
+    let line = "--data-dir new --from salvaged --secret-file secret --peer-urls http://127.0.0.1:1 --dry-run";
+    restore(&site, line, 1, "write https://");
+    restore(&site, "--data-dir file/new --name m1 --from file --dry-run", 1, "not a directory");
 }
 
 #[test]

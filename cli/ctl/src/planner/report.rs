@@ -211,7 +211,9 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         }
     }
 
-    let has_other_past = plan.rejected().any(|it| it.loss == Loss::Other || it.is_guess);
+    let is_file = plan.chosen().kind == Kind::File;
+    let has_other_past =
+        plan.rejected().any(|it| it.loss == Loss::Other || it.is_guess || is_file && it.data.is_running());
     if !plan.is_copy && has_other_past && plan.data().facts.members.len() > 1 {
         // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(

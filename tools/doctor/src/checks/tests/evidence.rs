@@ -164,3 +164,14 @@ fn refused_watchers_name_the_flag() {
     has(&report, "note watchers-refused: m1 has refused watchers");
     has(&report, "--quorate-client-memory-bytes");
 }
+
+#[test]
+fn a_port_in_a_variable_is_found_or_named_as_unchecked() {
+    let mut survey = cluster(1);
+    has(&expect(&survey, &[]), "not checked: ports (m1)");
+
+    let flags = [("listen-client-urls", "http://10.0.0.1:1"), ("listen-peer-urls", "http://localhost:2")];
+    let flags = flags.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    survey.members[0].settings = Some(messages::settings::Settings { flags, ..Default::default() });
+    assert!(!expect(&survey, &[("open-client-port", Warning)]).contains("not checked: ports"));
+}

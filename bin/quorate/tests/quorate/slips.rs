@@ -1,0 +1,126 @@
+//! An operator's slips do no harm. `restore` has those of a restore.
+
+use crate::{command, site::Site};
+use std::{fs, process::Stdio};
+
+const ENDPOINT: &str = "--endpoints=unix://localhost:11";
+
+fn output(site: &Site, program: &str, line: &str) -> String {
+    let finished = command(program, site.dir(), &line.replace("@1", ENDPOINT)).run();
+    finished.stdout + &finished.stderr
+}
+
+#[test]
+fn a_password_in_the_wrong_place_reaches_no_output() {
+    let mut site = Site::stopped(1);
+    fs::write(site.dir().join("password"), "hunter2").unwrap();
+    site.start(
+        1,
+        "--quorate-root-password-file password --bcrypt-cost 4 --quorate-audit-log audit --log-level debug \
+         --discovery-password hunter2 --discovery-user=root:hunter2",
+    );
+    site.until("put key 1 --user root:outdated --password hunter2 @1", 0, "OK");
+
+    for (program, line) in [
+        ("etcdctl", "get key --user hunter2 --password root @1"),
+        ("etcdctl", "get key --user hunter2:root @1"),
+        ("etcdctl", "get key --user app:hunter2 --password other @1"),
+        ("etcdctl", "get key --user root:hunter2 --debug @1"),
+        ("etcdctl", "get key --user root --password hunter2 --debug @1"),
+        ("etcdctl", "user get root:hunter2 --user root:hunter2 @1"),
+        ("etcdctl", "get key --endpoints http://root:hunter2@localhost:1 --command-timeout 10ms --debug"),
+        ("quorate", "doctor --user root:hunter2 --password hunter2 --backup . @1"),
+        ("quorate", "backup run --data-dir m1 --to store --user root --password-file hunter2 @1"),
+        ("quorate", "restore --data-dir new --from s3://key:a/hunter2@bucket"),
+        ("quorate", "secret new --output secret"),
+        ("quorate", "secret issue --secret-file secret --output root --user root:hunter2"),
+        ("quorate", "secret issue --secret-file secret --output app --user app:hunter2"),
+    ] {
+        let said = output(&site, program, line);
+        assert!(!said.contains("hunter2"), "{line}: {said}");
+    }
+    assert!(!site.dir().join("root").exists());
+
+    site.member(1).stop().unwrap();
+    let logs = site.member(1).logged_from(0) + &fs::read_to_string(site.dir().join("audit")).unwrap();
+    assert!(logs.contains("invalid authentication") && !logs.contains("hunter2"), "{logs}");
+}
+
+#[test]
+fn the_doctor_sees_variables_and_old_data() {
+    let mut site = Site::stopped(1);
+    site.member(1).environment.push(("ETCD_WAL_DIR".into(), "elsewhere".into()));
+    fs::create_dir_all(site.dir().join("m1/aside/1")).unwrap();
+    fs::write(site.dir().join("m1/aside/1/db"), [0; 5000]).unwrap();
+    site.start(1, "");
+    site.prepare(&["put key 1"]);
+
+    let said = output(&site, "quorate", "doctor --backup . --command-timeout 1m @1");
+    assert!(
+        said.contains("--wal-dir elsewhere") && said.contains("note old-data: m1 keeps 5.0 kB"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_replacement_that_the_cluster_would_refuse_changes_nothing() {
+    let mut site = Site::stopped(3);
+    output(&site, "quorate", "secret new --output secret");
+    for n in [1, 2] {
+        site.member(n).timing = kit::Timing::Etcd;
+        site.start(n, "--quorate-secret-file secret --max-learners 0");
+    }
+    let members = site.until("member list @1", 0, ", m2, ");
+
+    for (words, cause) in [
+        ("m3 --peer-urls http://127.0.0.1:1", "write https://"),
+        ("m3 --peer-urls unix://localhost:24 --force", "no further learner"),
+    ] {
+        for mode in ["", "--dry-run"] {
+            site.until(&format!("member replace {words} {mode} @1"), 1, cause);
+        }
+    }
+    assert_eq!(site.until("member list @1", 0, "m3").lines().count(), members.lines().count());
+}
+
+#[test]
+fn a_corrected_replacement_goes_on_even_at_the_old_member() {
+    let mut site = Site::new(2, "--strict-reconfig-check=false");
+    let replace = |site: &Site, port| {
+        let line = format!(
+            "member replace m1 --name m3 --peer-urls unix://localhost:{port} {ENDPOINT} --command-timeout 1m"
+        );
+        let process = command("quorate", site.dir(), &line).spawn(Stdio::null(), Stdio::inherit()).unwrap();
+        site.until("member list @2", 0, &format!("localhost:{port}"));
+        process
+    };
+    replace(&site, 29).kill();
+    let mut corrected = replace(&site, 23);
+
+    site.member(3).initial_cluster.push("m3=unix://localhost:23".into());
+    site.start(3, "--initial-cluster-state existing");
+    assert!(corrected.wait().unwrap().success());
+    assert_eq!(site.until("member list @3", 0, "localhost:13, false").lines().count(), 2);
+    site.until("lease list @3", 0, "found 0 leases");
+}
+
+#[test]
+fn a_setting_that_cannot_do_what_it_says_is_named() {
+    let mut site = Site::new(
+        1,
+        "--quorate-client-memory-bytes 512 --quorate-reclaim 7d --quorate-defrag=false --quorate-audit-log audit \
+         --log-rotation-config-json {}",
+    );
+    site.prepare(&[&format!("put key {}", "x".repeat(1000))]);
+    for warning in ["using the default", "cannot end a NOSPACE alarm", "may fill the disk"] {
+        site.member(1).wait_for_log(warning).unwrap();
+    }
+
+    let added = site.until("member add m2 --learner --peer-urls unix://localhost:22 @1", 0, "added");
+    site.member(2).initial_cluster.push("m2=unix://localhost:22".into());
+    site.start(2, "--initial-cluster-state existing --quota-backend-bytes 9000000");
+    site.until("member list @1", 0, "localhost:12");
+    site.until("endpoint status @2", 0, "");
+    let id = added.split_whitespace().nth(1).unwrap();
+    site.until(&format!("member promote {id} @1"), 0, "a quota of only 9000000 bytes");
+}
