@@ -34,16 +34,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster has more members than Prometheus has targets.
+      # A learner has no vote, also after it has died.
+      - record: quorate:voter_up
+        expr: quorate:member_up{job="etcd"} unless on (job, instance) last_over_time(etcd_server_is_learner{job="etcd"}[1d]) == 1
       - alert: EtcdMajorityAtRisk
         expr: >-
-          sum by (job) (quorate:member_up) <= floor(count by (job) (quorate:member_up) / 2) + 1
-          and sum by (job) (quorate:member_up) < count by (job) (quorate:member_up)
+          sum by (job) (quorate:voter_up) <= floor(count by (job) (quorate:voter_up) / 2) + 1
+          and sum by (job) (quorate:voter_up) < count by (job) (quorate:voter_up)
         for: 3m
         labels: {severity: critical}
         annotations:
           summary: The cluster cannot tolerate another failure.
       - alert: EtcdMajorityLost
-        expr: sum by (job) (quorate:member_up) <= count by (job) (quorate:member_up) / 2
+        expr: sum by (job) (quorate:voter_up) <= count by (job) (quorate:voter_up) / 2
         for: 1m
         labels: {severity: critical}
         annotations:

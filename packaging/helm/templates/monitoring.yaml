@@ -31,6 +31,6 @@ metadata: {{- include "quorate.metadata" (dict "s" $s "labels" $v.metrics.promet
 spec:
   groups:
     {{- range $targets }}
-    {{- ($.Files.Get .rules | replace "member_up)" "member_up{job=\"etcd\"})" | replace "=\"etcd" (print "=\"" $job) | fromYaml).groups | toYaml | nindent 4 }}
+    {{- ($.Files.Get .rules | replace "_up)" "_up{job=\"etcd\"})" | replace "=\"etcd" (print "=\"" $job) | fromYaml).groups | toYaml | nindent 4 }}
     {{- end }}
 {{- end }}

@@ -79,6 +79,47 @@ tests:
           - exp_labels: {severity: critical, job: etcd}
             exp_annotations: {summary: "The cluster cannot tolerate another failure."}
 
+  - name: running learners hide no lost voter
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 0x20}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x9 0x10}
+      - {series: 'up{job="etcd", instance="c"}', values: 1x20}
+      - {series: 'up{job="etcd", instance="d"}', values: 1x20}
+      - {series: 'up{job="etcd", instance="e"}', values: 1x20}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="c"}', values: 0x20}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="d"}', values: 1x20}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="e"}', values: 1x20}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: EtcdMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The cluster cannot tolerate another failure."}
+      - eval_time: 12m
+        alertname: EtcdMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+
+  - name: a learner has a target, and its death counts only after its promotion
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x40}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x4 0x14 1x9 0x10}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="b"}', values: 1x4 stale _x14 1x4 0x4 stale}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Local="a", Remote="a"}', values: 1x40}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Local="a", Remote="b"}', values: 1x40}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: EtcdMemberMissing, exp_alerts: []}
+      - {eval_time: 19m, alertname: EtcdMajorityAtRisk, exp_alerts: []}
+      - {eval_time: 19m, alertname: EtcdMajorityLost, exp_alerts: []}
+      - eval_time: 39m
+        alertname: EtcdMajorityAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The cluster cannot tolerate another failure."}
+
   - name: a host that has lost its data and finds no leader counts as down
     interval: 1m
     input_series:

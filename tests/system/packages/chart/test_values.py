@@ -155,6 +155,7 @@ def test_monitoring(chart) -> None:
     rules = json.dumps(specs["PrometheusRule"])
     assert rules.count('"alert"') == sum(path.read_text().count("- alert:") for path in (ROOT / "packaging/helm/alerts").iterdir())
     assert '=\\"etcd' not in rules
+    assert not re.search(r'quorate:\w+[ )]', rules), "a rule reads the records of other releases"
     for endpoint in specs["PodMonitor"]["podMetricsEndpoints"]:
         expect(f'job=\\"{endpoint["relabelings"][0]["replacement"]}\\"', rules)
         expect(f'"name": "{endpoint["port"]}"', json.dumps(specs["StatefulSet"]))
