@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 update="s/^version: .*/version: $version/; s/-quorate\.[0-9][0-9a-z.-]*/-quorate.$version/"
-copies=(packaging/helm/Chart.yaml packaging/bitnami/chart-*.yaml)
+copies=(packaging/helm/Chart.yaml packaging/bitnami/chart-*.yaml packaging/kubernetes/*.yaml)
 if [ $# = 1 ]; then
     sed -i "$update" "${copies[@]}"
     cargo update --quiet --workspace

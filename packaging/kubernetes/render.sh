@@ -7,7 +7,7 @@ cat <<'TEXT'
 # render.sh makes this file from the Helm chart.
 TEXT
 helm template etcd "$(dirname "$0")/../helm" --kube-version 1.25.0 --values - <<'VALUES' | grep -v -e '^# Source:' -e '^$' -e '^  namespace:'
-image: {repository: registry.example.com/quorate, tag: latest}
+image: {repository: registry.example.com/quorate/etcd}
 auth: {rbac: {create: false}, peer: {secureTransport: false}}
 founding: true
 extraEnvVars: [{name: ETCD_QUORATE_RECLAIM, value: 5m}]

@@ -4,7 +4,7 @@ complete: true
 
 image:
   registry: registry.example.com
-  repository: quorate
+  repository: quorate/etcd
   # A parent chart may have set these for the old image.
   tag: ""
   digest: ""

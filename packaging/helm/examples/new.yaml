@@ -3,7 +3,7 @@
 complete: true
 
 image:
-  repository: registry.example.com/quorate
+  repository: registry.example.com/quorate/etcd
 replicaCount: 3
 clusterVersion: latest
 

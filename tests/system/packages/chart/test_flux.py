@@ -90,7 +90,7 @@ def migrate(r: Release, port: int) -> None:
     r.kubectl("create", "configmap", "my-etcd-values", f"--from-file=values.yaml={UNPACKED_CHART}/examples/bitnami-12.yaml")
     with r.load("Flux migrates", failed_max=migrations.GO_FAILED_MAX):
         reconcile(r, "ours", valuesFrom=[{"kind": "ConfigMap", "name": "my-etcd-values"}], test={"enable": True},
-                  values=OWN_VALUES | {"image": {"registry": "localhost", "tag": TAG}})
+                  values=OWN_VALUES | {"image": {"registry": "localhost", "repository": "quorate", "tag": TAG}})
     assert r.get("statefulsets/my-etcd", "apis/apps/v1")["metadata"]["uid"] == uid
     expect("quorate_", fetch(r.url(0, 2381) + "/metrics"))
     policies.check_fence(r)

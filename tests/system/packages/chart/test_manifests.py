@@ -20,7 +20,7 @@ HANDWRITTEN = "10e377d3:packaging/kubernetes/etcd.yaml"
 
 
 def with_image(manifest: str) -> str:
-    return manifest.replace("registry.example.com/quorate:latest", f"localhost/quorate:{TAG}")
+    return re.sub(r"registry\.example\.com/\S+", f"localhost/quorate:{TAG}", manifest)
 
 
 def with_store(name: str, recipient: str, volume: dict, *path: str) -> str:

@@ -14,6 +14,7 @@ from .release import (
     IMAGE,
     PARENTS,
     RENAMED_CHART,
+    TAG,
     UNPACKED_CHART,
     Release,
     expect,
@@ -117,6 +118,16 @@ def test_complete_values(chart) -> None:
     expect("keeps the pods from the backup's store", error)
     unused = [example("new"), "networkPolicy.enabled=false"]
     expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
+
+
+def test_sample_images(chart) -> None:
+    """Every sample names the image as a release publishes it."""
+    texts = [run("helm", "template", CHART, f"--values={path}") for path in UNPACKED_CHART.glob("examples/*")]
+    texts += [path.read_text() for path in ROOT.glob("packaging/kubernetes/*.yaml")]
+    images = {image for text in texts for image in re.findall(r"image: (\S+)", text)}
+    for path in ROOT.glob("packaging/bitnami/chart-*.yaml"):
+        images.add("{registry}/{repository}:{tag}".format(**yaml.safe_load(path.read_text())["image"]))
+    assert images == {f"registry.example.com/quorate/etcd:{TAG}"}
 
 
 def test_sibling(chart) -> None:
