@@ -7,7 +7,7 @@ image: {registry: registry.example.com, repository: quorate/etcd, tag: 3.7.5-quo
 containerSecurityContext: {enabled: true, runAsUser: 1001}
 customLivenessProbe: {tcpSocket: {port: 2380}, failureThreshold: 6}
 customReadinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 8}
-# This list replaces the parent's, so add its entries.
+# This list replaces the parent's, so add its entries, except ETCD_INITIAL_CLUSTER_STATE.
 extraEnvVars:
   # The release that the cluster runs now.
   - {name: ETCD_QUORATE_CLUSTER_VERSION_MAX, value: "3.5"}

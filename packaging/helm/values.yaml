@@ -125,6 +125,7 @@ autoCompactionRetention: ""
 # -- The members' log level.
 logLevel: info
 # -- Any other setting of the member, as ETCD_NAME_OF_THE_FLAG. These replace the chart's own variables.
+# The members find their cluster themselves, so ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE are ignored.
 extraEnvVars: []
 # -- For the members, the backup, its verification and a restore.
 extraVolumes: []

@@ -77,7 +77,37 @@
   {{- $_ = set $s $key (and $context.enabled (omit $context "enabled")) }}
 {{- end }}
 
-{{- range list "Auth" "Labels" "Policy" }}{{ $_ = include (print "quorate.decide" .) $ }}{{ end }}
+{{- range list "Auth" "Labels" "Policy" "Variables" }}{{ $_ = include (print "quorate.decide" .) $ }}{{ end }}
+{{- end }}
+
+{{/* Adapts the extraEnvVars that were written for Bitnami's chart. `extraNames` has the names of the given ones. */}}
+{{- define "quorate.decideVariables" }}
+{{- $names := list }}
+{{- $usesDns := true }}
+{{- range .v.extraEnvVars }}
+  {{- $names = append $names .name }}
+  {{- if eq .name "ETCD_QUORATE_PEERS_DNS" }}{{ $usesDns = .value }}{{ end }}
+{{- end }}
+
+{{- $variables := list }}
+{{- $theirs := dict
+  "MY_POD_IP" (dict "valueFrom" (dict "fieldRef" (dict "fieldPath" "status.podIP")))
+  "MY_POD_NAME" (dict "value" "$(POD)")
+  "MY_STS_NAME" (dict "value" .s.name)
+}}
+{{- range $name, $source := $theirs }}
+  {{- if and (contains (printf "$(%s)" $name) (toJson $.v.extraEnvVars)) (not (has $name $names)) }}
+    {{- $variables = append $variables (set $source "name" $name) }}
+  {{- end }}
+{{- end }}
+
+{{- /* A member that finds its peers by DNS exits on a fixed state or list. */}}
+{{- range .v.extraEnvVars }}
+  {{- $isFixed := and (regexMatch "^ETCD_INITIAL_CLUSTER(_STATE)?$" .name) (ne (toString .value) "auto") }}
+  {{- if not (and $usesDns $isFixed) }}{{ $variables = append $variables . }}{{ end }}
+{{- end }}
+{{- $_ := set .s "extraEnvVars" $variables }}
+{{- $_ = set .s "extraNames" $names }}
 {{- end }}
 
 {{/* `keys` maps each credential's file in /etc/quorate to its Secret, its key there, and the value that names the Secret. */}}

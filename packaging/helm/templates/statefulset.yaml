@@ -59,13 +59,13 @@ spec:
           env:
             {{- include "quorate.identity" $c | nindent 12 }}
             {{- $variables := include "quorate.variables" $c | fromYaml }}
-            {{- range $v.extraEnvVars }}{{ $_ := unset $variables .name }}{{ end }}
+            {{- range $s.extraEnvVars }}{{ $_ := unset $variables .name }}{{ end }}
             {{- range $name, $value := $variables }}
             {{- if $value }}
             - {name: {{ $name }}, value: {{ quote $value }}}
             {{- end }}
             {{- end }}
-            {{- with $v.extraEnvVars }}{{ tpl (toYaml .) $ | nindent 12 }}{{ end }}
+            {{- with $s.extraEnvVars }}{{ tpl (toYaml .) $ | nindent 12 }}{{ end }}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}

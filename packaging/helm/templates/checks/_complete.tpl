@@ -19,8 +19,7 @@
 {{- range $name, $isStated := $stated }}{{ $_ := set $.rules (print "complete values need " $name) (not $isStated) }}{{ end }}
 
 {{- with $live.env.ETCD_INITIAL_CLUSTER_TOKEN }}
-  {{- $isReplaced := false }}
-  {{- range $v.extraEnvVars }}{{ $isReplaced = or $isReplaced (eq .name "ETCD_INITIAL_CLUSTER_TOKEN") }}{{ end }}
+  {{- $isReplaced := has "ETCD_INITIAL_CLUSTER_TOKEN" $s.extraNames }}
   {{- $_ := set $.rules (printf "the token can change only while all members are ready and keep their URLs: set initialClusterToken=%s" .)
     (and (ne . $s.token) (not $isReplaced) (not $live.isMigration) (not (include "quorate.mayChangeToken" $))) }}
 {{- end }}

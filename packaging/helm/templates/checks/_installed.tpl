@@ -27,8 +27,6 @@
 {{- if $live.pod }}
   {{- $peers := toString $live.peers }}
   {{- $peerUrl := get $live.env "ETCD_INITIAL_ADVERTISE_PEER_URLS" }}
-  {{- $extraNames := list }}
-  {{- range $v.extraEnvVars }}{{ $extraNames = append $extraNames .name }}{{ end }}
   {{- $isRolledOut := and $live.set (eq $live.set.status.currentRevision $live.set.status.updateRevision) }}
   {{- $_ = merge .rules (dict
     "these pods remove their member as they stop: first upgrade Bitnami's chart with removeMemberOnContainerTermination=false"
@@ -44,7 +42,7 @@
       (and (get $live.env "ETCD_LISTEN_CLIENT_URLS" | hasPrefix "https") (kindIs "invalid" $client.secureTransport))
     "the installed cluster demands a certificate from clients: set auth.client.enableAuthentication"
       (and (eq (get $live.env "ETCD_CLIENT_CERT_AUTH") "true") (kindIs "invalid" $client.enableAuthentication)
-        (not (has "ETCD_CLIENT_CERT_AUTH" $extraNames)))
+        (not (has "ETCD_CLIENT_CERT_AUTH" $s.extraNames)))
     (printf "clusterDomain and headlessServiceName must fit the installed %s; %s" $peerUrl $anew)
       (not ($peerUrl | replace (printf ".%s.svc" $s.namespace) ".$(NAMESPACE).svc" | hasSuffix (printf ".%s.%s:2380" $s.headless $s.domain)))
   ) }}

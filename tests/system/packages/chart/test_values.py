@@ -120,6 +120,20 @@ def test_complete_values(chart) -> None:
     expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
 
 
+def test_their_variables(chart) -> None:
+    """Variables that were written for Bitnami's chart do not keep a member from starting."""
+    def variables(**given: str) -> list[tuple]:
+        extra = json.dumps([{"name": name, "value": value} for name, value in given.items()])
+        pod = objects(f"--set-json=extraEnvVars={extra}")["StatefulSet"]["spec"]["template"]["spec"]
+        return [(one["name"], one.get("value")) for one in pod["containers"][0]["env"]]
+
+    members = "a=http://a:2380"
+    for state in ["new", "existing"]:
+        assert variables(ETCD_INITIAL_CLUSTER_STATE=state, ETCD_INITIAL_CLUSTER=members) == variables()
+    assert ("ETCD_INITIAL_CLUSTER", members) in variables(ETCD_INITIAL_CLUSTER=members, ETCD_QUORATE_PEERS_DNS="")
+    assert variables(ETCD_NAME="$(MY_POD_NAME)")[-2:] == [("MY_POD_NAME", "$(POD)"), ("ETCD_NAME", "$(MY_POD_NAME)")]
+
+
 def test_sample_images(chart) -> None:
     """Every sample names the image as a release publishes it."""
     texts = [run("helm", "template", CHART, f"--values={path}") for path in UNPACKED_CHART.glob("examples/*")]
