@@ -26,15 +26,25 @@
 ) }}
 
 {{- $isRendered := and (not $live.isConnected) (not (include "quorate.isPreview" .)) }}
+
+{{- /* The first sync of a migration prunes Bitnami's Secrets. It has a capped cluster version, and no secret for the peers yet. */}}
+{{- $prunable := list }}
+{{- if $v.complete }}
+  {{- $prunable = values $s.ownSecrets }}
+{{- else if and $isRendered (ne (toString $s.version) "latest") (not $s.hasSecret) }}
+  {{- $prunable = list $s.ownSecrets.jwt }}
+  {{- /* Bitnami's chart makes the main Secret only for a password, and only with this key. */}}
+  {{- $isForeign := or (not $password) (and (eq $password.name $s.name) (ne $password.key "etcd-root-password")) }}
+  {{- if not (or $isForeign (hasKey $s.secrets $s.name)) }}{{ $prunable = append $prunable $s.name }}{{ end }}
+{{- end }}
+
 {{- range $file, $ref := $s.keys }}
   {{- $isNamed := not (hasKey $ref "isGenerated") }}
-  {{- /* A capped cluster version is the sign of a migration, whose first sync prunes Bitnami's Secrets. */}}
-  {{- $mayBePruned := or $v.complete (and $isRendered $isNamed (ne (toString $s.version) "latest")) }}
   {{- $_ = merge $.rules (dict
     (printf "without a cluster, the key %s cannot be generated and kept: set %s, or use --dry-run=server" $ref.key $ref.value)
       (and $isRendered $ref.isGenerated)
     (printf "a chart may delete the Secret %s: copy its key %s to %s, and set %s to that" $ref.name $ref.key $s.operatorSecret $ref.value)
-      (and $mayBePruned (has $ref.name (values $s.ownSecrets)))
+      (and $isNamed (has $ref.name $prunable))
   ) }}
 
   {{- if and $ref.name (or $live.pod $hasLoneData) }}

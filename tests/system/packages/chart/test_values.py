@@ -105,8 +105,6 @@ def test_complete_values(chart) -> None:
     error = render("complete=true", check=False)
     for value in ["auth.rbac.create", "auth.peer.secureTransport", "auth.token.type", "clusterVersion", "networkPolicy.enabled"]:
         expect(f"complete values need {value}", error)
-    pruned = ["auth.token.type=jwt", "auth.token.privateKey.existingSecret=my-etcd-jwt-token", "--set-string=clusterVersion=3.6"]
-    expect("a chart may delete the Secret my-etcd-jwt-token", render(*pruned, check=False))
 
     for path in (UNPACKED_CHART / "examples").iterdir():
         texts = [run("helm", "template", "my", packed, f"--values={path}") for packed in [RENAMED_CHART, CHART]]
@@ -118,6 +116,20 @@ def test_complete_values(chart) -> None:
     expect("keeps the pods from the backup's store", error)
     unused = [example("new"), "networkPolicy.enabled=false"]
     expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
+
+
+def test_pruned_secrets(chart) -> None:
+    """Without a cluster, values of chart 0.2.0 that name Bitnami's Secrets are refused only if the sync may prune a key."""
+    first_sync = ["auth.rbac.existingSecret=my-etcd", "auth.token.type=jwt", "auth.token.privateKey.existingSecret=my-etcd-jwt-token",
+                  "clusterVersion=3.6", "auth.peer.secureTransport=false", "auth.secret.existingSecret="]
+    for name in ["my-etcd", "my-etcd-jwt-token"]:
+        expect(f"a chart may delete the Secret {name}:", render(*first_sync, check=False))
+
+    render(*first_sync, "clusterVersion=latest")
+    for peers in ["prepare", "true"]:
+        render(*first_sync, f"auth.peer.secureTransport={peers}", "auth.secret.existingSecret=my-etcd")
+    for password in ["create=false", "existingSecretPasswordKey=own", "existingSecret=,auth.rbac.rootPassword=given"]:
+        render(*first_sync, "auth.token.privateKey.existingSecret=my-etcd", f"auth.rbac.{password}")
 
 
 def test_their_variables(chart) -> None:
