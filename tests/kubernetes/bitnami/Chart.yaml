@@ -1,4 +1,4 @@
 apiVersion: v2
 name: etcd
-description: A stand-in with the names, selectors, paths and variables of Bitnami's charts 8 and 12. `layout` chooses one.
+description: A stand-in with the names, selectors, paths, variables and defaults of Bitnami's charts 8 and 12. `layout` chooses one.
 version: 0.0.0

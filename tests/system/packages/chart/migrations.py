@@ -21,7 +21,7 @@ def their_chart(layout: int) -> str:
 
 def their_values(layout: int) -> list[str]:
     return [f"layout={layout}", "image.registry=localhost", "image.repository=go", f"image.tag={VERSIONS[layout]}", "replicaCount=3",
-            "global.security.allowInsecureImages=true", "readinessProbe.initialDelaySeconds=1", "resourcesPreset=none"]
+            "global.security.allowInsecureImages=true", "readinessProbe.initialDelaySeconds=1"]
 
 
 def install(r: Release, layout: int, *values: str) -> None:

@@ -82,7 +82,7 @@ def migrate(r: Release, port: int) -> None:
 
     reconcile(r, "theirs", values=OWN_VALUES | {
         "layout": 12, "image": {"registry": "localhost", "repository": "go", "tag": "3.6"}, "auth": {"rbac": {"rootPassword": "theirs"}},
-        "global": {"security": {"allowInsecureImages": True}}, "readinessProbe": {"initialDelaySeconds": 1}, "resourcesPreset": "none"})
+        "global": {"security": {"allowInsecureImages": True}}, "readinessProbe": {"initialDelaySeconds": 1}})
     migrations.enable_password(r)
     uid = r.get("statefulsets/my-etcd", "apis/apps/v1")["metadata"]["uid"]
 
