@@ -56,8 +56,11 @@ auth:
     certFilename: tls.crt
     # -- The private key's key in that Secret.
     certKeyFilename: tls.key
-    # -- The CA's key in that Secret.
+    # -- The CA's key in that Secret. If empty, it is ca.crt, which then only enableAuthentication and the tools in the pods need.
     caFilename: ca.crt
+    # -- As in Bitnami's chart, a caFilename that is not empty demands a certificate from every client, but takes no user from it.
+    # Unset: false, and an error if the installed cluster does that.
+    caDemandsCertificates:
     # -- Demands a certificate from every client. That of existingSecret must then be valid for a client too.
     # Unset: false, and an error if the installed cluster demands one.
     enableAuthentication:

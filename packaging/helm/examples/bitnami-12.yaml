@@ -18,6 +18,8 @@ auth:
   # Bitnami's image can leave a cluster open in spite of its password. If `etcdctl auth status` says false, keepOpenCluster: false closes it.
   rbac: {create: true, keepOpenCluster: true, existingSecret: my-etcd-credentials}
   peer: {secureTransport: false}
+  # These apply if your values name a Secret for TLS.
+  client: {certFilename: cert.pem, certKeyFilename: key.pem, caFilename: "", caDemandsCertificates: true}
   token:
     type: jwt
     privateKey: {existingSecret: my-etcd-credentials}

@@ -163,7 +163,7 @@ a hook, which no revision holds. A Secret that a manifest has made never gains a
 {{- end }}
 
 {{- /* An empty value is left out, except where it differs from an unset one. */}}
-{{- $meaningful := list "clientsFrom" "ingress" "egress" "loadBalancerSourceRanges" "podAntiAffinityPreset" "clusterDomain" }}
+{{- $meaningful := list "clientsFrom" "ingress" "egress" "loadBalancerSourceRanges" "podAntiAffinityPreset" "clusterDomain" "caFilename" }}
 {{- $sections := pick $v "image" "auth" "backup" "restore" "recover" "persistence" "service" "networkPolicy" "serviceAccount" | values }}
 {{- range $section := concat (values $v.auth) $sections (list $v) }}
   {{- range $key, $value := $section }}

@@ -30,7 +30,7 @@ read the result.
 {{- end }}
 {{- $_ = include "quorate.readPod" $live }}
 
-{{- $secrets := values .s.ownSecrets }}
+{{- $secrets := append (values .s.ownSecrets) $v.auth.client.existingSecret }}
 {{- range concat (values $live.keys) (values (.s.keys | default dict)) }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- range $secrets | compact | uniq }}{{ $_ = set $live.secrets . (lookup "v1" "Secret" $namespace .) }}{{ end }}
 

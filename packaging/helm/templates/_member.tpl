@@ -36,7 +36,7 @@ ETCD_CLIENT_CERT_AUTH: {{ .v.auth.client.enableAuthentication | default false }}
 {{- if .v.auth.client.existingSecret }}
 ETCD_CERT_FILE: /etc/quorate/tls.crt
 ETCD_KEY_FILE: /etc/quorate/tls.key
-{{- if .v.auth.client.enableAuthentication }}
+{{- if .s.demandsCertificates }}
 ETCD_TRUSTED_CA_FILE: /etc/quorate/ca.crt
 {{- end }}
 {{- end }}

@@ -49,7 +49,7 @@ securityContext: {{- toYaml . | nindent 2 }}
 {{ include "quorate.identity" . }}
 {{- if .v.auth.client.existingSecret }}
 - {name: ETCDCTL_CACERT, value: /etc/quorate/ca.crt}
-{{- if .v.auth.client.enableAuthentication }}
+{{- if .s.demandsCertificates }}
 - {name: ETCDCTL_CERT, value: /etc/quorate/tls.crt}
 - {name: ETCDCTL_KEY, value: /etc/quorate/tls.key}
 {{- end }}
@@ -79,7 +79,11 @@ securityContext: {{- toYaml . | nindent 2 }}
           items:
             - {key: {{ quote .v.auth.client.certFilename }}, path: tls.crt}
             - {key: {{ quote .v.auth.client.certKeyFilename }}, path: tls.key}
-            - {key: {{ quote .v.auth.client.caFilename }}, path: ca.crt}
+      {{- if .s.caKey }}
+            - {key: {{ quote .s.caKey }}, path: ca.crt}
+      {{- else }}
+      - secret: {name: {{ quote .v.auth.client.existingSecret }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
+      {{- end }}
       {{- end }}
 {{- end }}
 

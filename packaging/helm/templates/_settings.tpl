@@ -122,6 +122,12 @@
 {{- $_ = set $s "peerScheme" (eq $s.peers "true" | ternary "https" "http") }}
 {{- $_ = set $s "scheme" (empty $auth.client.secureTransport | ternary "http" "https") }}
 
+{{- with $auth.client }}
+  {{- $_ = set $s "demandsCertificates" (or .enableAuthentication (and .existingSecret .caFilename .caDemandsCertificates)) }}
+  {{- /* This is empty if a member may start without a CA. */}}
+  {{- $_ = set $s "caKey" (or .caFilename (and .enableAuthentication "ca.crt")) }}
+{{- end }}
+
 {{- $keys := dict }}
 {{- if $s.hasPassword }}
   {{- $name := and $auth.rbac.existingSecret (tpl $auth.rbac.existingSecret .top) | default "" }}

@@ -3,7 +3,6 @@
 {{- $s := .s }}
 {{- $v := .top.Values }}
 {{- $live := .live }}
-{{- $client := $v.auth.client }}
 {{- $hasData := or $live.pod $live.claim }}
 {{- $wantedClass := $s.storageClass | default "" | trimPrefix "-" }}
 {{- $anew := "if the cluster has never run, uninstall it, delete its claims, and install again" }}
@@ -38,11 +37,6 @@
     "auth.peer.secureTransport goes from false to prepare to true, each in a finished upgrade after the migration, and not back from true"
       (and (ne $s.peers $peers) (or $live.isMigration (eq $peers "true")
         (and (eq $s.peers "true") (or (eq $peers "false") (not $isRolledOut)))))
-    "the installed cluster has TLS for clients: set auth.client.secureTransport"
-      (and (get $live.env "ETCD_LISTEN_CLIENT_URLS" | hasPrefix "https") (kindIs "invalid" $client.secureTransport))
-    "the installed cluster demands a certificate from clients: set auth.client.enableAuthentication"
-      (and (eq (get $live.env "ETCD_CLIENT_CERT_AUTH") "true") (kindIs "invalid" $client.enableAuthentication)
-        (not (has "ETCD_CLIENT_CERT_AUTH" $s.extraNames)))
     (printf "clusterDomain and headlessServiceName must fit the installed %s; %s" $peerUrl $anew)
       (not ($peerUrl | replace (printf ".%s.svc" $s.namespace) ".$(NAMESPACE).svc" | hasSuffix (printf ".%s.%s:2380" $s.headless $s.domain)))
   ) }}

@@ -1,0 +1,41 @@
+{{/* Refuses a pod that could not start, or that would lose what the installed one has. With one replica, no other pod serves meanwhile. */}}
+
+{{- define "quorate.checkCertificates" }}
+{{- $s := .s }}
+{{- $live := .live }}
+{{- $client := .v.auth.client }}
+{{- if $live.pod }}
+  {{- /* A trusted CA alone makes etcd demand certificates. */}}
+  {{- $ca := get $live.env "ETCD_TRUSTED_CA_FILE" }}
+  {{- $hasCaAlone := and $ca (ne (get $live.env "ETCD_CLIENT_CERT_AUTH") "true") (or $live.isMigration (eq $ca "/etc/quorate/ca.crt")) }}
+  {{- $isDecided := or $s.demandsCertificates (eq (toString $client.caDemandsCertificates) "false") (has "ETCD_TRUSTED_CA_FILE" $s.extraNames) }}
+  {{- $_ := merge .rules (dict
+    "the installed cluster has TLS for clients: set auth.client.secureTransport"
+      (and (get $live.env "ETCD_LISTEN_CLIENT_URLS" | hasPrefix "https") (kindIs "invalid" $client.secureTransport))
+    "the installed cluster demands a certificate from clients: set auth.client.enableAuthentication"
+      (and (eq (get $live.env "ETCD_CLIENT_CERT_AUTH") "true") (kindIs "invalid" $client.enableAuthentication)
+        (not (has "ETCD_CLIENT_CERT_AUTH" $s.extraNames)))
+    "the installed cluster demands a certificate from clients: set auth.client.caDemandsCertificates and auth.client.caFilename"
+      (and $hasCaAlone $client.secureTransport (not $isDecided))
+  ) }}
+
+  {{- /* A parent chart may change its own Secret in the same upgrade. */}}
+  {{- $secret := dig (toString $client.existingSecret) dict $live.secrets }}
+  {{- if and $secret.data (or $live.isMigration (not (include "quorate.isOfRelease" (list $secret .top)))) }}
+    {{- $needed := set (pick $client "certFilename" "certKeyFilename") "caFilename" (or $s.caKey (and .v.backup.url "ca.crt")) }}
+    {{- $present := keys $secret.data | sortAlpha | join ", " }}
+    {{- range $value, $key := $needed }}
+      {{- $_ = set $.rules (printf "auth.client.%s: the Secret %s has no key %s, only %s" $value $client.existingSecret $key $present)
+        (and $key (not (hasKey $secret.data $key))) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- range $s.extraEnvVars }}
+  {{- $path := toString .value }}
+  {{- $isMissing := and (regexMatch "^ETCD_(CERT|KEY|TRUSTED_CA|CLIENT_CRL)_FILE$" .name) (hasPrefix "/opt/bitnami/" $path) }}
+  {{- range $s.extraVolumeMounts | default list }}{{ $isMissing = and $isMissing (not (hasPrefix .mountPath $path)) }}{{ end }}
+  {{- $_ := set $.rules (printf "%s in extraEnvVars names %s, which only Bitnami's chart mounts: use auth.client or extraVolumeMounts" .name $path)
+    (and $isMissing $live.isMigration) }}
+{{- end }}
+{{- end }}
