@@ -37,5 +37,11 @@ selectorLabels:
 # Your own policies may select the pods by this label.
 podLabels: {app.kubernetes.io/managed-by: Helm}
 
+# Bitnami's preset `micro`. If your values have resources or resourcesPreset, put those of the running pods here.
+resources:
+  requests: {cpu: 250m, memory: 256Mi, ephemeral-storage: 50Mi}
+  # With a backup, ephemeral-storage must have room for a copy of the database.
+  limits: {cpu: 375m, memory: 384Mi, ephemeral-storage: 2Gi}
+
 persistence:
   size: 8Gi

@@ -34,5 +34,8 @@ serviceAccount: {create: false}
 # Your own policies may select the pods by this label.
 podLabels: {app.kubernetes.io/managed-by: Helm}
 
+# Bitnami's pods request nothing, so their nodes may have no room for our default.
+resources: {requests: null}
+
 persistence:
   size: 8Gi

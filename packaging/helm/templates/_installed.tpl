@@ -34,6 +34,17 @@ read the result.
 {{- range concat (values $live.keys) (values (.s.keys | default dict)) }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- range $secrets | compact | uniq }}{{ $_ = set $live.secrets . (lookup "v1" "Secret" $namespace .) }}{{ end }}
 
+{{- /* Some deployers may not read quotas, so the chart asks only where a migration drops a limit. */}}
+{{- range $resource := list "cpu" "memory" }}
+  {{- if and $live.isMigration (dig "resources" "limits" $resource "" $live.container) (not (get (($v.resources).limits | default dict) $resource)) }}
+    {{- $_ = set $live "dropsLimit" true }}
+  {{- end }}
+{{- end }}
+{{- if and $live.dropsLimit (not $v.complete) }}
+  {{- $quotas := (lookup "v1" "ResourceQuota" $namespace "").items | toJson }}
+  {{- $_ = set $live "isGoverned" (or (regexMatch "limits[.](cpu|memory)" $quotas) (lookup "v1" "LimitRange" $namespace "").items | empty | not) }}
+{{- end }}
+
 {{- /* Until a migrated release has had complete values, Bitnami's rules may exist only in the installed policy. */}}
 {{- $wasInferred := and $live.set (not (dig "metadata" "annotations" "quorate/values" "" $live.set)) (ne (toString $live.peers) "true") }}
 {{- $_ = set $live "endsInheritance" (and $v.complete (or $live.isMigration $wasInferred)) }}

@@ -3,7 +3,7 @@
 {{- $c := fromJson .Quorate }}
 {{- $_ = set $c "top" . }}
 {{- $_ = set $c "rules" dict }}
-{{- range list "Values" "Credentials" "Policy" "Installed" "Complete" "Certificates" }}{{ $_ = include (print "quorate.check" .) $c }}{{ end }}
+{{- range list "Values" "Credentials" "Policy" "Installed" "Complete" "Certificates" "Resources" }}{{ $_ = include (print "quorate.check" .) $c }}{{ end }}
 
 {{- $errors := list }}
 {{- range $message, $isBroken := $c.rules }}

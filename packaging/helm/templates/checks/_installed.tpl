@@ -59,7 +59,7 @@
     (printf "the claims cannot change: keep persistence.enabled and persistence.storageClass=%s; %s" $class $anew)
       (or (eq $v.persistence.enabled (empty $claim)) (and $claim (ne $class $wantedClass)))
     (printf "keep persistence.size=%s, or first enlarge the claims and run `kubectl delete statefulset %s --cascade=orphan`" $size $s.name)
-      (and $claim (ne (include "quorate.bytes" $size) (include "quorate.bytes" $v.persistence.size)))
+      (and $claim (ne (include "quorate.thousandths" $size) (include "quorate.thousandths" $v.persistence.size)))
     (printf "the selector cannot change: set selectorLabels to %s" (toJson $live.selector))
       (ne (toJson $live.selector) (toJson $s.selector))
     "recover.pod is for a cluster without a quorum, but a pod is ready"
@@ -68,9 +68,9 @@
 {{- end }}
 {{- end }}
 
-{{/* Prints a quantity in whole bytes. The API server stores 1.5Gi as 1536Mi, and 1.1Gi in thousandths. */}}
-{{- define "quorate.bytes" }}
+{{/* Prints a quantity in thousandths of its unit. The API server stores 1.5Gi as 1536Mi, and 1.1Gi in thousandths. */}}
+{{- define "quorate.thousandths" }}
 {{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
-{{- $unit := regexFind "[a-zA-Z]*$" . }}
-{{- mulf (trimSuffix $unit .) (get $units $unit) | ceil | int64 }}
+{{- $unit := regexFind "[a-zA-Z]*$" (toString .) }}
+{{- mulf (trimSuffix $unit (toString .)) (get $units $unit) 1000 | ceil | int64 }}
 {{- end }}

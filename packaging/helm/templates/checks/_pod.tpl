@@ -39,3 +39,24 @@
     (and $isMissing $live.isMigration) }}
 {{- end }}
 {{- end }}
+
+{{- define "quorate.checkResources" }}
+{{- $live := .live }}
+{{- $requests := (.v.resources).requests | default dict }}
+{{- $isLost := and $live.dropsLimit (or .v.complete $live.isGoverned) }}
+
+{{- /* Any resources of the operator have replaced Bitnami's preset, but Helm merges them with the example's. */}}
+{{- $preset := dict "cpu" "375m" "memory" "384Mi" }}
+{{- range $resource, $quantity := (.v.resources).limits }}
+  {{- $limit := include "quorate.thousandths" $quantity | int64 }}
+  {{- $request := get $requests $resource }}
+  {{- $_ := set $.rules (printf "resources.requests.%s is %v, which exceeds its limit of %v" $resource $request $quantity)
+    (and $quantity (gt (include "quorate.thousandths" $request | int64) $limit)) }}
+
+  {{- if and $live.isMigration $.v.complete (eq (toString $quantity) (get $preset $resource)) }}
+    {{- $before := dig "resources" "limits" $resource "" $live.container }}
+    {{- $isLost = or $isLost (not $before) (lt $limit (include "quorate.thousandths" $before | int64)) }}
+  {{- end }}
+{{- end }}
+{{- $_ := set .rules (printf "keep the limits until the migration is over: replace resources, in each file, with %s" (toJson $live.container.resources)) $isLost }}
+{{- end }}

@@ -70,3 +70,25 @@ def test_certificates(layout: int) -> None:
         expect("demands a certificate", upgrade(base, *TLS))
     expect("set auth.client.caDemandsCertificates", upgrade(*TLS, value))
     assert not demands(successor(base, *TLS, value, "auth.client.caDemandsCertificates=false"))
+
+
+def resources(pod: dict) -> dict:
+    return {kind: amounts for kind, amounts in pod["containers"][0]["resources"].items() if amounts}
+
+
+def test_resources(layout: int) -> None:
+    """The examples keep the default resources. They neither tighten nor drop the operator's limits, and no values drop what a quota needs."""
+    base = example(f"bitnami-{layout}")
+    assert resources(install(layout)) == resources(successor(base))
+
+    own = "resources.limits.memory=2Gi,resources.limits.cpu=2"
+    install(layout, own)
+    expect('{"limits":{"cpu":"2","memory":"2Gi"}}', upgrade(base))
+    successor(base, own)
+    successor()
+    run("kubectl", "create", "quota", "team", "--hard=limits.memory=16Gi")
+    expect("keep the limits", upgrade())
+    successor(own)
+
+    install(layout, "resourcesPreset=none")
+    expect("keep the limits", upgrade(example("bitnami-12")))
