@@ -43,5 +43,8 @@ resources:
   # With a backup, ephemeral-storage must have room for a copy of the database.
   limits: {cpu: 375m, memory: 384Mi, ephemeral-storage: 2Gi}
 
+# Unlike Bitnami's image, ours runs as root if your values disable both this and podSecurityContext.
+containerSecurityContext: {runAsUser: 1001, runAsGroup: 1001, runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+
 persistence:
   size: 8Gi

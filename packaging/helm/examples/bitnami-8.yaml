@@ -37,5 +37,8 @@ podLabels: {app.kubernetes.io/managed-by: Helm}
 # Bitnami's pods request nothing, so their nodes may have no room for our default.
 resources: {requests: null}
 
+# Unlike Bitnami's image, ours runs as root if your values disable both this and podSecurityContext.
+containerSecurityContext: {runAsUser: 1001, runAsNonRoot: true}
+
 persistence:
   size: 8Gi

@@ -65,7 +65,7 @@ securityContext: {{- toYaml . | nindent 2 }}
 {{- define "quorate.settingsVolume" -}}
 - name: settings
   projected:
-    defaultMode: 0440
+    defaultMode: {{ .s.fileMode }}
     sources:
       - configMap: {name: {{ .s.name }}-settings, items: [{key: size, path: size}]}
       {{- range $file := list "password" "secret" "jwt.pem" }}
@@ -109,6 +109,6 @@ volumeMounts:
 - {name: store, persistentVolumeClaim: {claimName: {{ quote . }}}}
 {{- end }}
 {{- if and .reads .v.backup.identitySecret }}
-- {name: key, secret: {secretName: {{ quote .v.backup.identitySecret }}, defaultMode: 0440}}
+- {name: key, secret: {secretName: {{ quote .v.backup.identitySecret }}, defaultMode: {{ .s.fileMode }}}}
 {{- end }}
 {{- end }}

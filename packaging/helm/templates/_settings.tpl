@@ -77,6 +77,16 @@
   {{- $_ = set $s $key (and $context.enabled (omit $context "enabled")) }}
 {{- end }}
 
+{{- /* A container's own settings win over the pod's. */}}
+{{- $_ = set $s "process" dict }}
+{{- range list $s.podSecurityContext $s.containerSecurityContext | compact }}
+  {{- range $key, $value := . }}
+    {{- if not (kindIs "invalid" $value) }}{{ $_ = set $s.process $key $value }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- /* Without fsGroup, mounted files belong to root's group. */}}
+{{- $_ = set $s "fileMode" (and $s.process.runAsGroup (not (hasKey $s.process "fsGroup")) | empty | ternary "0440" "0444") }}
+
 {{- range list "Auth" "Labels" "Policy" "Variables" }}{{ $_ = include (print "quorate.decide" .) $ }}{{ end }}
 {{- end }}
 

@@ -3,7 +3,9 @@
 {{- $c := fromJson .Quorate }}
 {{- $_ = set $c "top" . }}
 {{- $_ = set $c "rules" dict }}
-{{- range list "Values" "Credentials" "Policy" "Installed" "Complete" "Certificates" "Resources" }}{{ $_ = include (print "quorate.check" .) $c }}{{ end }}
+{{- range list "Values" "Credentials" "Policy" "Installed" "Complete" "Certificates" "Resources" "User" }}
+  {{- $_ = include (print "quorate.check" .) $c }}
+{{- end }}
 
 {{- $errors := list }}
 {{- range $message, $isBroken := $c.rules }}

@@ -60,3 +60,20 @@
 {{- end }}
 {{- $_ := set .rules (printf "keep the limits until the migration is over: replace resources, in each file, with %s" (toJson $live.container.resources)) $isLost }}
 {{- end }}
+
+{{- define "quorate.checkUser" }}
+{{- $s := .s }}
+{{- $live := .live }}
+{{- $user := int $s.process.runAsUser }}
+{{- $_ := set .rules "runAsUser=0 needs runAsNonRoot=false" (and (hasKey $s.process "runAsUser") (not $user) $s.process.runAsNonRoot) }}
+
+{{- if and $live.isMigration (not (or $s.isOpenShift $s.isUserAssigned)) }}
+  {{- /* Bitnami's image has the user 1001, and ours has root. Go etcd could not take root's files back. */}}
+  {{- $owner := dig "securityContext" "runAsUser" (dig "spec" "securityContext" "runAsUser" 1001 $live.pod) $live.container | int }}
+  {{- $isHandedOver := or .v.volumePermissions.enabled (and $s.process.fsGroup (or
+    (ne (toString $s.process.fsGroupChangePolicy) "OnRootMismatch")
+    (ne (int $s.process.fsGroup) (dig "spec" "securityContext" "fsGroup" $s.process.fsGroup $live.pod | int)))) }}
+  {{- $_ = set .rules (printf "the data belongs to the user %d: set containerSecurityContext.enabled=true,containerSecurityContext.runAsUser=%d" $owner $owner)
+    (and (ne $user $owner) (not (and $user $isHandedOver))) }}
+{{- end }}
+{{- end }}

@@ -92,3 +92,25 @@ def test_resources(layout: int) -> None:
 
     install(layout, "resourcesPreset=none")
     expect("keep the limits", upgrade(example("bitnami-12")))
+
+
+def test_user(layout: int) -> None:
+    """The new pod has the user who owns the data, and that user can read the settings."""
+    base = example(f"bitnami-{layout}")
+    no_pod, no_container = "podSecurityContext.enabled=false", "containerSecurityContext.enabled=false"
+    install(layout, no_pod)
+    pod = successor(base, no_pod)
+    context = pod["containers"][0]["securityContext"]
+    assert context["runAsUser"] == 1001
+    assert pod["volumes"][0]["projected"]["defaultMode"] == (0o444 if "runAsGroup" in context else 0o440)
+    expect("belongs to the user 1001", upgrade(no_pod))
+
+    install(layout, no_pod, no_container)
+    expect("belongs to the user 1001", upgrade(base, no_pod, no_container))
+    assert successor(base, no_container)["securityContext"]["runAsUser"] == 1001
+    successor(base, no_pod, no_container, "global.compatibility.openshift.adaptSecurityContext=force")
+
+    root = "containerSecurityContext.runAsUser=0,containerSecurityContext.runAsNonRoot=false"
+    install(layout, root)
+    expect("belongs to the user 0", upgrade(base))
+    successor(base, root)

@@ -35,7 +35,7 @@ WRONG = [
     "image.tag=3.5.21-debian-12-r5", "recover.pod=my-etcd-0,recover.lost={my-etcd-0}", "recover.pod=my-etcd-3",
     "terminationGracePeriodSeconds=0", "restore.enabled=true,restore.url=/elsewhere/a.db", "extraVolumes[0].name=data",
     "global.compatibility.openshift.adaptSecurityContext=always", "networkPolicy.egress[0].ports[0].port=1,networkPolicy.enabled=false",
-    "resources.limits.memory=256Mi", "resources.limits.cpu=0.05",
+    "resources.limits.memory=256Mi", "resources.limits.cpu=0.05", "podSecurityContext.runAsUser=0",
     "service.loadBalancerSourceRanges={192.0.2.0/24}", "networkPolicy.enabled=true,networkPolicy.extraEgress[0].ports[0].port=1,networkPolicy.allowExternalEgress=null",
 ]
 
