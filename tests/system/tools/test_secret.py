@@ -497,3 +497,20 @@ def test_from_own_ca(cluster):
         give(member, secret)
         restart(member)
     assert not any(answers(connect(cluster, name, port, "own")) for name in cluster.members for port in (2379, 2380))
+
+
+def test_writer_follows_rotation(cluster):
+    """The backup's writer leaves the old secret without a restart, as soon as the new one signs."""
+    old, new = plan(cluster), new_secret(cluster, "new")
+    cluster.launch()
+    first = cluster["m1"]
+    log = cluster.directory / "writer"
+    cluster.spawn(f"quorate backup run --data-dir {first.data} --to store --secret-file secret --endpoints {first.url}", log)
+    until("the writer has a base", lambda: "stored the base" in log.read_text())
+
+    for text in old + new, new + old:
+        for member in cluster.members.values():
+            give(member, text)
+        time.sleep(2)
+    write(cluster.directory / "secret", new + old)
+    until("no client uses the old secret", lambda: " 0 with " in findings(cluster)["secret-rotation"])

@@ -262,7 +262,7 @@ fn bad_settings_are_named_before_anything_is_written() {
         ("expire --from store --chain a --keep-for 1d", "give only one of"),
         ("verify --from store --max-age old", "is no duration"),
         ("list --from ftp://host/path", "unknown kind of store"),
-        ("list --from s3://user:secret@bucket", "must be s3://BUCKET/PREFIX"),
+        ("list --from s3://user:secret@bucket", "takes no credentials"),
         ("list --from store --cacert file", "has no use for --cacert"),
         ("restore --from store --output db --key file", "--identity"),
         ("restore --from store --output db --to-time 5", "is no time"),
