@@ -94,6 +94,7 @@ fn undo() {
     );
     pin(
         Applied {
+            restores_objects: true,
             written: 1,
             already_written: 2,
             skipped: 3,

@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
     route("GET", messages::log::PATH, CLIENT_AND_METRICS, Role::Anyone, operator::log),
     route("GET", messages::members::PATH, CLIENT, Role::User, operator::members),
     route("GET", messages::rivals::PATH, CLIENT, Role::User, operator::rivals),
-    route("GET", messages::settings::PATH, CLIENT, Role::Root, operator::settings).uncached(),
+    route("GET", messages::settings::PATH, CLIENT, Role::Root, operator::settings),
     route("GET", messages::top::PATH, CLIENT, Role::Root, load::top).uncached(),
     route("GET", messages::usage::PATH, CLIENT, Role::Root, load::usage).uncached(),
     route("POST", messages::keep::PATH, CLIENT, Role::Root, operator::keep),

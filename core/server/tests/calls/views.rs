@@ -141,15 +141,21 @@ fn lists_do_not_make_a_compaction_wait_for_the_pages_of_a_snapshot() {
 fn a_frozen_watcher_loses_its_view_before_the_quota_is_full() {
     let mut links = crowded();
     let pb::RangeRequest { key, range_end, .. } = list("k");
-    let create = pb::WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() };
+    let delete = pb::DeleteRangeRequest { key: key.clone(), range_end: range_end.clone(), prev_kv: false };
+    let create = pb::WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() };
     let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     let frozen = links.connect(0);
     let watch = links.call(frozen, Rpc::Watch, &request);
+    links.call(WRITER, Rpc::DeleteRange, &delete);
     links.run(200);
 
     let revision = links.server.member().state().revision();
     let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
     links.finish::<()>(compaction, 10_000).unwrap();
+    for part in 0..20 {
+        fill(&mut links, &format!("new/{part}"), 30, 3000);
+        links.run(300);
+    }
     assert!(links.server.member().state().read_tx().size() < CROWDED_QUOTA_BYTES);
 
     links.set_speed(frozen, FAST);
