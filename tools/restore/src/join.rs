@@ -199,10 +199,7 @@ impl Cluster<'_> {
             }
 
             let loss = choice::loss(&cluster, data);
-            if report::is_merely_behind(data, loss, is_guess) {
-                continue;
-            }
-            let Some(text) = report::given_up(&cluster, name, data, loss) else { continue };
+            let Some(text) = report::outcome(&cluster, name, data, loss, is_guess) else { continue };
             write_line(&text)?;
 
             let needs_consent = loss > Loss::Overruled || is_guess && loss != Loss::Overruled;

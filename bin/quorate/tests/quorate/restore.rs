@@ -235,7 +235,7 @@ fn a_copy_is_made_beside_the_original_and_inherits_nothing() {
 #[test]
 fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
     let mut site = Site::new(1, "");
-    site.prepare(&["put gone 1"]);
+    site.prepare(&["put gone 1", "snapshot save early"]);
     keep_as(&mut site, "survivor");
     site.start(1, "");
     site.prepare(&[
@@ -254,6 +254,15 @@ fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
         1,
         "--use file\n      The result lacks 1 write of survivor",
     );
+    restore(
+        &site,
+        "--data-dir m1 --name m1 --from other --from early --yes",
+        0,
+        "The result lacks 1 write of early",
+    );
+    site.start(1, "");
+    site.until("get hot @1", 0, "hot");
+    restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "The result lacks 1 write of survivor");
 }
 
 /// Renews a key until the revision `last`, and compacts there.
@@ -276,7 +285,7 @@ fn a_lossless_restore_and_join_warn_of_no_loss() {
     said += &restore(&site, &format!("{line} --yes"), 0, "Restored revision 8 ");
     site.start(1, "");
     site.until("get heartbeat @1", 0, "alive");
-    said += &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "joins");
+    said += &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "another value for 1 key");
     assert!(["lacks", "give up", "lost"].iter().all(|word| !said.contains(word)), "{said}");
 }
 

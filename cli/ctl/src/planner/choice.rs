@@ -36,8 +36,12 @@ pub enum ChoiceError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
     Nothing,
-    /// This many writes, unless later ones have replaced them. The logs say so, but compaction has removed the proof.
-    Unproven(u64),
+    /// Some writes, unless later ones have replaced them. The logs say so, but compaction has removed the proof.
+    /// The fields are those of [`Likeness::Hidden`].
+    Unproven {
+        missing: u64,
+        is_related: bool,
+    },
     /// Entries that its member never saw committed, and that a later leader has replaced.
     Overruled,
     /// The writes with which it continues the restored data.
@@ -152,7 +156,7 @@ fn supersedes(newer: &Data, older: &Data) -> bool {
 
     match loss(newer, older) {
         // A snapshot or a backup may come from a diverged history, so only its keys can prove that it contains a member.
-        Loss::Unproven(_) | Loss::Overruled if older.is_member() && !newer.is_member() => false,
+        Loss::Unproven { .. } | Loss::Overruled if older.is_member() && !newer.is_member() => false,
         Loss::Later | Loss::Other => false,
         _ => !may_be_rolled_back || older.is_blank() || contains(older, newer).is_some(),
     }
@@ -303,8 +307,10 @@ fn contains_up_to(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Los
     match new.compare(old, revision).ok()? {
         Likeness::SameState => Some(Loss::Nothing),
         Likeness::SameWrite if !has_holes => Some(Loss::Nothing),
-        Likeness::SameWrite | Likeness::Hidden(0) => is_in_log.then_some(Loss::Nothing),
-        Likeness::Hidden(missing) => is_in_log.then_some(Loss::Unproven(missing)),
+        Likeness::SameWrite | Likeness::Hidden { missing: 0, .. } => is_in_log.then_some(Loss::Nothing),
+        Likeness::Hidden { missing, is_related } => {
+            is_in_log.then_some(Loss::Unproven { missing, is_related })
+        }
         Likeness::Differs => None,
     }
 }

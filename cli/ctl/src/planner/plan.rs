@@ -55,7 +55,8 @@ impl Plan {
             |other: &Source| other.data.as_ref().map_or(Loss::Nothing, |it| choice::loss(plan.data(), it));
         plan.losses = plan.sources.iter().map(loss).collect();
 
-        let unproven = candidates(&plan.sources).filter(|it| matches!(plan.losses[it.at], Loss::Unproven(_)));
+        let unproven =
+            candidates(&plan.sources).filter(|it| matches!(plan.losses[it.at], Loss::Unproven { .. }));
         plan.guesses = unproven
             .filter(|it| choice::is_guess(plan.data(), it.data, &plan.sources))
             .map(|it| it.at)
@@ -68,13 +69,12 @@ impl Plan {
         self.rejected().any(|it| it.is_guess && it.source.kind.is_given() && !it.data.is_member())
     }
 
-    /// See [`Origin::is_unconfirmed`]. A backup with one history confirms itself, since its writer has followed the members.
+    /// See [`Origin::is_unconfirmed`]. Even a backup needs a member, since its writer may have missed a rollback.
     fn is_unconfirmed(&self) -> bool {
-        let is_only_history = self.chosen().backup.as_ref().is_some_and(|backup| !backup.has_other_history);
         match self.data().unchanged_origin() {
             _ if self.is_guess() => true,
             Some(previous) => previous.is_unconfirmed,
-            None => !is_only_history && choice::witnesses(self.data(), &self.sources).next().is_none(),
+            None => choice::witnesses(self.data(), &self.sources).next().is_none(),
         }
     }
 
@@ -126,7 +126,7 @@ impl Plan {
                 _ if is_same_cluster && other.is_blank() => continue,
                 Loss::Nothing => Fate::Kept,
                 Loss::Later => Fate::Later,
-                Loss::Unproven(_) | Loss::Overruled | Loss::Other => Fate::Other,
+                Loss::Unproven { .. } | Loss::Overruled | Loss::Other => Fate::Other,
             };
 
             // A point-in-time restore whose result is not chosen again is undone, and gives up nothing.

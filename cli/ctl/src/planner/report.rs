@@ -74,7 +74,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     let last = other.revision();
     Some(match (loss, u64::try_from(last - chosen.revision())) {
         (Loss::Nothing, _) => return None,
-        (Loss::Unproven(count), _) => format!(
+        (Loss::Unproven { missing: count, .. }, _) => format!(
             "The result lacks {} of {name}. They are lost unless later ones have replaced them, and compaction has removed the proof.",
             counted(count, "write")
         ),
@@ -83,7 +83,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
             other.facts.revision
         ),
         (Loss::Later, _)
-            if !other.is_member() && matches!(choice::loss(other, chosen), Loss::Unproven(_)) =>
+            if !other.is_member() && matches!(choice::loss(other, chosen), Loss::Unproven { .. }) =>
         {
             format!("You give up later or abandoned data in {name}, up to revision {last}.")
         }
@@ -102,9 +102,17 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     })
 }
 
-/// True for writes that later ones have replaced, as far as anything tells. A warning of those would come with nearly every restore.
-pub fn is_merely_behind(data: &Data, loss: Loss, is_guess: bool) -> bool {
-    matches!(loss, Loss::Unproven(_)) && !is_guess && !data.is_from_etcdutl
+/// Like [`given_up`], for a choice that is made. Nearly every restore has a source whose writes were replaced since, so that
+/// is no warning unless something speaks against it.
+pub fn outcome(chosen: &Data, name: &str, other: &Data, loss: Loss, is_guess: bool) -> Option<String> {
+    match loss {
+        Loss::Unproven { missing, is_related: true } if !is_guess && !other.is_from_etcdutl => Some(format!(
+            "By its log, {} is an earlier state. It has another value for {}.",
+            argument(name),
+            counted(missing, "key")
+        )),
+        _ => given_up(chosen, name, other, loss),
+    }
 }
 
 /// Shows each choice with its loss. `flag` writes the text that chooses the source with this name.
@@ -197,8 +205,9 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         }
     }
 
-    let losing = plan.rejected().filter(|it| !is_merely_behind(it.data, it.loss, it.is_guess));
-    lines.extend(losing.filter_map(|it| given_up(plan.data(), &it.source.name, it.data, it.loss)));
+    lines.extend(
+        plan.rejected().filter_map(|it| outcome(plan.data(), &it.source.name, it.data, it.loss, it.is_guess)),
+    );
 
     for source in &plan.sources {
         let name = argument(&source.name);

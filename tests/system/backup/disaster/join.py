@@ -175,7 +175,7 @@ class Joins:
                 site.meet(f"corrected {wrong_flag} in --join")
                 wrong_flag = None
             elif "repeat the restore on this host" in said and "add --force" in said and "--force" not in line:
-                # No member has confirmed the restored file, and this one is behind it.
+                # No member has confirmed the restored source, and this one is behind it.
                 is_guess = "may have newer or other data" in said
                 assert wrong_flag or is_guess or host.contents.era != site.ledger.era, f"an ordinary night needs --force on {host.name}"
                 if self.may_repeat and site.happens(0.5, "restore repeated on a joining host"):

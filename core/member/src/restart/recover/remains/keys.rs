@@ -12,9 +12,13 @@ use sha2::{Digest, Sha256};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Likeness {
     Differs,
-    /// Nothing differs, but compaction has removed the older source's last write from the newer one. The newer lacks this many
+    /// Nothing differs, but compaction has removed the older source's last write from the newer one. The newer lacks `missing`
     /// of the older one's last writes to a key. It has either replaced them, or never had them.
-    Hidden(u64),
+    Hidden {
+        missing: u64,
+        /// False if they have no key in common, as after a start on empty disks.
+        is_related: bool,
+    },
     /// Nothing differs, and both have that write.
     SameWrite,
     /// Both have the same keys and values at the revision.
@@ -95,6 +99,7 @@ impl Remains {
         let is_exact = floor <= revision;
         let mut proof = is_exact.then_some(Likeness::SameState);
         let mut missing = 0;
+        let mut is_related = false;
 
         let mut pairs = Pairs::new(self, older)?;
         while let Some((at, [new, old])) = pairs.next(revision)? {
@@ -116,6 +121,7 @@ impl Remains {
                     if at.main == revision && !is_exact {
                         proof = Some(Likeness::SameWrite);
                     }
+                    is_related = true;
                     new == old
                 }
             };
@@ -129,14 +135,15 @@ impl Remains {
             let Some(row) = new else { continue };
             let KeyValueRef { key, create_revision, .. } = KeyValueRef::decode(&row.value)?;
             let earlier = older.state.mvcc().find(key, revision.max(older.compacted()));
-            if (1..=revision).contains(&create_revision)
-                && earlier.is_none_or(|earlier| earlier.created.main != create_revision)
-            {
-                return Ok(Likeness::Differs);
+            if (1..=revision).contains(&create_revision) {
+                if earlier.is_none_or(|earlier| earlier.created.main != create_revision) {
+                    return Ok(Likeness::Differs);
+                }
+                is_related = true;
             }
         }
 
-        Ok(proof.unwrap_or(Likeness::Hidden(missing)))
+        Ok(proof.unwrap_or(Likeness::Hidden { missing, is_related }))
     }
 
     /// Hashes the current keys, the IDs of the leases, and the state of authentication. Restores store the result.
