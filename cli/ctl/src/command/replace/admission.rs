@@ -36,17 +36,22 @@ impl<'a> Admission<'a> {
         }
 
         let mut admission = Admission { session, client, settings: None, is_forced };
-        let mut lacks_root = false;
+        let mut refusal = None;
         while admission.settings.is_none()
             && let Some(joined) = pages.join_next().await
         {
             let Ok(Ok(page)) = joined else { continue };
-            lacks_root |= NOT_ROOT.contains(&page.status);
             admission.settings = serde_json::from_str(&page.body).ok();
+            if NOT_ROOT.contains(&page.status) {
+                refusal = Some(page.body);
+            }
         }
 
-        if lacks_root && admission.settings.is_none() && !is_forced {
-            return Err("a change of members needs the role root; check --user".into());
+        if let Some(cause) = refusal.filter(|_| admission.settings.is_none() && !is_forced) {
+            return Err(format!(
+                "{}; a change of members needs a login with the role root",
+                cause.trim_end()
+            ));
         }
         Ok(admission)
     }
@@ -55,8 +60,16 @@ impl<'a> Admission<'a> {
         self.settings.as_ref()?.flag(name)
     }
 
-    /// Refuses a scheme that cannot work, and warns of one that no other member has.
+    /// Refuses a URL that cannot work, and warns of a scheme that no other member has.
     pub fn check_urls(&self, urls: &[String], members: &[pb::Member]) -> Result<(), String> {
+        for url in urls {
+            let lacks_port = url.starts_with("http")
+                && url.rsplit(':').next().is_some_and(|port| port.parse::<u16>().is_err());
+            if lacks_port || members.iter().any(|member| member.client_ur_ls.contains(url)) {
+                return Err(format!("no new member can listen for peers at {url}; check --peer-urls"));
+            }
+        }
+
         let voters = members.iter().filter(|member| !member.is_learner);
         let others: Vec<String> = voters.flat_map(|member| member.peer_ur_ls.clone()).collect();
         let is_alone_with = |own, other| scheme::is_alone_with(own, other, urls, &others);
