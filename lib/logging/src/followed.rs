@@ -26,6 +26,7 @@ impl FollowedFile {
             fs::metadata(&self.path).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino()));
         if own.is_file()
             && !is_named
+            && self.path.parent().is_some_and(|dir| fs::create_dir_all(dir).is_ok())
             && let Ok(next) = FollowedFile::open(&self.path, OpenOptions::new().create(true).mode(own.mode()))
         {
             *self = next;

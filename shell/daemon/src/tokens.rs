@@ -50,7 +50,7 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), Error> {
             Ok((Kind::Signed(keys.clone()), Some(keys)))
         }
         unknown => {
-            log::warn!(r#type = unknown, error:% = Error::InvalidOptions; "unknown token type");
+            log::warn!("type" = unknown, error:% = Error::InvalidOptions; "unknown token type");
             Err(Error::InvalidOptions)
         }
     }
