@@ -35,7 +35,7 @@ serviceAccount: {create: false}
 podLabels: {app.kubernetes.io/managed-by: Helm}
 
 # Bitnami's pods request nothing, so their nodes may have no room for our default.
-resources: {requests: null}
+resources: {requests: {cpu: null, memory: null}}
 
 # Unlike Bitnami's image, ours runs as root if your values disable both this and podSecurityContext.
 containerSecurityContext: {runAsUser: 1001, runAsNonRoot: true}
