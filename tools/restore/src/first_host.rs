@@ -43,12 +43,13 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: 
 
     let mut plan = choose(&host, sources, options, |name| format!("--use {}", argument(name)))?;
     plan.is_copy = is_copy;
+    let members = running::known_members(&plan.sources);
     if !is_copy {
         check_needed_here(&plan, options)?;
-        let members = running::known_members(&plan.sources);
         host.identify(&members)?;
-        host.check_scheme(&members, session, options.is_forced)?;
     }
+    // A copy need not use the original's secret.
+    host.check_scheme(&members, session, options.is_forced || is_copy)?;
     host.check_writable()?;
     runtime.block_on(host.check_stopped())?;
 

@@ -82,17 +82,22 @@ impl Host {
         if self.name.is_empty() { "this host's member".into() } else { name(&self.name) }
     }
 
-    /// Refuses a scheme that cannot work beside the caller's secret, and warns of one that none of the old `members` has.
+    /// Refuses a scheme that cannot work beside the caller's secret, and warns of one that differs from the old `members`.
     pub fn check_scheme(&self, members: &[Peer], session: &Session, is_forced: bool) -> Outcome {
         let others: Vec<String> = members.iter().flat_map(|peer| peer.peer_urls.clone()).collect();
         if !is_forced {
             scheme::check_secret(session, &self.peer_urls, &others).map_err(refused)?;
         }
 
+        // A member with a secret must use TLS, whatever the old ones did.
+        let usual = match session.has_secret() {
+            true => vec![scheme::TLS.to_owned()],
+            false => others,
+        };
         for (own, other) in [(scheme::PLAIN, scheme::TLS), (scheme::TLS, scheme::PLAIN)] {
-            if !others.is_empty() && scheme::is_alone_with(own, other, &self.peer_urls, &others) {
+            if !usual.is_empty() && scheme::is_alone_with(own, other, &self.peer_urls, &usual) {
                 write_line(&format!(
-                    "Warning: the old members use {other}//. No host can join unless this member's own settings have {own}// too."
+                    "Warning: this registers {own}// for peers. If the member's settings have {other}//, correct --peer-urls."
                 ))?;
             }
         }
