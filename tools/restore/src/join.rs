@@ -202,15 +202,24 @@ impl Cluster<'_> {
             let Some(text) = report::outcome(&cluster, name, data, loss, is_guess) else { continue };
             write_line(&text)?;
 
-            let needs_consent = loss > Loss::Overruled || is_guess && loss != Loss::Overruled;
-            if needs_consent && !self.options.is_forced && !choice::was_given_up(&cluster, data) {
+            if self.options.is_forced || choice::was_given_up(&cluster, data) {
+                continue;
+            }
+            if is_guess && matches!(loss, Loss::Unproven { .. }) {
+                return Err(refused(format!(
+                    "{} seems to be only behind, but no member's data has confirmed the restored source.\n\
+                     If the old cluster was never taken back or started empty after that source was written, add --force.\n\
+                     Otherwise stop the restored cluster, and repeat the restore on this host.",
+                    argument(name)
+                )));
+            }
+            if loss > Loss::Overruled {
                 let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
                 return Err(refused(format!(
-                    "{} {} newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
+                    "{} has newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
                      To keep it, stop the restored cluster, and repeat the restore on this host; that gives up the writes since \
                      the restore.\nTo set it aside instead, add --force.",
                     argument(name),
-                    if loss > Loss::Overruled { "has" } else { "may have" },
                     data.revision(),
                     restored.old_revision
                 )));

@@ -285,7 +285,7 @@ fn a_lossless_restore_and_join_warn_of_no_loss() {
     said += &restore(&site, &format!("{line} --yes"), 0, "Restored revision 8 ");
     site.start(1, "");
     site.until("get heartbeat @1", 0, "alive");
-    said += &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "another value for 1 key");
+    said += &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "1 key that the result has changed");
     assert!(["lacks", "give up", "lost"].iter().all(|word| !said.contains(word)), "{said}");
 }
 
@@ -312,7 +312,7 @@ fn the_longer_log_of_a_file_is_no_proof() {
     restore(&site, &format!("{line} --yes"), 0, "Restored revision 11 ");
     site.start(1, "");
     site.until("get heartbeat @1", 0, "alive");
-    restore(&site, &format!("--data-dir survivor {JOIN}"), 1, "may have newer or other data");
+    restore(&site, &format!("--data-dir survivor {JOIN}"), 1, "seems to be only behind");
 }
 
 #[test]

@@ -175,10 +175,11 @@ pub fn loss(chosen: &Data, other: &Data) -> Loss {
     }
 }
 
-/// The members whose keys show that they have served the past of `chosen`.
+/// The members that have served the past of `chosen`. A running one shows no keys, so it must end at the same revision.
 pub(super) fn witnesses<'a>(chosen: &Data, sources: &'a [Source]) -> impl Iterator<Item = &'a Data> {
-    let members = candidates(sources).map(|it| it.data).filter(|it| it.is_member() && !it.is_running());
-    members
+    candidates(sources)
+        .map(|it| it.data)
+        .filter(|it| it.is_member() && (!it.is_running() || it.revision() == chosen.revision()))
         .filter(|it| !it.is_blank() && !it.is_just_restored())
         .filter(|it| matches!(loss(chosen, it), Loss::Nothing | Loss::Overruled | Loss::Later))
 }

@@ -70,7 +70,7 @@ impl Plan {
     }
 
     /// See [`Origin::is_unconfirmed`]. Even a backup needs a member, since its writer may have missed a rollback.
-    fn is_unconfirmed(&self) -> bool {
+    pub(super) fn is_unconfirmed(&self) -> bool {
         match self.data().unchanged_origin() {
             _ if self.is_guess() => true,
             Some(previous) => previous.is_unconfirmed,
@@ -251,6 +251,20 @@ mod tests {
 
         plan.sources.push(source(3, 9));
         assert!(report::losses(&Plan::new(plan.sources, 0)).concat().contains("volume snapshot"));
+    }
+
+    #[test]
+    fn a_running_member_confirms_a_backup_only_at_its_end() {
+        for (revision, is_confirmed) in [(9, true), (5, false)] {
+            let mut sources = vec![source(1, 9), source(1, revision)];
+            sources[1].data.as_mut().unwrap().facts.member_id = MemberId(1);
+            let members = &mut sources[0].data.as_mut().unwrap().facts.members;
+            members.push(Peer { id: MemberId(2), ..members[0].clone() });
+
+            let plan = Plan::new(sources, 0);
+            assert_eq!(plan.origin(1000).is_unconfirmed, !is_confirmed);
+            assert_eq!(report::losses(&plan).is_empty(), is_confirmed);
+        }
     }
 
     #[test]

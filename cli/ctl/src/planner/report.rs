@@ -107,7 +107,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
 pub fn outcome(chosen: &Data, name: &str, other: &Data, loss: Loss, is_guess: bool) -> Option<String> {
     match loss {
         Loss::Unproven { missing, is_related: true } if !is_guess && !other.is_from_etcdutl => Some(format!(
-            "By its log, {} is an earlier state. It has another value for {}.",
+            "By its log, {} is an earlier state. It has {} that the result has changed or does not have.",
             argument(name),
             counted(missing, "key")
         )),
@@ -220,9 +220,9 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         }
     }
 
-    let is_file = plan.chosen().kind == Kind::File;
-    let has_other_past =
-        plan.rejected().any(|it| it.loss == Loss::Other || it.is_guess || is_file && it.data.is_running());
+    let has_other_past = plan
+        .rejected()
+        .any(|it| it.loss == Loss::Other || it.is_guess || it.data.is_running() && plan.is_unconfirmed());
     if !plan.is_copy && has_other_past && plan.data().facts.members.len() > 1 {
         // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(
