@@ -106,6 +106,9 @@ impl Replacement {
         let steps = planner.steps(running).map_err(refused)?;
 
         write_line(&planner.describe(&steps))?;
+        if planner.old.is_none() && self.options.name.is_empty() && steps.contains(&Step::Add) {
+            complain!("The old member is gone already. To give its successor another name, add --name.");
+        }
         self.check(&steps, &members, is_dry_run).await.map_err(refused)?;
         if is_dry_run {
             return write_line("Nothing was changed. Run the command without --dry-run to begin.");
