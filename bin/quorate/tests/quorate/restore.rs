@@ -309,7 +309,7 @@ fn the_longer_log_of_a_file_is_no_proof() {
     }
     restore(&site, &format!("{line} --from present --dry-run --yes"), 0, "To take it, add --use present");
 
-    restore(&site, &format!("{line} --yes"), 0, "Restored revision 11 ");
+    restore(&site, &format!("{line} --from present --yes"), 0, "Restored revision 11 ");
     site.start(1, "");
     site.until("get heartbeat @1", 0, "alive");
     restore(&site, &format!("--data-dir survivor {JOIN}"), 1, "seems to be only behind");

@@ -114,7 +114,7 @@ impl Plan {
 
         let mut points: Vec<RecoveryPoint> = chosen.points().filter(|it| **it != point).cloned().collect();
 
-        for Rejected { data: other, loss, .. } in self.rejected() {
+        for Rejected { data: other, loss, is_guess, .. } in self.rejected() {
             let is_same_cluster = choice::is_same_cluster(&other.point, &point);
             // A database file has no cluster ID, so take it from another source of the same history.
             if point.cluster_id == 0 && is_same_cluster && loss != Loss::Other {
@@ -124,6 +124,8 @@ impl Plan {
             let fate = match loss {
                 // A member that has restarted empty has the old IDs, but its log is not the old cluster's.
                 _ if is_same_cluster && other.is_blank() => continue,
+                // A guess is no consent to set aside a member that has the data of this file.
+                _ if is_guess && !other.is_member() => continue,
                 Loss::Nothing => Fate::Kept,
                 Loss::Later => Fate::Later,
                 Loss::Unproven { .. } | Loss::Overruled | Loss::Other => Fate::Other,
