@@ -209,7 +209,7 @@ impl Cluster<'_> {
                 return Err(refused(format!(
                     "{} seems to be only behind, but no member's data has confirmed the restored source.\n\
                      If the old cluster was never taken back or started empty after that source was written, add --force.\n\
-                     Otherwise stop the restored cluster, and repeat the restore on this host.",
+                     Otherwise stop the restored cluster, and repeat the restore on this host; that gives up the writes since the restore.",
                     argument(name)
                 )));
             }

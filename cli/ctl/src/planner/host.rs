@@ -124,7 +124,11 @@ impl Host {
     pub async fn check_stopped(&self) -> Outcome {
         for url in &self.peer_urls {
             if timeout(DIAL_TIMEOUT, client::probe::is_listening(url)).await == Ok(true) {
-                return Err(refused(format!("{} is in use. Stop {} first.", name(url), self.label())));
+                return Err(refused(format!(
+                    "{} is in use. Stop {} first, or correct --peer-urls.",
+                    name(url),
+                    self.label()
+                )));
             }
         }
         Ok(())

@@ -247,8 +247,9 @@ mod tests {
     #[test]
     fn the_limit_of_judging_other_hosts_is_printed_only_beside_another_past() {
         let mut plan = Plan::new(vec![source(1, 5)], 0);
-        let members = &mut plan.sources[0].data.as_mut().unwrap().facts.members;
-        members.push(Peer { id: MemberId(2), ..members[0].clone() });
+        let facts = &mut plan.sources[0].data.as_mut().unwrap().facts;
+        facts.member_id = MemberId(1);
+        facts.members.push(Peer { id: MemberId(2), ..facts.members[0].clone() });
         assert!(report::losses(&plan).is_empty());
 
         plan.sources.push(source(3, 9));

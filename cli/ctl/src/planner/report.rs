@@ -220,10 +220,12 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         }
     }
 
-    let has_other_past = plan
-        .rejected()
-        .any(|it| it.loss == Loss::Other || it.is_guess || it.data.is_running() && plan.is_unconfirmed());
-    if !plan.is_copy && has_other_past && plan.data().facts.members.len() > 1 {
+    let has_other_past = plan.rejected().any(|it| it.loss == Loss::Other || it.is_guess);
+    let judges_by_log = candidates(&plan.sources).any(|it| it.data.is_running() || it.data.may_be_auto());
+    if !plan.is_copy
+        && plan.data().hosts().len() > 1
+        && (has_other_past || judges_by_log && plan.is_unconfirmed())
+    {
         // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(
             "Members on other hosts are judged by the end of their log. If any has run from a volume snapshot or an etcdutl restore,\n\
