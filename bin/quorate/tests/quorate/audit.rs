@@ -46,7 +46,7 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
         ("al\x1bice:SECRET", "get /a/1", 1),
         ("al\x1bice:SECRET", "watch /a/1", 5),
         ("root:WRONG-SECRET", "get /a/1", 2),
-        ("root:SECRET", "get /a/1 --password x", 2),
+        ("app:SECRET", "get /a/1 --password x", 2),
     ] {
         site.expect(&format!("{line} --user {user} @1"), code, "");
     }

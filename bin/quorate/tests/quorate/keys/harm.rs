@@ -165,7 +165,8 @@ fn each_object_of_kubernetes_ends_with_a_revision_of_its_own() {
     };
     assert_eq!(column("create_revision"), json!([8, 9, 10, 10, 10]));
     assert_eq!(column("mod_revision"), json!([8, 9, 11, 12, 10]));
-    follow(&fixture, &applied);
+    assert!(applied.contains("use kubectl delete") && !applied.contains("quorate undo"), "{applied}");
+    fixture.expect("undo --revision 8-12 --apply", 0, "Wrote 5 keys");
     assert_eq!(fixture.ctl("get --prefix /"), "");
     assert_eq!(read()["header"]["revision"], 12 + 5);
 }
