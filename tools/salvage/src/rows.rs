@@ -55,12 +55,19 @@ impl Rows {
         }
 
         for (id, node) in &finds.nodes {
+            // A torn copy can hold an earlier, shorter version of a leaf under the same ID. Its missing rows show as a gap after
+            // the compaction, but only a root tells that revision.
+            let is_trusted = |below: &Node| {
+                !finds.roots.is_empty() || below.written.is_some() && below.written == node.written
+            };
             for (index, pair) in node.keys.windows(2).enumerate() {
                 let last = match node.children.is_empty() {
                     true => Some(pair[0]),
                     false => finds
                         .child(node, index)
-                        .and_then(|child| last_row(finds, &finds.nodes[&child], |_| true)),
+                        .map(|child| &finds.nodes[&child])
+                        .filter(|child| is_trusted(child))
+                        .and_then(|child| last_row(finds, child, is_trusted)),
                 };
                 if let Some(last) = last {
                     rows.note_empty(last, pair[1]);
