@@ -47,7 +47,10 @@ impl<'a> Admission<'a> {
             }
         }
 
-        if let Some(cause) = refusal.filter(|_| admission.settings.is_none() && !is_forced) {
+        if let Some(cause) = refusal
+            && admission.settings.is_none()
+            && !is_forced
+        {
             return Err(format!(
                 "{}; a change of members needs a login with the role root",
                 cause.trim_end()
