@@ -1,4 +1,4 @@
-//! Long entries, which visit so many keys that the driver may apply them on another thread.
+//! Long entries, which visit many keys or hash a password. The driver may apply them on another thread.
 //!
 //! That thread borrows the state and the watchers. Raft and the log keep running, and all other work waits.
 

@@ -105,6 +105,15 @@ impl Request {
         }
     }
 
+    /// True if applying the request may hash a password, which members before 3.5 log in plain text.
+    pub(crate) fn has_plain_password(&self) -> bool {
+        match self {
+            Request::UserAdd(request) => !request.password.is_empty(),
+            Request::UserChangePassword(request) => !request.password.is_empty(),
+            _ => false,
+        }
+    }
+
     /// True if the request always requires the role `root`.
     pub(super) fn needs_root(&self) -> bool {
         !matches!(

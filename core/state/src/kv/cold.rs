@@ -15,7 +15,7 @@ use proto::etcdserverpb::{TxnRequest, request_op::Request};
 /// Why an entry was not applied. Nothing has changed.
 #[derive(Debug, thiserror::Error)]
 pub enum Stop {
-    #[error("it looks at many keys")]
+    #[error("it looks at many keys, or hashes a password")]
     LongEntry,
     #[error("it needs rows that are not in memory")]
     Cold(ColdRows),

@@ -60,7 +60,8 @@ impl State {
     }
 
     /// Like [`State::apply`], but leaves the entry unapplied if it would be slow: if it compares or deletes `keys_max`
-    /// keys or more, or needs rows that are not in memory. See also [`Context::are_checks_in_doubt`].
+    /// keys or more, hashes a password, or needs rows that are not in memory.
+    /// See also [`Context::are_checks_in_doubt`].
     pub fn try_apply(
         &mut self,
         entry: &raftpb::Entry,
@@ -137,7 +138,8 @@ impl State {
                     if context.are_checks_in_doubt && self.is_disputed(&caller, &command) {
                         return Err(Stop::Disputed);
                     }
-                    if self.store.keys_visited(&command, keys_max) >= keys_max {
+                    let hashes = matches!(&command, Command::Auth(request) if request.has_plain_password());
+                    if hashes || self.store.keys_visited(&command, keys_max) >= keys_max {
                         return Err(Stop::LongEntry);
                     }
                     if let Some(rows) = self.store.cold_rows(&command)? {

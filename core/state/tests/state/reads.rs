@@ -156,6 +156,29 @@ fn try_apply_leaves_a_long_entry_unapplied() {
 }
 
 #[test]
+fn a_plain_password_makes_a_long_entry() {
+    for (password, is_long) in [("plain", true), ("", false)] {
+        let add =
+            pb::AuthUserAddRequest { name: "app".into(), password: password.into(), ..Default::default() };
+        let change = pb::AuthUserChangePasswordRequest {
+            name: "app".into(),
+            password: password.into(),
+            ..Default::default()
+        };
+
+        for request in [
+            pb::InternalRaftRequest { auth_user_add: Some(add), ..Default::default() },
+            pb::InternalRaftRequest { auth_user_change_password: Some(change), ..Default::default() },
+        ] {
+            let mut world = World::new(Options::default());
+            let entry = world.entry(request);
+            let tried = world.state.try_apply(&entry, &world.context, usize::MAX);
+            assert_eq!(matches!(tried, Err(Stop::LongEntry)), is_long);
+        }
+    }
+}
+
+#[test]
 fn a_response_above_the_limit_is_not_built() {
     let mut world = cold(200);
     let range = || parse::range("k 0");
