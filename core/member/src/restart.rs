@@ -27,7 +27,7 @@ pub use received::{Checked, InstallJob, check_received, install, lacks_newest_wr
 
 use crate::{log_reader::LogFiles, raft::NodeLog};
 use backend::{Committer, ReadTx, meta};
-use disk::Disk;
+use disk::{Disk, ancestors::parent};
 use mvcc::{Indexer, SpawnThread};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
@@ -47,6 +47,11 @@ pub struct Layout {
 impl Layout {
     pub fn backend(&self) -> PathBuf {
         self.snap_dir.join("db")
+    }
+
+    /// The parent of all directories with old data.
+    pub fn aside(&self) -> PathBuf {
+        parent(parent(&self.snap_dir)).join("aside")
     }
 
     /// The database that has arrived with the snapshot of this index.

@@ -108,8 +108,7 @@ pub(super) fn start(
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
     damage::recall_repair(&metrics);
-    let aside = config.member.data_dir.join("aside");
-    let scraper = Scraper::start(metrics.clone(), certificates, aside, clock, to_main.clone())?;
+    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
 
     let shell = Shell {

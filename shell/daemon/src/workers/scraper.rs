@@ -1,6 +1,6 @@
 //! Renders and compresses `/metrics` on its own thread, because thousands of series take milliseconds, too long for the main loop.
 //!
-//! The thread also checks certificate expiry, follows the secret file and measures old data, all of which read files.
+//! The thread also checks certificate expiry and follows the secret file, both of which read files.
 
 use crate::{
     os::{clock::Clock, priority},
@@ -11,8 +11,7 @@ use crate::{
 use call::{CallId, HttpRequest, HttpResponse, http::with_headers};
 use link::http1::gzip;
 use std::{
-    fs, io,
-    path::{Path, PathBuf},
+    io,
     sync::{
         Arc,
         mpsc::{self, RecvTimeoutError},
@@ -37,7 +36,6 @@ impl Scraper {
     pub fn start(
         metrics: Arc<Metrics>,
         mut certificates: Certificates,
-        aside: PathBuf,
         clock: Clock,
         to_main: ResultSender,
     ) -> io::Result<Scraper> {
@@ -60,7 +58,6 @@ impl Scraper {
 
                     // All queued requests share one rendering, which keeps the queue short.
                     let requested: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
-                    metrics.aside_bytes.with([]).set(tree_bytes(&aside) as i64);
                     let text = http::scrape(&metrics);
                     metrics.scrapes.with(["200"]).add(requested.len() as u64 - 1);
 
@@ -88,15 +85,6 @@ impl Scraper {
         // The result is ignored: the thread receives requests until this sender is dropped.
         let _ = self.requested.send(Scrape { call, headers, accepts_gzip });
     }
-}
-
-/// Follows no link inside `dir`, and skips what cannot be read.
-fn tree_bytes(dir: &Path) -> u64 {
-    let sizes = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| match entry.metadata() {
-        Ok(found) if found.is_dir() => tree_bytes(&entry.path()),
-        found => found.map_or(0, |file| file.len()),
-    });
-    sizes.sum()
 }
 
 fn compressed(page: &HttpResponse) -> HttpResponse {

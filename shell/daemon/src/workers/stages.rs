@@ -1,5 +1,5 @@
 //! Threads for blocking disk work, called stages: `wal` writes the log, `purge` deletes
-//! old files and measures free space, and `commit` writes the database.
+//! old files and measures space, and `commit` writes the database.
 //!
 //! Only `wal` accesses the open segment, and only `commit` the write transaction. Each thread has a job channel. All
 //! results return through one channel and wake the main loop once per batch. A disk fault ends the process at once,
@@ -22,7 +22,8 @@ use member::{
 };
 use state::State;
 use std::{
-    io,
+    fs, io,
+    path::Path,
     sync::{Arc, mpsc},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
@@ -37,7 +38,10 @@ pub enum Done {
     },
     /// The names of the deleted files.
     Purged(Vec<String>),
-    DiskSpace(upkeep::DiskSpace),
+    DiskSpace {
+        space: upkeep::DiskSpace,
+        aside_bytes: u64,
+    },
     Committed {
         read_tx: ReadTx,
         took: CommitTiming,
@@ -202,7 +206,10 @@ impl Stages {
 fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJob>, to_main: &ResultSender) {
     while let Ok(file_job) = queue.recv() {
         match file_job {
-            FileJob::MeasureDisks => to_main.send(Done::DiskSpace(upkeep::DiskSpace::measure(disk, layout))),
+            FileJob::MeasureDisks => to_main.send(Done::DiskSpace {
+                space: upkeep::DiskSpace::measure(disk, layout),
+                aside_bytes: tree_bytes(&layout.aside()),
+            }),
             FileJob::Purge { wals_max, snapshots_max, retention } => {
                 match retention.purge(disk, layout, wals_max, snapshots_max) {
                     Ok(names) => to_main.send(Done::Purged(names)),
@@ -211,6 +218,15 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
             }
         }
     }
+}
+
+/// Follows no link inside `dir`, and skips what cannot be read.
+fn tree_bytes(dir: &Path) -> u64 {
+    let sizes = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| match entry.metadata() {
+        Ok(found) if found.is_dir() => tree_bytes(&entry.path()),
+        found => found.map_or(0, |file| file.len()),
+    });
+    sizes.sum()
 }
 
 /// The loop of the thread `wal`. It uses group commit: the jobs that arrive during one sync are written together and

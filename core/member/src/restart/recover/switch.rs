@@ -65,7 +65,7 @@ impl Paths {
         Paths {
             layout: layout.clone(),
             member: member.to_owned(),
-            aside: parent(member).join("aside"),
+            aside: layout.aside(),
             staging: member.join(STAGING),
             wal_staging: layout.wal_dir.join(STAGING),
             fence: layout.wal_dir.join(FENCE),

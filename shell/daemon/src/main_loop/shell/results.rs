@@ -35,7 +35,10 @@ impl Shell {
                 observe::read(&self.metrics, &done, took);
                 JobResult::Read(done)
             }
-            Done::DiskSpace(measured) => JobResult::DiskSpace(measured),
+            Done::DiskSpace { space, aside_bytes } => {
+                self.metrics.aside_bytes.with([]).set(aside_bytes as i64);
+                JobResult::DiskSpace(space)
+            }
             Done::Secret { ticket, result } => JobResult::Secret { ticket, result },
             Done::Purged(names) => {
                 notices::purged(&names);
