@@ -17,8 +17,8 @@ use std::sync::Arc;
 use cobra::exit::{self, Failure, Outcome};
 use disk::{Disk, RealDisk};
 use initial_cluster::{InitialMembers, resolver};
-use member::restart::NewCluster;
 use member::restart::restored::{self, Log};
+use member::restart::{NewCluster, markers};
 use messages::log::EntryId;
 use notation::{parse_urls, quote};
 
@@ -33,10 +33,8 @@ const TEMPORARY_MEMBER: &str = "member.restoring";
 const TEMPORARY_WAL: &str = "wal.restoring";
 /// The directory that a new file system has in its root.
 const LOST_AND_FOUND: &str = "lost+found";
-/// The file that identifies a newcomer: a host that waits for a cluster under `auto`.
-const NEWCOMER_MARKER: &str = "newcomer.json";
-/// The files that a newcomer may have in its data directory.
-const NEWCOMER_FILES: [&str; 3] = [NEWCOMER_MARKER, "aside", "fixtures"];
+/// The files that a host may have in its data directory while it waits for a cluster under `auto`.
+const NEWCOMER_FILES: [&str; 3] = [markers::NEWCOMER, "aside", "fixtures"];
 
 /// The parameters of a restore.
 #[derive(Debug)]
@@ -113,7 +111,7 @@ impl Restore {
     /// Refuses a data directory that is not empty, and a WAL directory that holds a log. The data directory may be the
     /// root of a new volume or that of a newcomer, and may hold the WAL directory.
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
-        let is_newcomer = disk.exists(&self.data_dir.join(NEWCOMER_MARKER)).unwrap_or(false);
+        let is_newcomer = disk.exists(&self.data_dir.join(markers::NEWCOMER)).unwrap_or(false);
         let is_wal_dir =
             |name: &str| name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name));
         let is_allowed = |name: &String| {

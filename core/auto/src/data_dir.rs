@@ -13,7 +13,7 @@ use crate::{
     protocol::{Host, Plan},
 };
 use disk::{Disk, OpenMode};
-use member::restart::{Error, Layout, outvoted_note, recover};
+use member::restart::{Error, Layout, markers, outvoted_note, recover};
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -22,9 +22,6 @@ use std::{
 };
 use units::{Index, MemberId, Term};
 use wal::Wal;
-
-/// The name of the ticket in the data directory.
-pub const TICKET_FILE: &str = "newcomer.json";
 
 #[derive(Clone, Debug)]
 pub struct DataDir {
@@ -53,7 +50,7 @@ pub(crate) struct Ticket {
 
 impl DataDir {
     pub(crate) fn ticket_path(&self) -> PathBuf {
-        self.path.join(TICKET_FILE)
+        self.path.join(markers::NEWCOMER)
     }
 
     fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {

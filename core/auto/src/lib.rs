@@ -18,7 +18,7 @@ pub mod protocol;
 mod round;
 
 pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, Step, StepKind};
-pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
+pub use data_dir::{DataDir, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
 pub use protocol::Verdict;

@@ -7,8 +7,6 @@ use member::restart::recover::RecoveryPoint;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The name of the record in `member/`.
-pub(crate) const FILE: &str = "lineage.json";
 /// Maximum number of clusters of each kind that a member adopts from its peers. Each takes a recovery by an operator.
 const CLUSTERS_MAX: usize = 64;
 /// Maximum number of member IDs that it adopts for one ancestor, so that a full record fits a query of 64 KiB.

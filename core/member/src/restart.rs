@@ -11,6 +11,7 @@ mod ahead;
 pub mod checks_note;
 pub mod damaged;
 mod force_new_cluster;
+pub mod markers;
 mod newer;
 mod old_restore;
 pub mod outvoted_note;
@@ -65,7 +66,7 @@ impl Layout {
 
     /// The file that marks a member whose repair is not finished. Go etcd ignores it.
     pub fn damage_marker(&self) -> PathBuf {
-        self.snap_dir.with_file_name("damaged.json")
+        self.snap_dir.with_file_name(markers::DAMAGED)
     }
 
     fn log_files(&self, disk: &Arc<dyn Disk>) -> Option<LogFiles> {

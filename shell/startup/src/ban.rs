@@ -2,7 +2,7 @@
 //!
 //! A service manager restarts a member until the others happen to be down. A copy of a member's data would then take the
 //! original's place without its log and votes. A stray, which has bootstrapped a second cluster with the IDs of a running
-//! one, would serve its empty store. The marker files are directly in `member/`, a directory that Go etcd never lists.
+//! one, would serve its empty store.
 //!
 //! A stray with restored data is not banned, since the operator wants that data. Its marker only makes the next start wait
 //! for callers before it serves.
@@ -10,7 +10,7 @@
 use crate::Error;
 use config::Config;
 use disk::{Disk, small_file};
-use member::restart::restored::began_empty;
+use member::restart::{markers, restored::began_empty};
 use server::Exit;
 use std::{io, path::PathBuf};
 
@@ -31,8 +31,8 @@ impl Ban {
 
     fn marker(self, config: &Config) -> PathBuf {
         config.member.member_dir().join(match self {
-            Ban::Cloned => "cloned",
-            Ban::Stray => "stray",
+            Ban::Cloned => markers::CLONED,
+            Ban::Stray => markers::STRAY,
         })
     }
 
@@ -62,7 +62,7 @@ impl Ban {
 
 /// The marker of data that an operator has once made a cluster of its own. Such data is never taken for a stray.
 fn forced_marker(config: &Config) -> PathBuf {
-    config.member.member_dir().join("forced")
+    config.member.member_dir().join(markers::FORCED)
 }
 
 pub fn was_forced(config: &Config) -> io::Result<bool> {

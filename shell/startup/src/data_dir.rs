@@ -17,7 +17,7 @@ const FILE_MODE: u32 = 0o600;
 /// The file that is created and removed to test whether a directory is writable.
 const PROBE: &str = ".touch";
 /// Any other entry of the data directory is logged as invalid.
-const KNOWN_NAMES: [&str; 5] = ["member", "proxy", "aside", "lost+found", auto::TICKET_FILE];
+const KNOWN_NAMES: [&str; 5] = ["member", "proxy", "aside", "lost+found", member::restart::markers::NEWCOMER];
 /// Bitnami's image has this default, so its users mount a volume there and give no `--data-dir`.
 const BITNAMI_DATA_DIR: &str = "/bitnami/etcd/data";
 

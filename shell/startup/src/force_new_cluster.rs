@@ -9,13 +9,11 @@
 //!
 //! The marker is durable before any member can be added. If the process crashes earlier, the flag acts again, but has
 //! no members to drop.
-//!
-//! The marker does not disturb Go etcd: it is directly in `member/`, a directory that Go etcd never lists.
 
 use crate::{data_dir::is_initialized, settings};
 use config::Config;
 use disk::{Disk, OpenMode};
-use member::restart::{Opened, preview};
+use member::restart::{Opened, markers, preview};
 use peer::{Dialer, bootstrap};
 use proto::{
     Message,
@@ -25,7 +23,7 @@ use state::member::Change;
 use std::{collections::BTreeMap, io, path::PathBuf, thread, time::Instant};
 
 fn marker(config: &Config) -> PathBuf {
-    config.member.member_dir().join("force-new-cluster-used")
+    config.member.member_dir().join(markers::FORCE_USED)
 }
 
 /// Turns `--force-new-cluster` off in `config` if the marker shows that the flag has already acted, and it is not needed again.

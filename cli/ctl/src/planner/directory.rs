@@ -1,8 +1,8 @@
 //! Replaces the data in a directory on this host, and gives it to the member's user.
 
 use disk::{Disk, RealDisk, error::failed};
-use member::restart::Layout;
 use member::restart::recover::{self, Error, Prepared, Recovered};
+use member::restart::{Layout, markers};
 use platform::filter::CHOWN;
 use proto::etcdserverpb::Metadata;
 use std::os::unix::fs::{MetadataExt, chown, lchown};
@@ -34,7 +34,7 @@ impl Directory {
 
     /// The data that the last restore or join here has set aside. If it has no log, it gets `leftover_wal`.
     pub(super) fn replaced(&self, root: &Directory, leftover_wal: Option<String>) -> Option<Directory> {
-        let name = fs::read_to_string(Path::new(&self.data).join("member").join(recover::REPLACED)).ok()?;
+        let name = fs::read_to_string(Path::new(&self.data).join("member").join(markers::REPLACED)).ok()?;
         let data = Path::new(&root.data).join("aside").join(name).display().to_string();
         let mut aside = Directory { data, wal: None };
 

@@ -10,9 +10,8 @@
 //! only after it was checked against the cluster that admits the host.
 
 use super::{DataDir, Ticket};
-use crate::lineage;
 use disk::OpenMode;
-use member::restart::recover::{self, RECOVERED_AT, RECOVERED_FROM, REPLACED};
+use member::restart::{markers, recover};
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
@@ -27,9 +26,6 @@ const LOG_SEGMENTS: u64 = 3;
 const EXPENDABLE: &str = "expendable";
 /// The name of the file in `aside/N` that suspends [`EXPENDABLE`] until that check.
 const UNCHECKED: &str = "unchecked";
-/// The files without a number that a member leaves in `member` and `member/snap`.
-const OWN_FILES: [&str; 7] =
-    ["db", RECOVERED_FROM, RECOVERED_AT, REPLACED, lineage::FILE, "cloned", "force-new-cluster-used"];
 
 /// A copy whose mark has yet to be checked.
 #[derive(Debug)]
@@ -189,6 +185,7 @@ impl DataDir {
         let within = |dir| target.join(dir);
         let damaged = [&snap_dir, &within("member/snap")].map(|dir| dir.join(wal::DAMAGED_DIR));
         let others = [snap_dir, member, within("member/snap"), within("member")];
+        let own_files: Vec<_> = markers::ALL.iter().map(|(name, _)| *name).chain(["db"]).collect();
 
         for dir in [wal_dir, within("member/wal")].iter().chain(&damaged).chain(&others) {
             if !disk.exists(dir)? {
@@ -202,7 +199,7 @@ impl DataDir {
             if !wal::segment_names(disk, dir)?.is_empty() {
                 return Ok(());
             }
-            self.remove_named(dir, &OWN_FILES)?;
+            self.remove_named(dir, &own_files)?;
         }
 
         log::info!(path:% = target.display(); "deleted expendable data that had been set aside");
@@ -359,6 +356,8 @@ mod tests {
             create(&Path::new("ssd").join(SEGMENTS[0]));
             create(Path::new("d/member/snap/db"));
             create(Path::new("d/member/snap/0000000000000002-0000000000000009.snap"));
+            create(Path::new("d/member/apply-checks.json"));
+            create(Path::new("d/member/repairs"));
             if reason == Rejoin::Cloned {
                 create(Path::new("d/member/snap/notes"));
             }

@@ -1,13 +1,16 @@
 //! Reads and writes the files that hold a member's [`Lineage`].
 
 use super::DataDir;
-use crate::{Lineage, lineage::FILE};
+use crate::Lineage;
 use disk::small_file;
-use member::restart::recover::{RECOVERED_AT, RECOVERED_FROM, RecoveryPoint};
+use member::restart::{
+    markers::{LINEAGE, RECOVERED_AT, RECOVERED_FROM},
+    recover::RecoveryPoint,
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io, path::PathBuf};
 
-/// The content of [`FILE`].
+/// The content of [`LINEAGE`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Stored {
     cluster_id: u64,
@@ -41,7 +44,7 @@ impl DataDir {
             }
         }
 
-        let text = self.read_member_file(FILE)?;
+        let text = self.read_member_file(LINEAGE)?;
         let stored: Stored = if text.is_empty() { Stored::default() } else { serde_json::from_str(&text)? };
         if stored.cluster_id == cluster_id {
             lineage.merge(&stored.lineage);
@@ -54,7 +57,7 @@ impl DataDir {
 
     pub fn write_lineage(&self, cluster_id: u64, lineage: Lineage) -> io::Result<()> {
         let bytes = serde_json::to_vec(&Stored { cluster_id, lineage })?;
-        small_file::replace(&*self.disk, &self.member_file(FILE), &bytes)
+        small_file::replace(&*self.disk, &self.member_file(LINEAGE), &bytes)
     }
 }
 

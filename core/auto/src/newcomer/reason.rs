@@ -1,6 +1,7 @@
 //! The reasons why a newcomer can neither found nor join a cluster yet. Each text says what an operator can do.
 
-use crate::{LookupError, TICKET_FILE, Urls};
+use crate::{LookupError, Urls};
+use member::restart::markers::NEWCOMER;
 use state::Version;
 use std::path::{Path, PathBuf};
 use units::quorum;
@@ -45,7 +46,7 @@ pub(super) enum Wait {
     WrongAdvertisement { name: String, urls: Urls },
     #[error(
         "this host agreed to found a cluster with {}, which are no longer listed and may be running it; if they are \
-         gone for good, delete {TICKET_FILE} in the data directory and restart",
+         gone for good, delete {NEWCOMER} in the data directory and restart",
         .0.join(" and ")
     )]
     FoundersUnlisted(Vec<String>),

@@ -4,7 +4,7 @@
 //! before it logs it, and a received database may be ahead of its snapshot. A note records the index of such a database
 //! until the log has caught up, because the member's own commits soon hide where the database came from.
 
-use super::{Error, Layout, consistent_index};
+use super::{Error, Layout, consistent_index, markers};
 use backend::{ReadTx, meta};
 use disk::{Disk, small_file};
 use proto::walpb;
@@ -13,7 +13,7 @@ use units::{Index, Term};
 use wal::{Remains, Replay};
 
 fn note_path(layout: &Layout) -> PathBuf {
-    layout.snap_dir.with_file_name("applied-ahead")
+    layout.snap_dir.with_file_name(markers::APPLIED_AHEAD)
 }
 
 /// Records that the database may have applied entries up to `index` which the log never held.

@@ -17,7 +17,7 @@ mod tests;
 pub use origin::{Fate, Origin, RecoveryPoint};
 pub use remains::{Likeness, Remains, read_file, read_member};
 pub use survivor::describe_running;
-pub use switch::{RECOVERED_AT, RECOVERED_FROM, REPLACED, finish, is_unfinished};
+pub use switch::{finish, is_unfinished};
 
 use super::Layout;
 use super::restored::{self, Log};

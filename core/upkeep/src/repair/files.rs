@@ -12,7 +12,7 @@ use member::{
     restart::{
         Layout, checks_note,
         damaged::{self, Ids},
-        outvoted_note,
+        markers, outvoted_note,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -237,7 +237,7 @@ impl Files {
     }
 
     fn failed_read_path(&self) -> PathBuf {
-        self.layout.snap_dir.with_file_name("failed-read.json")
+        self.layout.snap_dir.with_file_name(markers::FAILED_READ)
     }
 
     /// A note that cannot be read itself has no details.
@@ -267,7 +267,7 @@ impl Files {
     }
 
     fn history_path(&self) -> PathBuf {
-        self.layout.snap_dir.with_file_name("repairs")
+        self.layout.snap_dir.with_file_name(markers::REPAIRS)
     }
 
     /// The times of the repairs in the last hour, in milliseconds since 1970.

@@ -12,6 +12,7 @@ use std::{
 
 use follow::{Log, Position, Tail};
 use jiff::Timestamp;
+use member::restart::markers;
 use member::restart::recover::{Fate, RecoveryPoint};
 use notation::os_error;
 
@@ -98,7 +99,8 @@ impl Host for Machine {
 
     fn recoveries(&self) -> Vec<Recovery> {
         // The copies of a recovery outlive the recovered data, but this file does not.
-        let lines = fs::read_to_string(self.data_dir.join("member/recovered-at")).unwrap_or_default();
+        let lines =
+            fs::read_to_string(self.data_dir.join("member").join(markers::RECOVERED_AT)).unwrap_or_default();
         let points = lines.lines().filter_map(|line| serde_json::from_str::<RecoveryPoint>(line).ok());
         points.filter(|point| point.fate == Fate::Kept).filter_map(|point| self.recovery(&point)).collect()
     }

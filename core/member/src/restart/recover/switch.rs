@@ -8,7 +8,10 @@
 //! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
 
 use super::Origin;
-use crate::restart::{DIRECTORIES_SYNCED, Layout};
+use crate::restart::{
+    DIRECTORIES_SYNCED, Layout,
+    markers::{self, OnRestore, RECOVERED_AT, RECOVERED_FROM, REPLACED},
+};
 use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
 use std::{
     io,
@@ -20,16 +23,6 @@ const STAGING: &str = "recovering.tmp";
 const FENCE: &str = "ffffffffffffffff-0000000000000000.wal";
 /// The file in the fence that names the directory for the old data. [`finish`] locks it.
 const ASIDE_NAME: &str = "aside-name";
-/// The file in `member/` that lists the former cluster IDs in hexadecimal, one per line.
-pub const RECOVERED_FROM: &str = "recovered-from";
-/// The file in `member/` with a [`super::RecoveryPoint`] in JSON on each line. Recoveries by earlier releases have none.
-pub const RECOVERED_AT: &str = "recovered-at";
-/// The file in `member/` that names the folder under `aside` with the data that was there before.
-pub const REPLACED: &str = "replaced";
-/// The files in `member/` that every switch writes anew.
-const RECORDS: [&str; 3] = [RECOVERED_FROM, RECOVERED_AT, REPLACED];
-/// The files in `member/` that pass a verdict on the old data.
-const VERDICTS: [&str; 4] = ["cloned", "stray", "differs", "failed-read.json"];
 /// Bytes copied at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 /// A bad sector fails the read of this many bytes.
@@ -42,7 +35,7 @@ pub(super) struct Paths {
     member: PathBuf,
     /// The parent of all directories with old data.
     pub aside: PathBuf,
-    /// Holds the new `snap` and [`RECORDS`], and a copy of the old log under `old`.
+    /// Holds the new `snap` and the new markers, and a copy of the old log under `old`.
     pub staging: PathBuf,
     /// Holds the new `wal` and [`ASIDE_NAME`].
     pub wal_staging: PathBuf,
@@ -103,7 +96,7 @@ impl Paths {
             copy_by(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name), read_what_is_left)?;
         }
 
-        for name in RECORDS.into_iter().chain(VERDICTS) {
+        for name in markers::treated(&[OnRestore::Rewritten, OnRestore::SetAside]) {
             if disk.exists(&self.member.join(name))? {
                 copy(disk, &self.member.join(name), &old_wal.with_file_name(name))?;
             }
@@ -174,7 +167,7 @@ impl Paths {
             rename(disk, &self.staging.join("snap"), snap_dir)?;
         }
 
-        for name in RECORDS {
+        for name in markers::treated(&[OnRestore::Rewritten]) {
             if disk.exists(&self.staging.join(name))? {
                 rename(disk, &self.staging.join(name), &self.member.join(name))?;
             }
@@ -191,8 +184,7 @@ impl Paths {
         }
 
         // These files describe the old data, and must not apply to the new.
-        disk::small_file::remove(disk, &self.layout.damage_marker())?;
-        for name in VERDICTS {
+        for name in markers::treated(&[OnRestore::SetAside, OnRestore::Deleted]) {
             disk::small_file::remove(disk, &self.member.join(name))?;
         }
 
