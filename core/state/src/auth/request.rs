@@ -107,11 +107,12 @@ impl Request {
 
     /// True if applying the request may hash a password, which members before 3.5 log in plain text.
     pub(crate) fn has_plain_password(&self) -> bool {
-        match self {
-            Request::UserAdd(request) => !request.password.is_empty(),
-            Request::UserChangePassword(request) => !request.password.is_empty(),
-            _ => false,
-        }
+        let (plain, hashed) = match self {
+            Request::UserAdd(request) => (&request.password, &request.hashed_password),
+            Request::UserChangePassword(request) => (&request.password, &request.hashed_password),
+            _ => return false,
+        };
+        !plain.is_empty() && hashed.is_empty()
     }
 
     /// True if the request always requires the role `root`.
