@@ -140,8 +140,11 @@ part_runner() {
     python_environment python tests/system/requirements.txt
 }
 
+release_rust() { provide rust from_conda --no-deps "rust=$RELEASE_RUST" rust-std-{aarch64,x86_64}"-unknown-linux-gnu=$RELEASE_RUST"; }
+
 part_linters() {
-    provide linters from_conda ruff=0.16.9 shellcheck=0.11.0 actionlint=1.7 helm-docs=1.14 cargo-deny=0.19
+    release_rust
+    provide linters from_conda ruff=0.16.9 shellcheck=0.11.0 actionlint=1.7.12 helm-docs=1.14.2 cargo-deny=0.19.0
     provide node from_conda nodejs=24
     provide script-linters from_npm typescript@7.1.2 eslint@10.17.0 @eslint/js@10.0.1
 }
@@ -157,7 +160,7 @@ part_oldest-rust() {
 
 part_packages() {
     distribution protobuf-compiler tzdata gcc-aarch64-linux-gnu libc6-dev-arm64-cross
-    provide rust from_conda --no-deps "rust=$RELEASE_RUST" rust-std-{aarch64,x86_64}"-unknown-linux-gnu=$RELEASE_RUST"
+    release_rust
 }
 
 part_go() {
