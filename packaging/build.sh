@@ -15,6 +15,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/.."
 
 declare -A TRIPLES=([amd64]=x86_64-unknown-linux-gnu [arm64]=aarch64-unknown-linux-gnu)
+# A parent directory can pass on its set-group-ID bit, or an ACL that overrides the umask.
+MODES=u=rwX,go=rX,a-st
 native=$(dpkg --print-architecture)
 if [ "$native" = amd64 ]; then foreign=arm64; else foreign=amd64; fi
 cross_compiler=${TRIPLES[$foreign]/-unknown/}-gcc
@@ -64,7 +66,7 @@ select_toolchain() {
 # archive DIRECTORY NAME...: prints a tar archive that depends only on the files' names and contents.
 archive() {
     tar -c -C "$1" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner \
-        --mode=u+w,go-w,a+rX "${@:2}"
+        --mode="$MODES" "${@:2}"
 }
 
 # Builds one static program with four names, so that shared code is stored once. Cargo.toml has the profile `dist`.
@@ -143,6 +145,7 @@ debian() {
     # The result of du would depend on the file system.
     kibibytes=$(find "$tree/usr" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
     fill packaging/debian/control "${fields[@]}" "ARCHITECTURE=$architecture" "SIZE=$kibibytes" >"$tree/DEBIAN/control"
+    chmod -R "$MODES" "$tree"
     dpkg-deb --root-owner-group --build "$tree" "$out/quorate_${version}_$architecture.deb"
 }
 
@@ -160,7 +163,7 @@ image() {
     licences "$tree/usr/share/quorate" "$tree/usr/share/quorate/sbom.cdx.json"
     # The build machine's own bundle may contain private CAs, so it is not used.
     cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/etc/ssl/certs/ca-certificates.crt"
-    cp -RP /usr/share/zoneinfo "$tree/usr/share/"
+    cp -RP --no-preserve=mode /usr/share/zoneinfo "$tree/usr/share/"
     image_trees+=("$architecture=$tree")
 }
 

@@ -23,5 +23,5 @@ for name in quorate etcd; do
     fi
     # `helm package` would record the time, and the packages must be reproducible.
     tar -c -C "$work" --format=ustar --sort=name --mtime="@${SOURCE_DATE_EPOCH:-0}" --owner=0 --group=0 --numeric-owner \
-        --mode=u+w,go-w,a+rX "$name" | gzip -9n >"$out/$name-$version.tgz"
+        --mode=a-xst,u=rwX,go=rX "$name" | gzip -9n >"$out/$name-$version.tgz"
 done
