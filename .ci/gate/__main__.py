@@ -15,6 +15,7 @@ from .checkout import (
     Group,
     Refusal,
     built_commit,
+    checksums,
     clean_commit,
     groups,
     product_of,
@@ -26,12 +27,13 @@ def new_result(group: Group) -> Result:
     commit = built_commit()
     system = platform.freedesktop_os_release()
     machine = f"{system['ID']} {system.get('VERSION_ID', '')}, {platform.machine()}, {os.cpu_count()} cores"
-    result = Result(group.name, commit, product_of(commit), clean_commit(), machine)
+    result = Result(group.name, commit, product_of(commit), clean_commit(), machine, checksums())
 
     # Repeating a group must not hide its failures.
     earlier = Result.load(group.name)
     if earlier and earlier.product == result.product:
         result.retried = sorted({*earlier.failed, *earlier.retried})
+        result.reasons = earlier.reasons
     return result
 
 
@@ -41,6 +43,8 @@ def run(group: Group) -> bool:
     # If this run breaks off, the group counts as failed.
     result.save()
     if subprocess.call(["tests/setup.sh", "runner", *group.setup], cwd=ROOT) != 0:
+        result.add_reason(group.name, "the set-up has failed")
+        result.save()
         return False
 
     outcomes = TARGET / "system" / f"{group.name}.jsonl"
@@ -48,16 +52,23 @@ def run(group: Group) -> bool:
     command = [str(TARGET / "tools/python/bin/pytest"), "-c", "tests/system/pytest.ini", "--rootdir=.", "tests/system", ".ci/test_source.py",
                "-m", group.name, "-n", str(group.at_once), "-v", f"--outcomes={outcomes}"]
     begun = time.monotonic()
+    ending = "the run was interrupted"
     try:
         # The variable could leave cases out.
         code = subprocess.call(command, cwd=ROOT, env=os.environ | {"PYTEST_ADDOPTS": ""})
-        if built_commit() != result.commit or clean_commit() != result.tests_commit:
+        if built_commit() != result.commit or checksums() != result.checksums or clean_commit() != result.tests_commit:
             raise Refusal(f"the programs or the checkout changed while {group.name} ran")
         result.has_passed = code == 0
+        ending = f"pytest has exited with {code}"
+    except Refusal:
+        ending = "the programs or the checkout have changed"
+        raise
     finally:
         result.seconds = round(time.monotonic() - begun)
         if outcomes.exists():
             result.add_outcomes(outcomes)
+        if not result.has_passed and not result.failed:
+            result.add_reason(group.name, ending)
         result.save()
     return result.has_passed
 

@@ -1,5 +1,6 @@
 """The repository's groups, commits and places."""
 
+import hashlib
 import os
 import subprocess
 import tomllib
@@ -57,3 +58,10 @@ def built_commit() -> str:
     if product_of(commit) != product_of("HEAD"):
         raise Refusal(f"the product code has changed since the packages of {commit[:10]} were built; run `.ci/run build`")
     return commit
+
+
+def checksums() -> dict[str, str]:
+    """Covers the program that ships, and the checked build."""
+    programs = TARGET / "programs"
+    paths = [programs / "bin/quorate", *sorted(programs.glob("checked/*"))]
+    return {str(path.relative_to(programs)): hashlib.sha256(path.read_bytes()).hexdigest() for path in paths}

@@ -15,7 +15,8 @@ Every test on this page has passed on the same product code. `.ci/run report` ge
 
 The sections list the tests of compatibility with etcd. The files in `.ci/results` list the tests of all groups.
 [The tests' own page](../tests/conformance/README.md) names the releases of Go etcd and its suites, and
-[the set-up](../tests/setup.sh) names those of Kubernetes. On an `x86_64` machine, the group `arm64` runs under qemu-user."""
+[the set-up](../tests/setup.sh) names those of Kubernetes. On an `x86_64` machine, the group `arm64` runs under qemu-user.
+The group `robustness`, and other cases that need failpoints, run on the checked build of the same code."""
 
 COMPATIBILITY = ("comparisons", "clients", "e2e", "robustness")
 
@@ -35,15 +36,20 @@ def names(cases: Iterable[str]) -> str:
     return ", ".join(sorted({f"`{case.rpartition('::')[2]}`" for case in cases}))
 
 
+def causes(result: Result, case: str) -> str:
+    """Code spans keep a failure's message from being read as Markdown."""
+    return "; ".join("`" + reason.replace("`", "'") + "`" for reason in dict.fromkeys(result.reasons.get(case, [])))
+
+
 def page(results: list[Result]) -> str:
     subjects = {group.name: group.subject for group in groups()}
     overview = [(result.group, subjects[result.group], sum(test.passed for test in result.tests.values()),
                  math.ceil(result.seconds / 60), result.machine, result.commit[:10]) for result in results]
     parts = [INTRODUCTION, table(["group", "subject", "cases passed", "minutes", "machine", "commit"], overview)]
 
-    retried = [(result.group, names(result.retried)) for result in results if result.retried]
+    retried = [(result.group, names([case]), causes(result, case)) for result in results for case in sorted({*result.retried})]
     parts.append("## Passed only on a retry")
-    parts.append(table(["group", "cases"], retried) if retried else "No case needed a retry.")
+    parts.append(table(["group", "case", "failed with"], retried) if retried else "No case needed a retry.")
 
     for result in results:
         if result.group in COMPATIBILITY or result.remarks:

@@ -29,11 +29,15 @@ class Result:
     # A mended test comes from a later commit than the packages.
     tests_commit: str
     machine: str
+    # The SHA-256 of each tested program.
+    checksums: dict[str, str] = field(default_factory=dict)
     has_passed: bool = False
     seconds: int = 0
     failed: list[str] = field(default_factory=list)
     # The cases that had failed on this product code before, in this run or in an earlier one.
     retried: list[str] = field(default_factory=list)
+    # The reasons for all those failures, by case. A failure outside any case has the group's name.
+    reasons: dict[str, list[str]] = field(default_factory=dict)
     # Each reason for a skip or for a special setting, with its cases.
     remarks: dict[str, list[str]] = field(default_factory=dict)
     tests: dict[str, Test] = field(default_factory=dict)
@@ -52,6 +56,9 @@ class Result:
         DIRECTORY.mkdir(exist_ok=True)
         (DIRECTORY / f"{self.group}.json").write_text(json.dumps(dataclasses.asdict(self), indent=2) + "\n")
 
+    def add_reason(self, case: str, reason: str) -> None:
+        self.reasons.setdefault(case, []).append(reason)
+
     def add_outcomes(self, path: Path) -> None:
         """Reads the file of pytest's option `--outcomes` (tests/system/harness/results.py)."""
         for attempt in map(json.loads, sorted(path.read_text().splitlines())):
@@ -69,6 +76,8 @@ class Result:
                 case _:
                     self.failed.append(case)
 
+            for reason in attempt["reasons"]:
+                self.add_reason(case, reason)
             for remark in attempt["remarks"]:
                 self.remarks.setdefault(remark, []).append(case)
 

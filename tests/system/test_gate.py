@@ -1,5 +1,6 @@
 """The gate must not be green while something has not run."""
 
+import hashlib
 import json
 import shutil
 import subprocess
@@ -50,6 +51,36 @@ def test_report(tmp_path):
 
     commit(tmp_path, "packaging/helm/templates/tests/health.yaml", "# The chart's test ships.")
     assert "other product code" in refusal(tmp_path)
+
+
+def test_result(tmp_path, monkeypatch):
+    """A result names its programs, and keeps the reason for a failure after the case has passed."""
+    monkeypatch.delenv("CARGO_TARGET_DIR", raising=False)
+    for folder in (".ci", "tests/system/harness", "tests/kit"):
+        shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("results"))
+    for name in (".gitignore", "tests/system/pytest.ini", "tests/system/skips.txt"):
+        shutil.copy(ROOT / name, tmp_path / name)
+    (tmp_path / "tests/setup.sh").symlink_to("/bin/true")
+    run(tmp_path, "git", "init").check_returncode()
+    commit(tmp_path, ".ci/test_source.py", "")
+    commit(tmp_path, "tests/system/groups.toml", GROUP)
+
+    for folder in ("programs/bin", "tools"):
+        (tmp_path / "target" / folder).mkdir(parents=True)
+    (tmp_path / "target/tools/python").symlink_to(sys.prefix)
+    (tmp_path / "target/programs/bin/quorate").write_text("program")
+    (tmp_path / "target/programs/commit").write_text(run(tmp_path, "git", "rev-parse", "HEAD").stdout)
+
+    for body, code in (("raise TimeoutError('/srv/build/sim is late')", 1), ("pass", 0)):
+        commit(tmp_path, "tests/system/test_planted.py", f"import pytest\n@pytest.mark.only\ndef test_it(): {body}\n")
+        done = run(tmp_path, ".ci/run", "release", "only")
+        assert done.returncode == code, done.stdout + done.stderr
+
+    result = json.loads((tmp_path / ".ci/results/only.json").read_text())
+    assert result["checksums"] == {"bin/quorate": hashlib.sha256(b"program").hexdigest()}
+    commit(tmp_path, "docs/page.md", "")
+    run(tmp_path, ".ci/run", "report").check_returncode()
+    assert "| `test_it` | `TimeoutError: sim is late` |" in (tmp_path / "docs/conformance.md").read_text()
 
 
 @pytest.mark.parametrize(("source", "cause"), [

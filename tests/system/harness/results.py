@@ -3,16 +3,26 @@
 import inspect
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
 
 CPU_AT_START = pytest.StashKey[float]()
+REASON_END_CHARACTERS = 200
 
 
 def cpu_seconds():
     """Includes the processes that have ended."""
     return sum(os.times()[:4])
+
+
+def reason(phase):
+    """Keeps both ends of a failure's message. A result is committed, so paths lose their directories."""
+    crash = getattr(phase.longrepr, "reprcrash", None)
+    text = re.sub(r"(?<![\w/.])(/[\w.+-]+)+/", "", crash.message if crash else phase.longreprtext)
+    text = " ".join(text.split())
+    return text if len(text) <= 2 * REASON_END_CHARACTERS else f"{text[:REASON_END_CHARACTERS]} ... {text[-REASON_END_CHARACTERS:]}"
 
 
 def pytest_addoption(parser):
@@ -60,6 +70,7 @@ class Recorder:
             "subject": getattr(report, "subject", ""),
             "cpu_seconds": round(getattr(report, "cpu_seconds", 0), 1),
             "seconds": round(sum(phase.duration for phase in phases), 1),
+            "reasons": [reason(phase) for phase in phases if phase.outcome in ("failed", "rerun")],
             "remarks": sorted({f"{kind}: {text}" for phase in phases for kind, text in phase.user_properties}),
         }
         with self.path.open("a") as file:
