@@ -495,8 +495,26 @@ impl Config {
 pub mod testing {
     use super::*;
 
+    /// Writes where the test harness captures it, so that only a failing test shows its log.
+    struct Captured;
+
+    impl log::Log for Captured {
+        fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+            true
+        }
+
+        fn log(&self, record: &log::Record<'_>) {
+            eprintln!("{}", record.args());
+        }
+
+        fn flush(&self) {}
+    }
+
     /// Validates a command line, which must parse.
     pub fn outcome(line: &str) -> Result<Config, Invalid> {
+        // The first logger of a process stays, so `configure` cannot install the member's.
+        _ = log::set_logger(&Captured);
+
         let arguments: Vec<String> = line.split_whitespace().map(Into::into).collect();
         let flags = flags::parse(&arguments).expect("readable").flags;
         configure(flags, &[]).expect("no variable is shadowed")

@@ -90,7 +90,8 @@ fn a_corrected_replacement_goes_on_even_at_the_old_member() {
         let line = format!(
             "member replace m1 --name m3 --peer-urls unix://localhost:{port} {ENDPOINT} --command-timeout 1m"
         );
-        let process = command("quorate", site.dir(), &line).spawn(Stdio::null(), Stdio::inherit()).unwrap();
+        let log = fs::File::create(site.dir().join("replace.log")).unwrap();
+        let process = command("quorate", site.dir(), &line).spawn(Stdio::null(), log.into()).unwrap();
         site.until("member list @2", 0, &format!("localhost:{port}"));
         process
     };
@@ -99,7 +100,7 @@ fn a_corrected_replacement_goes_on_even_at_the_old_member() {
 
     site.member(3).initial_cluster.push("m3=unix://localhost:23".into());
     site.start(3, "--initial-cluster-state existing");
-    assert!(corrected.wait().unwrap().success());
+    assert!(corrected.wait().unwrap().success(), "{:?}", fs::read_to_string(site.dir().join("replace.log")));
     assert_eq!(site.until("member list @3", 0, "localhost:13, false").lines().count(), 2);
     site.until("lease list @3", 0, "found 0 leases");
 }

@@ -46,7 +46,8 @@ mod tests {
         for (threshold, rewritten) in [("0", false), ("1", true), ("1000", false)] {
             let flag = format!("--bootstrap-defrag-threshold-megabytes={threshold}");
             let flags = config::flags::parse(&[flag]).expect("readable").flags;
-            let config = config::configure(flags, &[]).expect("no variable is shadowed").expect("valid");
+            let config =
+                config::inspect(flags, &[], str::to_owned).and_then(|found| found.config).expect("valid");
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
             let layout = settings::layout(&config);
             let begin = || Ok(Bootstrap::Join { member_id: MemberId(1), cluster_id: 1 });
