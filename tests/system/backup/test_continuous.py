@@ -245,6 +245,19 @@ def test_drill(host, programs, kind, server):
     assert "works again" in logs
 
 
+def test_old_backup(host, programs):
+    """Without --max-age, a backup whose writer has stopped hours ago is verified with a warning."""
+    members = start_members(host, programs.server("ours"), 1)
+    backup = Backup(host, host.directory / "store")
+    backup.start_writer(0, "--data-dir", f"{members.directory}/m0", "--identity", backup.key)
+    verify = [programs / "checked/quorate", "backup", "verify", "--from", backup.url, "--identity", backup.key]
+    until("the backup is verified", lambda: host.run(*verify, check=False).returncode == 0)
+    backup.kill_writer(0)
+
+    assert "add --max-age" not in host.run(*verify).stdout
+    assert "add --max-age" in host.run("faketime", "--exclude-monotonic", "-f", "+2h", *verify).stdout
+
+
 def test_backup_of_the_last_release(host, programs):
     """This release continues, verifies and restores a chain that the last release has begun."""
     members = start_members(host, programs.server("previous"), 1)

@@ -177,6 +177,16 @@ def test_history(members: Members, tab: Tab) -> None:
     expect(tab.selection.locator("pre")).to_have_text("title draft 2")
 
 
+def test_deleted_key(members: Members, tab: Tab) -> None:
+    """A search without a result leads to the history of a deleted key, also if its name has no slash."""
+    members.put_all({"vanished": "last value"})
+    members.delete("vanished")
+    tab.open("keys", search="vanished")
+    tab.link("Look for a deleted key of this name", tab.tree).click()
+    tab.button("Look for its history").click()
+    tab.sees("deleted", within=tab.selection)
+
+
 def test_past(members: Members, tab: Tab) -> None:
     """The keys can be browsed at an earlier revision, and an unavailable revision is explained."""
     then = members.put_all({"/past/kept": "old value", "/past/removed": "gone since"})

@@ -47,6 +47,20 @@ fn a_password_in_the_wrong_place_reaches_no_output() {
 }
 
 #[test]
+fn a_certificate_is_issued_from_the_exported_secret() {
+    let site = Site::stopped(1);
+    output(&site, "quorate", "secret new --output secret");
+    assert!(output(&site, "quorate", "secret issue --output app").contains("export ETCDCTL_SECRET_FILE"));
+
+    for (variable, flags) in [("secret", "--output app"), ("absent", "--output other --secret-file secret")] {
+        let mut issue = command("quorate", site.dir(), &format!("secret issue {flags}"));
+        issue.command.env("ETCDCTL_SECRET_FILE", variable);
+        let finished = issue.run();
+        assert_eq!(finished.code, Some(0), "{}", finished.stderr);
+    }
+}
+
+#[test]
 fn the_doctor_sees_variables_and_old_data() {
     let mut site = Site::stopped(1);
     site.member(1).environment.push(("ETCD_WAL_DIR".into(), "elsewhere".into()));
