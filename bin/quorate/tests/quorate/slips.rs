@@ -105,7 +105,7 @@ fn a_corrected_replacement_goes_on_even_at_the_old_member() {
             "member replace m1 --name m3 --peer-urls unix://localhost:{port} {ENDPOINT} --command-timeout 1m"
         );
         let log = fs::File::create(site.dir().join("replace.log")).unwrap();
-        let process = command("quorate", site.dir(), &line).spawn(Stdio::null(), log.into()).unwrap();
+        let process = command("quorate", site.dir(), &line).spawn(Stdio::null(), log).unwrap();
         site.until("member list @2", 0, &format!("localhost:{port}"));
         process
     };
