@@ -8,13 +8,18 @@ use member::restart::{
     recover::RecoveryPoint,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, io, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Display, io, path::PathBuf};
 
 /// The content of [`LINEAGE`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Stored {
     cluster_id: u64,
     lineage: Lineage,
+}
+
+/// Names the file, since the operator must delete it.
+fn invalid<E: Display>(name: &'static str) -> impl Fn(E) -> io::Error {
+    move |error| io::Error::other(format!("member/{name}: {error}"))
 }
 
 impl DataDir {
@@ -31,11 +36,11 @@ impl DataDir {
     pub fn read_lineage(&self, cluster_id: u64) -> io::Result<Lineage> {
         let mut lineage = Lineage::default();
         for id in self.read_member_file(RECOVERED_FROM)?.split_whitespace() {
-            lineage.ancestors.insert(u64::from_str_radix(id, 16).map_err(io::Error::other)?, None);
+            lineage.ancestors.insert(u64::from_str_radix(id, 16).map_err(invalid(RECOVERED_FROM))?, None);
         }
 
         for line in self.read_member_file(RECOVERED_AT)?.lines() {
-            let point: RecoveryPoint = serde_json::from_str(line)?;
+            let point: RecoveryPoint = serde_json::from_str(line).map_err(invalid(RECOVERED_AT))?;
 
             // The operator has seen each point of a cluster, so the furthest counts.
             let known = lineage.ancestors.entry(point.cluster_id).or_default();
@@ -45,7 +50,11 @@ impl DataDir {
         }
 
         let text = self.read_member_file(LINEAGE)?;
-        let stored: Stored = if text.is_empty() { Stored::default() } else { serde_json::from_str(&text)? };
+        let stored: Stored = if text.is_empty() {
+            Stored::default()
+        } else {
+            serde_json::from_str(&text).map_err(invalid(LINEAGE))?
+        };
         if stored.cluster_id == cluster_id {
             lineage.merge(&stored.lineage);
         } else if lineage.ancestors.contains_key(&stored.cluster_id) {
@@ -84,6 +93,11 @@ mod tests {
         small_file::replace(&disk, &dir.member_file(RECOVERED_FROM), b"a\n").unwrap();
         let ancestors = [(1, None), (old, None)].into();
         assert_eq!(dir.read_lineage(0xb).unwrap(), Lineage { ancestors, rivals: BTreeSet::new(), ..written });
+
+        for name in [LINEAGE, RECOVERED_AT, RECOVERED_FROM] {
+            small_file::replace(&disk, &dir.member_file(name), b"damaged").unwrap();
+            assert!(dir.read_lineage(old).unwrap_err().to_string().contains(name));
+        }
     }
 
     #[test]
