@@ -33,6 +33,8 @@ mod txn;
 mod user;
 pub mod watch;
 
+use std::pin::{Pin, pin};
+
 use client::CallOptions;
 use notation::{NumberError, parse_int, parse_uint};
 use proto::etcdserverpb as pb;
@@ -72,6 +74,11 @@ pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
 /// # Errors
 /// The runtime cannot start, or the command fails.
 pub fn block_on(command: impl Future<Output = Outcome>) -> Outcome {
+    block_on_any(pin!(command))
+}
+
+/// This is not generic, so that the runtime and the hints are compiled once, and not for each tool.
+fn block_on_any(command: Pin<&mut dyn Future<Output = Outcome>>) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -1,10 +1,15 @@
 //! Options of a single call.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::error::Error;
+
+/// A boxed future, whose code is compiled once, in the crate that boxes it. The future of an `async fn` would be compiled
+/// again in each crate that awaits it.
+pub type Boxed<'a, T, E = Error> = Pin<Box<dyn Future<Output = Result<T, E>> + Send + 'a>>;
 
 /// How much earlier than the client's timer the server's timer may fire. Within this time before the deadline, a
 /// `DeadlineExceeded` or `Cancelled` status is treated as the call's timeout.

@@ -12,7 +12,6 @@
 //!
 //! The deadline of the [`CallOptions`] covers all attempts, including the wait for a connection.
 
-use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ use tonic_prost::ProstCodec;
 
 use crate::attempt::Attempt;
 use crate::balancer::{Balancer, lock};
-use crate::call::CallOptions;
+use crate::call::{Boxed, CallOptions};
 use crate::config::{Config, Login, Tls};
 use crate::endpoint::{Endpoint, Security};
 use crate::error::{Error, EtcdError};
@@ -46,10 +45,6 @@ pub const MAX_ATTEMPTS: u32 = 100;
 /// The pause between rounds of retries. A round has as many attempts as a majority of the endpoints: two if there are
 /// three endpoints.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
-
-/// A boxed future, whose code is compiled once, in this crate. The future of an `async fn` would be compiled again in
-/// each crate that awaits it.
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A client of one cluster; clones share its connections.
 #[derive(Debug, Clone)]
@@ -72,26 +67,28 @@ impl Client {
     ///
     /// # Errors
     /// The configuration is invalid, or the login is refused or exceeds the dial timeout.
-    pub async fn connect(mut config: Config) -> Result<Client, Error> {
-        config.validate()?;
+    pub fn connect(mut config: Config) -> Boxed<'static, Client> {
+        Box::pin(async move {
+            config.validate()?;
 
-        config.tls = match (Endpoint::parse(&config.endpoints[0]).security, config.tls) {
-            (Security::Disabled, _) => None,
-            (Security::Required, None) => Some(Tls::new(Settings::default()).map_err(Error::Tls)?),
-            (Security::Required | Security::IfConfigured, tls) => tls,
-        };
+            config.tls = match (Endpoint::parse(&config.endpoints[0]).security, config.tls) {
+                (Security::Disabled, _) => None,
+                (Security::Required, None) => Some(Tls::new(Settings::default()).map_err(Error::Tls)?),
+                (Security::Required | Security::IfConfigured, tls) => tls,
+            };
 
-        let balancer = Arc::new(Balancer::new(&config));
-        let call = if config.dial_timeout.is_zero() {
-            CallOptions::default()
-        } else {
-            CallOptions::with_timeout(config.dial_timeout)
-        };
+            let balancer = Arc::new(Balancer::new(&config));
+            let call = if config.dial_timeout.is_zero() {
+                CallOptions::default()
+            } else {
+                CallOptions::with_timeout(config.dial_timeout)
+            };
 
-        let inner = Arc::new(Inner { config, balancer, token: Mutex::new(None) });
-        let client = Client { inner, token: None };
-        client.log_in(call).await?;
-        Ok(client)
+            let inner = Arc::new(Inner { config, balancer, token: Mutex::new(None) });
+            let client = Client { inner, token: None };
+            client.log_in(call).await?;
+            Ok(client)
+        })
     }
 
     /// Returns a client that shares this one's connections and sends `token` with its calls.
@@ -343,35 +340,38 @@ impl Client {
     }
 
     /// Obtains the token of the configured login.
-    pub(crate) async fn log_in(&self, call: CallOptions) -> Result<(), Error> {
-        let token = match &self.inner.config.login {
-            Login::Anonymous => return Ok(()),
-            Login::Token(token) => token.clone(),
-            Login::Password { user, password } if user.is_empty() || password.is_empty() => return Ok(()),
-            Login::Password { user, password } => {
-                let request = pb::AuthenticateRequest { name: user.clone(), password: password.clone() };
-                let at = method::AUTHENTICATE.path;
-                match self
-                    .attempt(at, call, Raw::of(&request))
-                    .await
-                    .and_then(decode::<pb::AuthenticateResponse>)
-                {
-                    Ok(response) => response.token,
-                    Err(error) => {
-                        self.log_failure(at, 0, &error);
-                        if !error.is(EtcdError::AuthNotEnabled) {
-                            return Err(error);
+    pub(crate) fn log_in(&self, call: CallOptions) -> Boxed<'_, ()> {
+        Box::pin(async move {
+            let token = match &self.inner.config.login {
+                Login::Anonymous => return Ok(()),
+                Login::Token(token) => token.clone(),
+                Login::Password { user, password } if user.is_empty() || password.is_empty() => return Ok(()),
+                Login::Password { user, password } => {
+                    let request = pb::AuthenticateRequest { name: user.clone(), password: password.clone() };
+                    let at = method::AUTHENTICATE.path;
+                    match self
+                        .attempt(at, call, Raw::of(&request))
+                        .await
+                        .and_then(decode::<pb::AuthenticateResponse>)
+                    {
+                        Ok(response) => response.token,
+                        Err(error) => {
+                            self.log_failure(at, 0, &error);
+                            if !error.is(EtcdError::AuthNotEnabled) {
+                                return Err(error);
+                            }
+                            // A cluster without authentication needs no token.
+                            String::new()
                         }
-                        // A cluster without authentication needs no token.
-                        String::new()
                     }
                 }
-            }
-        };
+            };
 
-        let value = if token.is_empty() { None } else { AsciiMetadataValue::try_from(token.as_str()).ok() };
-        *lock(&self.inner.token) = value;
-        Ok(())
+            let value =
+                if token.is_empty() { None } else { AsciiMetadataValue::try_from(token.as_str()).ok() };
+            *lock(&self.inner.token) = value;
+            Ok(())
+        })
     }
 
     fn log_failure(&self, method: &str, attempt: u32, error: &Error) {

@@ -9,6 +9,8 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
+use crate::call::Boxed;
+
 /// Delay before the next address is tried concurrently, as in Go.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
 
@@ -17,10 +19,12 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
 ///
 /// # Errors
 /// The lookup fails, or all attempts fail; the first failure is returned.
-pub async fn tcp(address: &str) -> io::Result<TcpStream> {
-    let stream = race(resolve(address).await?, TcpStream::connect).await?;
-    stream.set_nodelay(true)?;
-    Ok(stream)
+pub fn tcp(address: &str) -> Boxed<'_, TcpStream, io::Error> {
+    Box::pin(async move {
+        let stream = race(resolve(address).await?, TcpStream::connect).await?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    })
 }
 
 pub(crate) fn is_unspecified_host(host: &str) -> bool {

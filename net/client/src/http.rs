@@ -4,7 +4,7 @@ use std::{io, time::SystemTime};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::call::CallOptions;
+use crate::call::{Boxed, CallOptions};
 use crate::client::Client;
 use crate::config::Tls;
 use crate::connect::{Protocol, open};
@@ -84,25 +84,37 @@ pub(crate) async fn get_anonymously(client: &Client, endpoint: Endpoint, path: &
 }
 
 /// Sends `head`, a request line and headers, to `address`: the endpoint itself or a proxy. Reads the whole response.
-async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: &str) -> io::Result<Page> {
-    let opened = open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
-    let mut stream = opened.map_err(tls::with_go_error_text)?;
+fn exchange<'a>(
+    client: &'a Client,
+    endpoint: &'a Endpoint,
+    address: Address,
+    head: &'a str,
+) -> Boxed<'a, Page, io::Error> {
+    Box::pin(async move {
+        let opened =
+            open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
+        let mut stream = opened.map_err(tls::with_go_error_text)?;
 
-    // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
-    let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
-    stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
-    stream.flush().await?;
+        // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
+        let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
+        stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
+        stream.flush().await?;
 
-    let mut response = String::new();
-    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;
-    let status_line = response.lines().next().unwrap_or_default().to_owned();
-    let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
-    match (status, response.split_once("\r\n\r\n")) {
-        (Some(status), Some((head, body))) => {
-            Ok(Page { status, status_line, date: date(head), body: body.to_owned() })
+        let mut response = String::new();
+        stream
+            .take(RESPONSE_BYTES_MAX)
+            .read_to_string(&mut response)
+            .await
+            .map_err(tls::with_go_error_text)?;
+        let status_line = response.lines().next().unwrap_or_default().to_owned();
+        let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
+        match (status, response.split_once("\r\n\r\n")) {
+            (Some(status), Some((head, body))) => {
+                Ok(Page { status, status_line, date: date(head), body: body.to_owned() })
+            }
+            _ => Err(unexpected(&status_line)),
         }
-        _ => Err(unexpected(&status_line)),
-    }
+    })
 }
 
 fn date(head: &str) -> Option<SystemTime> {

@@ -32,7 +32,7 @@ mod stream;
 mod unsent;
 pub mod watch;
 
-pub use call::CallOptions;
+pub use call::{Boxed, CallOptions};
 pub use client::{Client, MAX_ATTEMPTS};
 pub use config::{Config, DEFAULT_LOGGER, Login, Tls};
 pub use dns::srv;

@@ -17,7 +17,7 @@ use proto::mvccpb::Event;
 use tokio::sync::mpsc;
 use tonic::Code;
 
-use crate::call::CallOptions;
+use crate::call::{Boxed, CallOptions};
 use crate::client::Client;
 use crate::error::{Error, EtcdError};
 use crate::method;
@@ -282,11 +282,13 @@ impl Watcher {
     }
 
     /// Sends the create request of the first waiting watch.
-    async fn create_next(&mut self) -> Result<(), Error> {
-        let Some(head) = self.waiting.front() else { return Ok(()) };
-        let create = self.watches[*head].request.clone();
-        let union = pb::watch_request::RequestUnion::CreateRequest(create);
-        self.send(pb::WatchRequest { request_union: Some(union) }).await
+    fn create_next(&mut self) -> Boxed<'_, ()> {
+        Box::pin(async move {
+            let Some(head) = self.waiting.front() else { return Ok(()) };
+            let create = self.watches[*head].request.clone();
+            let union = pb::watch_request::RequestUnion::CreateRequest(create);
+            self.send(pb::WatchRequest { request_union: Some(union) }).await
+        })
     }
 
     async fn send(&mut self, request: pb::WatchRequest) -> Result<(), Error> {

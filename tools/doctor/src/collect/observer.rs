@@ -79,69 +79,71 @@ impl Observer {
     ///
     /// # Errors
     /// A member has refused the password, or all the token. Every other failure is a fact in the survey.
-    pub async fn survey(&mut self, depth: Depth) -> Result<Survey, LoginRefused> {
-        let known: Vec<Member> = self.last.members.iter().map(Member::as_listed).collect();
-        let mut blank = Survey::default();
-        let logs_in = depth == Depth::Thorough || self.last.login_error.is_some();
-        if logs_in {
-            self.log_in(&known, &mut blank).await?;
-        }
+    pub fn survey(&mut self, depth: Depth) -> client::Boxed<'_, Survey, LoginRefused> {
+        Box::pin(async move {
+            let known: Vec<Member> = self.last.members.iter().map(Member::as_listed).collect();
+            let mut blank = Survey::default();
+            let logs_in = depth == Depth::Thorough || self.last.login_error.is_some();
+            if logs_in {
+                self.log_in(&known, &mut blank).await?;
+            }
 
-        let mut survey = blank.clone();
-        let mut answered =
-            discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
-
-        let may_log_in =
-            has_password(&self.config) && self.last_login.is_none_or(|at| at.elapsed() > COSTLY_PAUSE);
-        let needs_token = !logs_in && may_log_in && (lacks_token(&survey) || lacks_token(&self.last));
-        if needs_token {
-            self.log_in(&known, &mut blank).await?;
-        }
-
-        // If all time out, this process may have been the slow one, and the other rounds have nothing to do.
-        let hangs =
-            answered.is_empty() && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging);
-        let has_new_token = needs_token && blank.login_error.is_none();
-        if hangs || has_new_token {
-            survey = blank;
-            answered =
+            let mut survey = blank.clone();
+            let mut answered =
                 discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
-        }
 
-        let is_refused = |(_, answer): (&Member, &Answer)| {
-            answer.first.status.as_ref().is_err_and(|it| it.0.is_unknown_token())
-        };
-        if !answered.is_empty() && !has_password(&self.config) && survey.answering().all(is_refused) {
-            return Err(LoginRefused(client::Error::of(EtcdError::InvalidToken)));
-        }
+            let may_log_in =
+                has_password(&self.config) && self.last_login.is_none_or(|at| at.elapsed() > COSTLY_PAUSE);
+            let needs_token = !logs_in && may_log_in && (lacks_token(&survey) || lacks_token(&self.last));
+            if needs_token {
+                self.log_in(&known, &mut blank).await?;
+            }
 
-        self.is_outdated |= survey.answering().any(|(member, _)| self.earlier(member).is_none());
-        let is_rested =
-            jiff::Timestamp::now().as_second() - self.thorough.now > COSTLY_PAUSE.as_secs() as i64;
-        let is_due = self.is_outdated && (is_rested || self.thorough.answering().next().is_none());
-        let is_thorough = depth == Depth::Thorough || is_due;
+            // If all time out, this process may have been the slow one, and the other rounds have nothing to do.
+            let hangs = answered.is_empty()
+                && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging);
+            let has_new_token = needs_token && blank.login_error.is_none();
+            if hangs || has_new_token {
+                survey = blank;
+                answered =
+                    discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
+            }
 
-        self.add_settings(&mut survey, &answered, is_thorough).await;
-        proof::gather(&mut survey, &answered, self.options).await;
-        if is_thorough {
-            complete(&mut survey, &mut answered, &self.probes.config, self.options).await;
-            survey.keys = differences::find(&survey, &answered, &self.probes.config, self.options).await;
-        } else {
-            survey.keys.clone_from(&self.thorough.keys);
-            self.continue_last(&mut survey, &answered).await;
-        }
+            let is_refused = |(_, answer): (&Member, &Answer)| {
+                answer.first.status.as_ref().is_err_and(|it| it.0.is_unknown_token())
+            };
+            if !answered.is_empty() && !has_password(&self.config) && survey.answering().all(is_refused) {
+                return Err(LoginRefused(client::Error::of(EtcdError::InvalidToken)));
+            }
 
-        survey.now = jiff::Timestamp::now().as_second();
-        if is_thorough {
-            self.thorough = survey.clone();
-            self.is_outdated = false;
-        }
-        survey.own_certificates = handshake::own_certificates(&self.config, survey.now);
+            self.is_outdated |= survey.answering().any(|(member, _)| self.earlier(member).is_none());
+            let is_rested =
+                jiff::Timestamp::now().as_second() - self.thorough.now > COSTLY_PAUSE.as_secs() as i64;
+            let is_due = self.is_outdated && (is_rested || self.thorough.answering().next().is_none());
+            let is_thorough = depth == Depth::Thorough || is_due;
 
-        self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
-        self.last = survey.clone();
-        self.answered = answered;
-        Ok(survey)
+            self.add_settings(&mut survey, &answered, is_thorough).await;
+            proof::gather(&mut survey, &answered, self.options).await;
+            if is_thorough {
+                complete(&mut survey, &mut answered, &self.probes.config, self.options).await;
+                survey.keys = differences::find(&survey, &answered, &self.probes.config, self.options).await;
+            } else {
+                survey.keys.clone_from(&self.thorough.keys);
+                self.continue_last(&mut survey, &answered).await;
+            }
+
+            survey.now = jiff::Timestamp::now().as_second();
+            if is_thorough {
+                self.thorough = survey.clone();
+                self.is_outdated = false;
+            }
+            survey.own_certificates = handshake::own_certificates(&self.config, survey.now);
+
+            self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
+            self.last = survey.clone();
+            self.answered = answered;
+            Ok(survey)
+        })
     }
 
     /// Settings change only with a restart, so a quick survey asks only a member that has started.
