@@ -17,7 +17,7 @@ out=$target/programs
 PATH=$target/tools/go/bin:$target/tools/cargo-fuzz/bin:$PATH
 
 # CONTRIBUTING.md says when this moves.
-LAST_RELEASE=6ed41831
+LAST_RELEASE=570f8781
 
 fail() {
     echo "build: $*" >&2
