@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use client::{CallOptions, Config, EtcdError, Login};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use proto::etcdserverpb::StatusResponse;
 use tokio::time::Instant;
 
@@ -79,7 +79,8 @@ impl Observer {
     ///
     /// # Errors
     /// A member has refused the password, or all the token. Every other failure is a fact in the survey.
-    pub fn survey(&mut self, depth: Depth) -> client::Boxed<'_, Survey, LoginRefused> {
+    pub fn survey(&mut self, depth: Depth) -> LocalBoxFuture<'_, Result<Survey, LoginRefused>> {
+        // An `async fn` would be compiled again in each crate that awaits it.
         Box::pin(async move {
             let known: Vec<Member> = self.last.members.iter().map(Member::as_listed).collect();
             let mut blank = Survey::default();
