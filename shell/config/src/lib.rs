@@ -503,6 +503,7 @@ pub mod testing {
             true
         }
 
+        #[expect(clippy::disallowed_macros, reason = "the harness captures only the macros")]
         fn log(&self, record: &log::Record<'_>) {
             eprintln!("{}", record.args());
         }
