@@ -19,7 +19,7 @@ flock -n 9 || { echo "mutants: another run uses $work" >&2; exit 2; }
 # This also undoes the mutant of an interrupted run. Unchanged files keep their times, and so their builds.
 GIT_INDEX_FILE=$work/index git --work-tree="$work/tree" read-tree --reset -u HEAD
 cd "$work/tree"
-export CARGO_TARGET_DIR=$work/build CARGO_INCREMENTAL=1 CARGO_PROFILE_DEV_DEBUG=0
+export CARGO_TARGET_DIR=$work/build CARGO_INCREMENTAL=1
 export RUST_BACKTRACE=0 RUST_TEST_THREADS=1 PROPTEST_MAX_SHRINK_ITERS=0 PROPTEST_DISABLE_FAILURE_PERSISTENCE=1
 
 # Prints the other columns of the row of TABLE that begins with NAME.
