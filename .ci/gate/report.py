@@ -37,8 +37,8 @@ def names(cases: Iterable[str]) -> str:
 
 
 def causes(result: Result, case: str) -> str:
-    """Code spans keep a failure's message from being read as Markdown."""
-    return "; ".join("`" + reason.replace("`", "'") + "`" for reason in dict.fromkeys(result.reasons.get(case, [])))
+    """Code spans keep a failure's message from being read as Markdown. The check of links looks into them too."""
+    return "; ".join("`" + reason.replace("`", "'").replace("](", "] (") + "`" for reason in dict.fromkeys(result.reasons.get(case, [])))
 
 
 def page(results: list[Result]) -> str:

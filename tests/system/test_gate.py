@@ -71,7 +71,7 @@ def test_result(tmp_path, monkeypatch):
     (tmp_path / "target/programs/bin/quorate").write_text("program")
     (tmp_path / "target/programs/commit").write_text(run(tmp_path, "git", "rev-parse", "HEAD").stdout)
 
-    for body, code in (("raise TimeoutError('/srv/build/sim is late')", 1), ("pass", 0)):
+    for body, code in (("print('at seed 7'); raise TimeoutError('/srv/build/sim is late')", 1), ("pass", 0)):
         commit(tmp_path, "tests/system/test_planted.py", f"import pytest\n@pytest.mark.only\ndef test_it(): {body}\n")
         done = run(tmp_path, ".ci/run", "release", "only")
         assert done.returncode == code, done.stdout + done.stderr
@@ -80,7 +80,7 @@ def test_result(tmp_path, monkeypatch):
     assert result["checksums"] == {"bin/quorate": hashlib.sha256(b"program").hexdigest()}
     commit(tmp_path, "docs/page.md", "")
     run(tmp_path, ".ci/run", "report").check_returncode()
-    assert "| `test_it` | `TimeoutError: sim is late` |" in (tmp_path / "docs/conformance.md").read_text()
+    assert "| `test_it` | `TimeoutError: sim is late at seed 7` |" in (tmp_path / "docs/conformance.md").read_text()
 
 
 @pytest.mark.parametrize(("source", "cause"), [

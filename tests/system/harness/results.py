@@ -18,10 +18,11 @@ def cpu_seconds():
 
 
 def reason(phase):
-    """Keeps both ends of a failure's message. A result is committed, so paths lose their directories."""
+    """Keeps the start of a failure's message and the end of the output, since a command's failure says only its exit code."""
     crash = getattr(phase.longrepr, "reprcrash", None)
-    text = re.sub(r"(?<![\w/.])(/[\w.+-]+)+/", "", crash.message if crash else phase.longreprtext)
-    text = " ".join(text.split())
+    text = f"{crash.message if crash else phase.longreprtext} {phase.capstdout} {phase.capstderr}"
+    # A result is committed, so paths lose their directories.
+    text = " ".join(re.sub(r"(?<![\w/.])(/[\w.+-]+)+/", "", text).split())
     return text if len(text) <= 2 * REASON_END_CHARACTERS else f"{text[:REASON_END_CHARACTERS]} ... {text[-REASON_END_CHARACTERS:]}"
 
 
