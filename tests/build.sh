@@ -6,7 +6,7 @@
 #   checked    checked/ gets our four programs with failpoints, assertions and overflow checks. bin/ gets them too, and the drills.
 #   clients    bin/ gets the drills that are written in Go, the Rust client, and bolt's comparison with Go.
 #   fuzzers    bin/ gets `fuzz`.
-#   previous   previous/ gets the packages of the last release, whose build needs root and podman.
+#   previous   previous/ gets the packages of the last release.
 #   packages   packages/ gets those of this commit, which packages.commit names. Their programs replace the four in bin/.
 #              It takes the variables of packaging/build.sh. To build with other values, delete packages.commit.
 #   kit        bin/ gets only `kit` and `recorded`, for a folder that comes from a machine of the other architecture.

@@ -172,10 +172,10 @@ part_go() {
     fi
 }
 
-# For the clients and the fuzzers that tests/build.sh compiles. The last release builds its image with podman.
+# For the clients and the fuzzers that tests/build.sh compiles.
 part_compilers() {
     part_go
-    distribution g++ libprotobuf-dev podman protobuf-compiler
+    distribution g++ libprotobuf-dev protobuf-compiler
     provide cargo-fuzz from_cargo cargo-fuzz@0.13.1
 }
 

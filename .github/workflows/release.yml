@@ -34,7 +34,7 @@ jobs:
       - run: tests/setup.sh packages
       - name: Run packaging/build.sh with the pinned Rust
         run: tests/build.sh packages
-      # This keeps the packages, and adds the tests' programs. Only the build of the last release needs root.
+      # This keeps the packages, and adds the tests' programs.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run build
       # An artifact keeps neither modes nor links.
       - run: tar -cf "$RUNNER_TEMP/programs.tar" target/programs
