@@ -10,6 +10,7 @@ pub enum OnRestore {
     Deleted,
     /// The old file goes with the old data, and the restore writes a new one.
     Rewritten,
+    /// The file stays, and the old data gets a copy.
     Kept,
 }
 

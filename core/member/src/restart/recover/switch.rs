@@ -96,9 +96,10 @@ impl Paths {
             copy_by(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name), read_what_is_left)?;
         }
 
-        for name in markers::treated(&[OnRestore::Rewritten, OnRestore::SetAside]) {
+        // The old data needs the kept markers too, because some decide how its log is replayed.
+        for name in markers::treated(&[OnRestore::Rewritten, OnRestore::SetAside, OnRestore::Kept]) {
             if disk.exists(&self.member.join(name))? {
-                copy(disk, &self.member.join(name), &old_wal.with_file_name(name))?;
+                copy_by(disk, &self.member.join(name), &old_wal.with_file_name(name), read_what_is_left)?;
             }
         }
 

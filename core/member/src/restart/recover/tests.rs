@@ -196,12 +196,14 @@ fn a_restore_into_an_empty_directory_can_be_repeated_after_a_crash() {
 }
 
 #[test]
-fn a_bad_sector_in_the_old_log_does_not_block_a_restore() {
+fn a_bad_sector_in_the_old_files_does_not_block_a_restore() {
     let (sim, disk, from) = survivor("member/wal");
     let to = layout(Path::new("/new"), "member/wal");
     restore(&disk, &from, &to);
     let segment = switch::segments(&*disk, &to.wal_dir).unwrap().remove(0);
     sim.make_unreadable(&to.wal_dir.join(&segment), 5000).unwrap();
+    restart::checks_note::write(&*disk, &to, Choice::default()).unwrap();
+    sim.make_unreadable(Path::new("/new/member/apply-checks.json"), 0).unwrap();
 
     let new = restore(&disk, &from, &to);
     assert_eq!(open(&disk, &to, None).unwrap().state.revision(), 99);
@@ -248,4 +250,7 @@ fn a_request_that_only_an_older_go_accepts_is_counted() {
         restart::checks_note::write(&*disk, &layout, Choice { checks, ..Choice::default() }).unwrap();
         assert_eq!(read_member(&disk, &layout).unwrap().disputed, refused);
     }
+
+    let aside = self::layout(&recover(&disk, &layout).unwrap().aside, "member/wal");
+    assert_eq!(read_member(&disk, &aside).unwrap().disputed, 0);
 }
