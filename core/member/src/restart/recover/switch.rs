@@ -9,7 +9,7 @@
 
 use super::Origin;
 use crate::restart::{
-    DIRECTORIES_SYNCED, Layout,
+    DIRECTORIES_SYNCED, Layout, damaged,
     markers::{self, OnRestore, RECOVERED_AT, RECOVERED_FROM, REPLACED},
 };
 use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
@@ -188,6 +188,7 @@ impl Paths {
         for name in markers::treated(&[OnRestore::SetAside, OnRestore::Deleted]) {
             disk::small_file::remove(disk, &self.member.join(name))?;
         }
+        damaged::remove_scratch(disk, &self.layout)?;
 
         // One rename removes the fence, so that no start finds it half deleted.
         rename(disk, &self.fence, &self.wal_staging)?;

@@ -211,6 +211,18 @@ fn a_bad_sector_in_the_old_files_does_not_block_a_restore() {
 }
 
 #[test]
+fn a_restore_removes_the_scratch_database_of_a_repair() {
+    let (_, disk, layout) = survivor("member/wal");
+    let ids = restart::damaged::salvage(&*disk, &layout).ids.unwrap();
+    drop(restart::damaged::open_without_data(&disk, &layout, Default::default(), ids).unwrap());
+    let scratch = Path::new("/d/member/stand-in");
+    assert!(disk.exists(scratch).unwrap());
+
+    recover(&disk, &layout).unwrap();
+    assert!(!disk.exists(scratch).unwrap());
+}
+
+#[test]
 fn a_request_that_only_an_older_go_accepts_is_counted() {
     let (_, disk, layout) = survivor("member/wal");
     let mut requests: [pb::InternalRaftRequest; 5] = Default::default();
