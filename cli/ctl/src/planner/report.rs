@@ -338,8 +338,8 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
         format!(
             "On each other host, stop the member and run its line, which says when to start it.\n\
              Correct the line if that host has a new address or other directories.\n\
-             Never start one on its old data. Under auto, a host that is empty or still runs joins by itself,\n\
-             unless the doctor names it as a rival.{joins}"
+             Never start one on its old data. Under auto, just start an empty host, and skip one that still runs.\n\
+             Such a host joins by itself, unless the doctor names it as a rival.{joins}"
         ),
         format!("Check the cluster:{}", line("quorate doctor")),
         "Restart the clients that cache keys, such as kube-apiserver and its controllers.".to_owned(),
