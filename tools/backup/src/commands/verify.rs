@@ -168,7 +168,7 @@ impl Verifier<'_> {
             } else if let Some(twin) = self.twin_of(&branch) {
                 write_line(&text).and_then(|()| self.verify(&twin))
             } else {
-                Err(Failure::new(exit::ERROR, text))
+                Err(Failure::new(exit::ERROR, text + "; if the chain is new, try again in a minute"))
             };
         }
 
