@@ -75,7 +75,8 @@ def go_test(host, request):
         if f"\n--- SKIP: {name} " in output:
             pytest.skip(f"see {host.log}")
         if f"\n--- PASS: {name} " not in output:
-            errors = re.findall(r"^(?: +\t|panic: | *--- FAIL: ).*", output, re.MULTILINE)
+            # `robustness` gives its verdicts in main_test.go.
+            errors = re.findall(r"^(?: +\t| +main_test\.go:|panic: | *--- FAIL: ).*", output, re.MULTILINE)
             pytest.fail("\n".join([f"{name} has not passed; see {host.log}", *errors[:20]]), pytrace=False)
         for subtest in re.findall(rf"^ +--- SKIP: {name}/(\S+)", output, re.MULTILINE):
             skips.subtest_skipped(request.node, subtest)
