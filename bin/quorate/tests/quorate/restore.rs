@@ -81,6 +81,30 @@ fn a_member_that_came_back_empty_does_not_pass_for_the_newest() {
 }
 
 #[test]
+fn the_database_that_an_unfinished_repair_has_moved_is_offered() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key old", "snapshot save file", "put key precious", "snapshot save moved"]);
+    site.kill(&[1]);
+    let member = site.dir().join("m1/member");
+    fs::remove_dir_all(&member).unwrap();
+    fs::create_dir_all(member.join("snap/damaged")).unwrap();
+    fs::rename(site.dir().join("moved"), member.join("snap/damaged/db")).unwrap();
+
+    // A finished repair has removed its marker, and its copy is out of date.
+    let line = "--data-dir m1 --name m1 --from file";
+    assert!(!restore(&site, &format!("{line} --dry-run"), 0, "chosen").contains("damaged"));
+
+    fs::write(member.join("damaged.json"), "{}").unwrap();
+    let advice = "--from m1/member/snap/damaged/db";
+    assert!(restore(&site, &format!("{line} --dry-run"), 0, advice).contains("may have had later writes"));
+    restore(&site, "--data-dir other --name m1 --from file --from m1 --yes", 1, "--use file");
+
+    restore(&site, &format!("{line} {advice} --yes"), 0, "Restored revision 3 ");
+    site.start(1, "");
+    site.until("get key @1", 0, "precious");
+}
+
+#[test]
 fn an_unattended_restore_acts_once_and_only_without_a_majority() {
     let mut site = Site::new(3, "");
     site.prepare(&["put key precious", "get key"]);

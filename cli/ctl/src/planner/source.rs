@@ -5,7 +5,7 @@ use std::{any::Any, path::Path};
 use cobra::exit::Failure;
 use disk::RealDisk;
 use member::restart::{
-    outvoted_note,
+    damaged, outvoted_note,
     recover::{self, Fate, Origin, RecoveryPoint, Remains},
 };
 use messages::log::{EntryId, Peer, Survivor};
@@ -241,6 +241,14 @@ impl Source {
                 source.damage =
                     Some(Damage { text: format!("{}. {remedy}", line(error.to_string())), end: None });
             }
+        }
+
+        if let Some(database) = damaged::database_before_repair(&RealDisk, &layout).map_err(refused)? {
+            let text = format!(
+                "its repair is not finished. Its earlier database may be the newest source, so add `--from {}`.",
+                argument(database.display().to_string())
+            );
+            source.damage.get_or_insert(Damage { text, end: None });
         }
 
         if let Some(Data { facts, is_from_etcdutl, .. }) = &mut source.data {

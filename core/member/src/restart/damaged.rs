@@ -3,12 +3,18 @@
 //! Damaged files move to a directory inside their own, because that may be a volume of its own. Each such directory
 //! holds the files of one repair, so copies never fill the disk.
 
-use super::{Error, InitialLog, Layout, Opened, PEEK_CACHE_BYTES, create, force_new_cluster, implied_commit};
+use super::{
+    Error, InitialLog, Layout, Opened, PEEK_CACHE_BYTES, create, force_new_cluster, implied_commit, markers,
+};
 use crate::raft::NodeLog;
 use backend::Committer;
 use disk::Disk;
 use state::{Membership, State};
-use std::{io, path::Path, sync::Arc};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use units::{Index, MemberId};
 use wal::{DAMAGED_DIR, Wal};
 
@@ -141,6 +147,14 @@ pub fn open_without_database(
 pub fn is_sole_voter(opened: &Opened) -> Result<bool, Error> {
     let voters = force_new_cluster::members_at_end(opened)?.into_iter().filter(|(_, is_voter)| *is_voter);
     Ok(voters.map(|(id, _)| id).eq([opened.member_id]))
+}
+
+/// Returns the database that a repair has moved aside, while the member is not yet repaired. Until then, the member's
+/// own files may be intact and still lack writes that this one has.
+pub fn database_before_repair(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<PathBuf>> {
+    let is_unfinished = disk.exists(&layout.snap_dir.with_file_name(markers::DAMAGED))?;
+    let database = layout.snap_dir.join(DAMAGED_DIR).join("db");
+    Ok((is_unfinished && disk.exists(&database)?).then_some(database))
 }
 
 /// Deletes the files that an earlier repair has kept.
