@@ -23,6 +23,7 @@ use member::{
 use state::State;
 use std::{
     fs, io,
+    os::unix::fs::MetadataExt,
     path::Path,
     sync::{Arc, mpsc},
     thread::{self, JoinHandle},
@@ -220,11 +221,14 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
     }
 }
 
-/// Follows no link inside `dir`, and skips what cannot be read.
+/// Leaves out the holes of sparse files, such as log segments. Follows no link inside `dir`, and skips what cannot be read.
 fn tree_bytes(dir: &Path) -> u64 {
+    // `st_blocks` has this unit on every file system.
+    const BLOCK_BYTES: u64 = 512;
+
     let sizes = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| match entry.metadata() {
         Ok(found) if found.is_dir() => tree_bytes(&entry.path()),
-        found => found.map_or(0, |file| file.len()),
+        found => found.map_or(0, |file| file.len().min(file.blocks() * BLOCK_BYTES)),
     });
     sizes.sum()
 }
@@ -264,4 +268,22 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
         done,
         LogTiming { records: now.records - before.records, bytes: now.bytes, write, sync, saved, encode },
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_holes_of_old_data_take_no_space() {
+        let aside = tempfile::tempdir().unwrap();
+        let wal = aside.path().join("1/member/wal");
+        fs::create_dir_all(&wal).unwrap();
+        fs::write(wal.join("segment"), [1; 8192]).unwrap();
+
+        let segment = fs::File::options().write(true).open(wal.join("segment")).unwrap();
+        segment.set_len(64_000_000).unwrap();
+        segment.sync_all().unwrap();
+        assert!((1..1_000_000).contains(&tree_bytes(aside.path())));
+    }
 }
