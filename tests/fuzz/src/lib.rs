@@ -1,7 +1,7 @@
 //! Fuzz targets for every parser of untrusted input: HTTP, HPACK, calls, JSON, peer streams, raft messages and
 //! certificates. Each target takes arbitrary bytes and must not panic.
 //!
-//! Targets carry no state between inputs, so one input reproduces a failure. `run.sh` searches for failing inputs with
+//! Targets carry no state between inputs, so one input reproduces a failure. `main.rs` searches for failing inputs with
 //! libFuzzer. `seeds` holds example inputs and past failures, and `cargo test` replays them.
 
 mod gateway;
