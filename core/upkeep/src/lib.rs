@@ -238,6 +238,10 @@ impl Upkeep {
 
         match (member.node_mut().take_lost_entries(), &mut self.repair) {
             (Some(lost), Some(repair)) => repair.on_lost_entries(lost, member),
+            // A run before the restore has acknowledged those entries. A repair would give up the operator's choice.
+            (Some(lost), None) if member.is_as_restored() => {
+                Err(Fault::RestoredBesideOthers { peers: members::names([lost.leader], member) })
+            }
             (Some(lost), None) => Err(repair::lost_entries(lost)),
             (None, _) => Ok(()),
         }

@@ -7,7 +7,7 @@ use member::{
     restart::restored::{self, Log},
 };
 use messages::log::EntryId;
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, raftpb::MessageType};
 use std::sync::Arc;
 use units::{Index, Term};
 
@@ -212,6 +212,24 @@ fn a_restore_host_by_host_takes_nothing_from_the_old_cluster_and_serves_after_th
         hosts.until(|all| new.iter().all(|host| all[*host].accepts_clients));
         assert_eq!(new.map(|host| hosts.all[host].member().state().revision()), [2; 3]);
     }
+}
+
+#[test]
+fn a_restored_member_whose_earlier_run_was_never_published_keeps_its_data() {
+    let mut hosts = running_without_c();
+    hosts.put(0, "good");
+    let backup = backup(&mut hosts);
+
+    // The earlier run acknowledges entries, but its proposal of client URLs never arrives.
+    hosts.all.iter_mut().for_each(|host| host.lost_type = Some(MessageType::MsgProp));
+    let old = hosts.start(Arc::new(SimDisk::new()), new_cluster("abc", 'c'), |_| {});
+    hosts.until(|all| all[old].member().state().revision() == 2);
+    assert!(!hosts.all[old].member().is_published());
+    hosts.kill(old);
+
+    let new = restore(&mut hosts, 'c', &backup);
+    hosts.until(|all| all[new].end.is_some());
+    assert!(has_refused(&hosts.all[new]), "{:?}", hosts.all[new].end);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! A restore lists its members without client URLs. So a peer that has some for this member has another past. The member
 //! hears only the peers that have shown a list without them. Go etcd serves that list too.
+//! An earlier run that never published its URLs passes this check; [`crate::Upkeep::check_log`] finds that one.
 //!
 //! The operator has chosen the restored data, so no such cluster may overwrite it. Each start checks the peers again.
 
