@@ -181,8 +181,20 @@ class Release:
     def pod_ids(self, *pods: int) -> list[str]:
         return [self.get(f"pods/{self.name}-{n}").get("metadata", {}).get("uid", "") for n in pods]
 
+    def delete_pods(self, *words: str, seconds: int = PATIENCE) -> None:
+        """Waits for the end of the pods by their IDs. kubectl may take a new pod of the same name for the old one, and wait for good."""
+
+        def ids() -> dict[str, str]:
+            pods = until("the list of pods", lambda: self.get("pods"))["items"]
+            return {f"pod/{pod['metadata']['name']}": pod["metadata"]["uid"] for pod in pods}
+
+        before = ids()
+        names = self.kubectl("delete", "pods", "--wait=false", "--output=name", *words).split()
+        deleted = {uid for name, uid in before.items() if name in names}
+        until("the end of the pods", lambda: deleted.isdisjoint(ids().values()), seconds)
+
     def restart(self, pod: int) -> None:
-        self.kubectl("delete", "pod", f"{self.name}-{pod}")
+        self.delete_pods(f"{self.name}-{pod}")
         until("the new pod", lambda: any(one["ready"] for one in self.container_states(pod)), PATIENCE)
         self.await_rollout()
 
@@ -194,7 +206,7 @@ class Release:
         """Deletes the claims and kills the pods, so that no member can wait or say goodbye."""
         before = self.pod_ids(*pods)
         self.kubectl("delete", "pvc", "--wait=false", *[f"data-{self.name}-{n}" for n in pods])
-        self.kubectl("delete", "pod", "--grace-period=1", *[f"{self.name}-{n}" for n in pods])
+        self.delete_pods("--grace-period=1", *[f"{self.name}-{n}" for n in pods])
         until("new pods", lambda: not set(self.pod_ids(*pods)) & {*before, ""})
 
     def claim(self, name: str) -> Path:

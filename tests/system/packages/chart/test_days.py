@@ -59,7 +59,7 @@ def test_life(r: Release) -> None:
             assert time.monotonic() - begun < HEALING_SECONDS_MAX
         r.await_voters(3)
         with r.load("all pods deleted", is_planned=False):
-            r.kubectl("delete", "pods", "--all")
+            r.delete_pods("--all")
             r.await_rollout()
         release_a_pod(r)
         r.helm("uninstall")
@@ -186,7 +186,7 @@ def lost_majority(r: Release) -> None:
     r.lose_volumes(1, 2)
     await_outage(r)
     r.apply("recover.pod=my-etcd-0", "recover.id=first")
-    r.kubectl("delete", "pod", "my-etcd-0")
+    r.delete_pods("my-etcd-0")
     r.await_rollout()
     r.await_voters(3)
     recovered = r.cluster_id()
@@ -254,7 +254,7 @@ def test_tls(r: Release) -> None:
     # The first attempt fails, so only the upgrade founds the cluster.
     expect("INSTALLATION FAILED", r.helm("install", CHART, "--wait", "--timeout=5s", *flags(IMAGE, "nodeSelector.no=where"), check=False))
     notes = r.helm("upgrade", CHART, *flags(IMAGE, "auth.client.secureTransport=true", "backup.url=/backup/a", "backup.existingClaim=store"))
-    r.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=my,app.kubernetes.io/name=etcd")
+    r.delete_pods("--selector=app.kubernetes.io/instance=my,app.kubernetes.io/name=etcd")
     r.await_record()
     run_notes(notes)
     secret.write_text(r.secret("quorate-secret"))

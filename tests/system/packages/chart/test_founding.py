@@ -29,11 +29,11 @@ def test_failed_installation(r: Release) -> None:
     r.await_forbidden_founding(0)
     r.apply()
     r.helm("rollback", "1")
-    r.kubectl("delete", "pod", "my-etcd-0")
+    r.delete_pods("my-etcd-0")
     r.await_forbidden_founding(0)
 
     r.apply("founding=true")
-    r.kubectl("delete", "pod", "my-etcd-0")
+    r.delete_pods("my-etcd-0")
     r.await_rollout()
 
 
@@ -42,7 +42,7 @@ def test_without_persistence(r: Release) -> None:
     r.install(ONE, "persistence.enabled=false")
     r.upgrade()
     r.ctl("put", "goes", "away")
-    r.kubectl("delete", "pod", "my-etcd-0")
+    r.delete_pods("my-etcd-0")
     r.await_rollout()
     assert r.ctl("get", "goes") == ""
 
@@ -77,12 +77,12 @@ def test_rendered(r: Release) -> None:
     # The lost pods cannot come back, as if their nodes were gone.
     r.kubectl("create", "quota", "full", "--hard=persistentvolumeclaims=1")
     r.kubectl("delete", "pvc", "--wait=false", "data-my-etcd-1", "data-my-etcd-2")
-    r.kubectl("delete", "pod", "--grace-period=1", "my-etcd-1", "my-etcd-2")
+    r.delete_pods("--grace-period=1", "my-etcd-1", "my-etcd-2")
     apply("recover.pod=my-etcd-0")
-    r.kubectl("delete", "pod", "my-etcd-0")
+    r.delete_pods("my-etcd-0")
     r.await_log(0, "name it as lost", "recover")
     apply("recover.lost={my-etcd-1,my-etcd-2}")
-    r.kubectl("delete", "pod", "my-etcd-0")
+    r.delete_pods("my-etcd-0")
     until("the recovered member", lambda: r.is_ready(0))
     r.kubectl("delete", "quota", "full")
     # The controller has backed off by now, and any change wakes it.

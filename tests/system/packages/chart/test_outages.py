@@ -24,7 +24,7 @@ def test_grace(r: Release) -> None:
     with r.load("a hung member", is_planned=False):
         hung = until("the member's process", lambda: member_process(r, 1))
         os.kill(hung, signal.SIGSTOP)
-        r.kubectl("delete", "pod", "my-etcd-1", f"--timeout={4 * GRACE_SECONDS}s")
+        r.delete_pods("my-etcd-1", seconds=4 * GRACE_SECONDS)
         r.await_rollout()
         assert member_process(r, 1) != hung
     r.kubectl("delete", "namespace", r.namespace, "--timeout=2m")
@@ -48,7 +48,7 @@ def test_dead_node(r: Release, nodes) -> None:
         until("the member's end", lambda: not member_process(r, pod))
         r.kubectl("cordon", "node4")
         r.kubectl("delete", "pvc", f"data-my-etcd-{pod}", "--wait=false")
-        r.kubectl("delete", "pod", f"my-etcd-{pod}", "--force")
+        r.delete_pods(f"my-etcd-{pod}", "--force")
         r.await_log(pod, "this host has no data")
         r.await_rollout()
         r.await_voters(3)

@@ -124,7 +124,7 @@ class Sequence:
             until("its start", lambda: r.get("pods/my-etcd-2")["status"]["phase"] == "Running", PATIENCE)
             self.write()
             self.tool.roll_back(now.number)
-            r.kubectl("delete", "pod", "my-etcd-2", "--ignore-not-found")
+            r.delete_pods("my-etcd-2", "--ignore-not-found")
         else:
             self.now = target
 
@@ -151,7 +151,7 @@ class Sequence:
         self.deploy(again)
 
     def delete_pod(self) -> None:
-        self.r.kubectl("delete", "pod", f"my-etcd-{self.random.randrange(3)}", "--grace-period=1")
+        self.r.delete_pods(f"my-etcd-{self.random.randrange(3)}", "--grace-period=1")
 
     def write(self) -> None:
         self.r.ctl("put", f"written/{self.written}", "here")
