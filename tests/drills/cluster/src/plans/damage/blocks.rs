@@ -6,7 +6,7 @@ pub const BLOCK: usize = 4096;
 const FRAME_HEADER: usize = 8;
 const PAGE_HEADER: usize = 16;
 const ELEMENT: usize = 16;
-const META_PAGES: [usize; 2] = [0, 1];
+pub const META_PAGES: [usize; 2] = [0, 1];
 const BRANCH_FLAG: usize = 1;
 const BUCKET_FLAG: usize = 1;
 

@@ -3,7 +3,7 @@
 //! Two kinds of damage are left out, because the member may serve wrong values until it compares hashes: damage to a
 //! page without a checksum, and an older page with a valid checksum.
 
-use super::blocks::{self, BLOCK, Blocks};
+use super::blocks::{self, BLOCK, Blocks, META_PAGES};
 use seeded::XorshiftStar;
 use std::fs::{self, File};
 use std::io;
@@ -93,6 +93,30 @@ impl Files {
         Ok(segments)
     }
 
+    /// Whether the files allow this damage. A write can be lost only if it came after the earlier copy.
+    ///
+    /// The member may be running, so this does not walk the database's tree.
+    pub fn allow(&self, damage: Damage) -> io::Result<bool> {
+        match damage {
+            Damage::Log(Change::OlderBlock) => {
+                let Some(last) = self.segments()?.pop() else { return Ok(false) };
+                Ok(fs::read(self.data.join(&last))? != self.read_earlier(&last)?)
+            }
+            Damage::Database(Change::OlderBlock) => {
+                let bytes = fs::read(self.data.join(DATABASE))?;
+                let older = self.read_earlier(Path::new(DATABASE))?;
+                Ok(META_PAGES.iter().any(|page| content(&bytes, *page) != content(&older, *page)))
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// A file that is newer than the copy was empty.
+    fn read_earlier(&self, name: &Path) -> io::Result<Vec<u8>> {
+        let path = self.earlier.join(name);
+        if path.exists() { fs::read(path) } else { Ok(Vec::new()) }
+    }
+
     pub fn damage(&self, damage: Damage, random: &mut XorshiftStar) -> io::Result<Done> {
         let segments = self.segments()?;
         match damage {
@@ -131,10 +155,7 @@ impl Files {
         let mut targets = checked.clone();
         let mut older = Vec::new();
         if change == Change::OlderBlock {
-            // A file that is newer than the copy had only zeroes.
-            if self.earlier.join(name).exists() {
-                older = fs::read(self.earlier.join(name))?;
-            }
+            older = self.read_earlier(name)?;
             targets.retain(|block| {
                 let content = content(&older, *block);
                 content != self::content(&bytes, *block)

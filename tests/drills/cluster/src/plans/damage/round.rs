@@ -114,14 +114,23 @@ impl Round<'_> {
         Witness { etcdctl: self.etcdctl, peer, damaged: self.victim, damaged_id }
     }
 
-    /// Creates what the damage needs: an earlier copy of the files, or a log with several segments.
+    /// Creates what the damage needs: an earlier copy of the files and a write after it, or a log with several segments.
     async fn prepare(&self, testbed: &mut Testbed, files: &Files) -> Result<(), Failure> {
         if self.damage.needs_earlier_copy() {
             testbed.member(self.victim).pause().await?;
             files.keep_copy().map_err(|error| format!("copying the files: {error}"))?;
             testbed.member(self.victim).signal(Signal::SIGCONT)?;
         }
+
+        // Operations do not imply a write: a follower can lag, and a light load is committed only once a second.
         let deadline = Instant::now() + WAIT_MAX;
+        while !files.allow(self.damage).map_err(|error| format!("comparing the files: {error}"))? {
+            if Instant::now() > deadline {
+                return Err("the member has not written to the file since the copy".to_owned());
+            }
+            tokio::time::sleep(POLL).await;
+        }
+
         while self.damage == Damage::Log(Change::Delete)
             && files.segments().map_err(|e| e.to_string())?.len() < 2
         {
