@@ -159,21 +159,22 @@ impl Member {
     }
 
     fn publish(&mut self, v2: bool) {
-        self.versions.publish_again_at = self.now + self.settings.request_timeout_ms;
-
         let member_id = self.settings.member_id;
         let name = self.settings.name.clone();
         let client_urls = self.settings.client_urls.clone();
         let attributes =
             Attributes { name, client_urls, is_auto: self.versions.publishes_auto, stop_reservation: 0 };
 
-        if v2 {
-            self.propose_v2(InternalProposal::Publish, |id| {
-                RequestV2::attributes(id, member_id, &attributes)
-            });
+        let is_queued = if v2 {
+            self.propose_v2(InternalProposal::Publish, |id| RequestV2::attributes(id, member_id, &attributes))
         } else {
             let request = attributes.into_request(member_id);
-            self.propose_internal(InternalProposal::Publish, Payload::MemberAttributes(&request));
+            self.propose_internal(InternalProposal::Publish, Payload::MemberAttributes(&request))
+        };
+
+        // A member refuses proposals while it replays a long log. Its clients wait, so the next turn tries again.
+        if is_queued {
+            self.versions.publish_again_at = self.now + self.settings.request_timeout_ms;
         }
     }
 
@@ -224,11 +225,14 @@ impl Member {
         }
     }
 
-    fn propose_v2(&mut self, kind: InternalProposal, request: impl FnOnce(u64) -> RequestV2) {
+    /// Returns false if the proposal is refused.
+    fn propose_v2(&mut self, kind: InternalProposal, request: impl FnOnce(u64) -> RequestV2) -> bool {
         let id = self.proposer.ids.draw();
         let enqueue = kind.enqueue();
-        if enqueue(&mut self.consensus, id, request(id).encode_to_vec().into()) {
+        let is_queued = enqueue(&mut self.consensus, id, request(id).encode_to_vec().into());
+        if is_queued {
             self.proposer.internal.insert(id, PendingProposal { kind, proposed_at: self.now });
         }
+        is_queued
     }
 }

@@ -8,7 +8,7 @@ use super::{Fault, Settings, SimDisk, TURNS_MAX, World, events, from_the_first, 
 use disk::OpenMode;
 use member::{
     Notice, Outputs, RaftHalf, SnapshotJob,
-    proposal::Payload,
+    proposal::{Payload, Refused},
     raft::Role,
     restart::{check_received, install},
 };
@@ -240,6 +240,36 @@ fn a_member_publishes_again_at_once_after_a_snapshot() {
     let World { notices, now: published_ms, .. } = &cluster.worlds[behind];
     assert!(notices.iter().any(|notice| matches!(notice, Notice::SnapshotInstalled { .. })));
     assert!(*published_ms - now < request_timeout_ms, "it has waited for the first proposal to time out");
+}
+
+/// A member refuses proposals, its own too, while it has more than 5,000 entries to apply.
+#[test]
+fn a_member_publishes_as_soon_as_it_has_replayed_a_long_log() {
+    let keep_log = |settings: &mut Settings| settings.snapshot_entries = 10_000;
+    let mut cluster = Cluster::start(|_, settings| keep_log(settings));
+    let leader = cluster.leader();
+    let follower = (leader + 1) % NAMES.len();
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
+    for _ in 0..80 {
+        for _ in 0..100 {
+            cluster.worlds[leader].member.propose(Payload::Put(&put)).unwrap();
+        }
+        cluster.turn();
+    }
+
+    let World { disk, now, .. } = cluster.worlds.remove(follower);
+    let again = World::open_among(&NAMES, follower, disk, now, bolt::Options::default(), keep_log).unwrap();
+    cluster.worlds.insert(follower, again);
+    cluster.until(|c| c.worlds[follower].member.consensus().status().leader != MemberId::NONE);
+    let proposed = cluster.worlds[follower].member.propose(Payload::Put(&put));
+    assert!(matches!(proposed, Err(Refused::TooManyRequests)), "the replay is too short: {proposed:?}");
+
+    // No time passes in these turns.
+    let is_published = (0..TURNS_MAX).any(|_| {
+        cluster.deliver_messages().unwrap();
+        cluster.worlds[follower].member.is_published()
+    });
+    assert!(is_published, "it waits for a refused proposal to time out");
 }
 
 /// Raft and the log keep running while a long entry is applied.
