@@ -442,7 +442,7 @@ impl Member {
             }
             // Allow the NOSPACE alarm to be proposed again, because a leader change may lose the proposal in flight.
             // Raising the alarm twice is harmless.
-            self.room.space.end_alarm();
+            self.room.alarm_again_at = Time::ZERO;
             out.notices.push(Notice::RaftStatusChanged { before, now });
         }
     }

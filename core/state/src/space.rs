@@ -1,5 +1,5 @@
-//! Decisions about database space: what a request costs, whether it fits the quota, when the NOSPACE alarm is proposed,
-//! and when free pages are worth a defragmentation. Callers carry the decisions out.
+//! Decisions about database space: what a request costs, whether it fits the quota, and when free pages are worth a
+//! defragmentation. Callers carry the decisions out.
 //!
 //! A request's *cost* is etcd's estimate of the bytes that it adds, and is the same on every member. File sizes differ
 //! between members, so they must not affect the replicated state directly. A member whose file is too large can only
@@ -90,7 +90,6 @@ pub struct Space {
     quota_bytes: Option<u64>,
     /// `None` if automatic defragmentation is off. [`Space::is_urgent`] has the one exception.
     free_bytes_min: Option<u64>,
-    alarm_in_flight: bool,
     /// The last size of the file that was not in doubt.
     accepted_bytes: u64,
     expects_copy: bool,
@@ -125,7 +124,6 @@ impl Space {
         Space {
             quota_bytes,
             free_bytes_min,
-            alarm_in_flight: false,
             accepted_bytes: 0,
             expects_copy: false,
             is_defragmenting: false,
@@ -140,11 +138,6 @@ impl Space {
     /// True if a request of this cost may be proposed while the database has `size` bytes.
     pub fn has_room(&self, cost: u64, size: u64) -> bool {
         available(cost, size, self.quota_bytes)
-    }
-
-    /// True if the caller must propose the NOSPACE alarm; false while an earlier proposal is in flight.
-    pub fn begin_alarm(&mut self) -> bool {
-        !std::mem::replace(&mut self.alarm_in_flight, true)
     }
 
     /// Takes note of the file's size, and returns true if it is in doubt.
@@ -171,11 +164,6 @@ impl Space {
     /// True while a defragmentation is about to make room, as of the last [`Space::begin_defragmentation`].
     pub fn expects_copy(&self) -> bool {
         self.expects_copy
-    }
-
-    /// Records that the alarm's proposal was applied, was refused or may be lost.
-    pub fn end_alarm(&mut self) {
-        self.alarm_in_flight = false;
     }
 
     /// Makes one defragmentation worthwhile, however little of the file is free.
@@ -423,15 +411,6 @@ mod tests {
         };
         assert_eq!(txn_cost(&txn), 256 + 6);
         assert_eq!(txn_cost(&TxnRequest::default()), 0);
-    }
-
-    #[test]
-    fn one_alarm_is_in_flight_at_a_time() {
-        let mut space = Space::new(Some(1), Some(0));
-        assert!(space.begin_alarm());
-        assert!(!space.begin_alarm());
-        space.end_alarm();
-        assert!(space.begin_alarm());
     }
 
     #[test]

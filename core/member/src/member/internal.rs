@@ -142,7 +142,7 @@ impl Member {
             | InternalProposal::CorruptAlarm
             | InternalProposal::Disarm
             | InternalProposal::LeaderDecision => {}
-            InternalProposal::Alarm => self.room.space.end_alarm(),
+            InternalProposal::Alarm => self.room.alarm_again_at = Time::ZERO,
             InternalProposal::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
                 if compacted && let Some(auto) = &mut self.compaction.auto {
@@ -163,7 +163,7 @@ impl Member {
     /// from clients, and its quota must not stop those of the voters.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
         let is_voter = self.state.members().get(self.settings.member_id).is_some_and(|own| !own.is_learner);
-        if !is_voter || !self.room.space.begin_alarm() {
+        if !is_voter || self.now < self.room.alarm_again_at {
             return;
         }
 
@@ -173,8 +173,8 @@ impl Member {
             member_id: self.settings.member_id.0,
             alarm: pb::AlarmType::Nospace as i32,
         };
-        if !self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
-            self.room.space.end_alarm();
+        if self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
+            self.room.alarm_again_at = self.now + self.settings.request_timeout_ms;
         }
     }
 

@@ -5,6 +5,7 @@ use crate::outputs::Outputs;
 use backend::{Abandoned, ReadTx};
 use proto::etcdserverpb::AlarmType;
 use state::space::{CopyEnd, Crowding, FileState, Space, Views};
+use units::Time;
 
 /// The steps by which a new leader comes to guard the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ enum Guard {
 pub(super) struct Room {
     pub space: Space,
     pub views: Views,
+    /// Until then, a proposal of the NOSPACE alarm is in flight. It can be lost without any sign.
+    pub alarm_again_at: Time,
     guard: Guard,
     /// While the size is in doubt, a defragmentation waits only for the compactions up to this revision. Later ones may
     /// follow one another without a pause.
@@ -38,6 +41,7 @@ impl Room {
         Room {
             space,
             views: Views::new(settings.quota_bytes),
+            alarm_again_at: Time::ZERO,
             guard: Guard::Following,
             compacts_to: None,
             check: None,

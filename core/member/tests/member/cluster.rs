@@ -272,6 +272,28 @@ fn a_member_publishes_as_soon_as_it_has_replayed_a_long_log() {
     assert!(is_published, "it waits for a refused proposal to time out");
 }
 
+#[test]
+fn a_lost_alarm_is_proposed_again_after_its_timeout() {
+    let mut cluster = Cluster::start(|_, _| {});
+    let leader = cluster.leader();
+    let follower = (leader + 1) % NAMES.len();
+    let raise = |cluster: &mut Cluster| {
+        cluster.worlds[follower].member.raise_no_space(&mut Outputs::default());
+        cluster.turn();
+        !cluster.worlds[leader].member.state().alarms().is_empty()
+    };
+
+    cluster.isolated = Some(follower);
+    assert!(!raise(&mut cluster));
+    cluster.isolated = None;
+    assert!(!raise(&mut cluster), "only one alarm is in flight at a time");
+
+    let World { member, now, .. } = &cluster.worlds[follower];
+    let timeout_at = *now + member.settings().request_timeout_ms;
+    cluster.until(|c| c.worlds[follower].now >= timeout_at);
+    assert!(raise(&mut cluster), "the lost alarm still counts as in flight");
+}
+
 /// Raft and the log keep running while a long entry is applied.
 #[test]
 fn leadership_survives_a_long_entry() {
