@@ -167,6 +167,9 @@ impl Member {
             return;
         }
 
+        // A lost proposal gets no result, so nothing else would remove it.
+        self.proposer.internal.retain(|_, pending| !matches!(pending.kind, InternalProposal::Alarm));
+
         out.notices.push(Notice::QuotaExceeded);
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Activate as i32,

@@ -292,6 +292,11 @@ fn a_lost_alarm_is_proposed_again_after_its_timeout() {
     let timeout_at = *now + member.settings().request_timeout_ms;
     cluster.until(|c| c.worlds[follower].now >= timeout_at);
     assert!(raise(&mut cluster), "the lost alarm still counts as in flight");
+
+    cluster.turn();
+    let mut out = Outputs::default();
+    cluster.worlds[follower].member.raise_no_space(&mut out);
+    assert_eq!(out.notices, [Notice::QuotaExceeded], "the applied alarm still counts as in flight");
 }
 
 /// Raft and the log keep running while a long entry is applied.
