@@ -5,7 +5,7 @@
 //! members. `--auto` simulates hosts that found and repair their cluster themselves. `--scenario NAME` plays a script
 //! in place of the random faults, with or without `--auto`. With `--mistakes`, an operator restores or empties members.
 //! `--moments` restores their volumes from different moments. With `--returns`, members go away and return under load.
-//! With `--quota`, followers catch up under a tight quota.
+//! With `--quota`, followers catch up under a tight quota, which must then stop a runaway writer.
 
 use arguments::{Arguments, Syntax};
 use sim::{Bug, Mode, Print, Report, Scenario, WorldScenario};

@@ -24,7 +24,7 @@ pub enum Mode {
     Moments,
     /// Members return after absences of all lengths, while clients write.
     Returns,
-    /// Followers fall behind, and catch up under a tight quota.
+    /// Followers fall behind, and catch up under a tight quota. Then a writer must be stopped by it.
     Quota,
     /// The hosts found and repair their cluster themselves. A scenario replaces the random faults.
     Auto(Option<Scenario>),

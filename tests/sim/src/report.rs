@@ -60,6 +60,10 @@ pub enum Count {
     FollowerOverQuota,
     /// A run under a tight quota has ended early, because a leader's file was nearly full.
     FullLeader,
+    /// The quota has refused a writer that never deletes.
+    StoppedWriter,
+    /// A follower with a smaller quota than its leader's has raised the alarm.
+    StoppedByFollower,
     AllDisksSlow,
     Login,
     /// The quota has refused the put of a probe.
@@ -88,6 +92,8 @@ pub enum Count {
 pub enum Measure {
     /// The wait of a healthy member's probe, in percent of its bound.
     WaitPercent,
+    /// A leader's keys and values, less the writes in flight, in percent of its quota.
+    HeldPercent,
     /// Milliseconds from the end of all faults until a write succeeded.
     WritableAfterMs,
     /// Milliseconds from the end of all faults until the cluster had its full size.

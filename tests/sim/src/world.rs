@@ -172,7 +172,7 @@ pub fn run_returns(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
     world.env.finish()
 }
 
-/// Runs one seed in which followers fall behind under a tight quota.
+/// Runs one seed in which followers fall behind under a tight quota, and a writer then tries to exceed it.
 pub fn run_under_quota(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
     let mut draw = Rng::new(seed);
     let mut plan = Plan::draw(&mut draw.fork());

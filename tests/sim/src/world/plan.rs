@@ -188,6 +188,7 @@ impl Plan {
         self.initial_members = 3;
         self.corruption_checks = Intervals::default();
         self.features = Features { quota_bytes: Some(draw.between(1, 2) << 19), ..Features::default() };
+        self.features.space.disarm_after_ms = Some(1000);
         self.common.voters_die = false;
         self.common.link_quality = LinkQuality::RELIABLE;
 

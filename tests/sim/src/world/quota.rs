@@ -1,8 +1,13 @@
-//! Followers that are paused, cut off or stopped, while the others write and compact more than their common quota.
+//! The two promises of the quota. Each run checks both, one after the other.
 //!
-//! Such a follower then applies faster than it compacts, so its file can pass the quota. As long as each leader's file stays below
-//! 90 % of it, no member may raise the alarm or refuse a put for lack of space. That also holds for a leader whose file has been
-//! that large since it followed.
+//! First, followers are paused, cut off or stopped, while the others write and compact more than their common quota. Such a follower
+//! then applies faster than it compacts, so its file can pass the quota. As long as each leader's file stays below 90 % of it, no member
+//! may raise the alarm or refuse a put for lack of space. That also holds for a leader whose file has been that large since it followed,
+//! unless the bytes that it has in use are that many too.
+//!
+//! Then the quota must stop a [`runaway`] writer.
+
+mod runaway;
 
 use super::{Event, World};
 use crate::{
@@ -36,9 +41,17 @@ impl World {
 
         match self.play_absences() {
             Ok(()) => self.compare_states(),
-            Err(End::LeaderIsFull) => self.env.count(Count::FullLeader),
-            Err(End::Violation(text)) => self.env.fail(text),
+            Err(End::LeaderIsFull) => return self.env.count(Count::FullLeader),
+            Err(End::Violation(text)) => return self.env.fail(text),
         }
+
+        if let Err(violation) = self.play_runaway(self.quota()) {
+            self.env.fail(violation);
+        }
+    }
+
+    fn quota(&self) -> u64 {
+        self.plan.features.quota_bytes.expect("a plan with a quota")
     }
 
     fn play_absences(&mut self) -> Result<(), End> {
@@ -61,11 +74,8 @@ impl World {
             let presence = *self.env.draw.pick(&[100 * MS, 500 * MS, 2 * SECOND]);
             self.overwrite_for(presence, keys, None)?;
 
-            if self.env.draw.percent(25)
-                && let Some(leader) = self.leader()
-            {
-                let id = self.hosts[slot].member_id;
-                self.with_process(leader, |process, _| process.server.member_mut().transfer_leader(id));
+            if self.env.draw.percent(25) {
+                self.move_leader_to(slot);
                 self.overwrite_for(SECOND, keys, None)?;
             }
         }
@@ -82,17 +92,19 @@ impl World {
     }
 
     fn overwrite_for(&mut self, duration: Micros, keys: u64, absent: Option<usize>) -> Result<(), End> {
-        let quota = self.plan.features.quota_bytes.expect("a plan with a quota");
+        let quota = self.quota();
         let end = self.env.now + duration;
         while self.env.now < end && !self.env.is_over() {
             let slot = self.env.draw.below(self.hosts.len() as u64) as usize;
             if Some(slot) != absent && self.serves(slot) {
                 self.overwrite(slot, keys, quota / VALUE_FRACTION);
+                if self.calls_made.is_multiple_of(WRITES_PER_COMPACTION) {
+                    self.compact();
+                }
             }
 
             let pause = self.env.draw.between(MS, 50 * MS);
-            self.env.at(self.env.now + pause, Event::Nothing);
-            self.run_for(pause);
+            self.pass(pause);
             self.check_quota(quota)?;
         }
         Ok(())
@@ -102,9 +114,10 @@ impl World {
         let key = self.env.draw.below(keys).to_string().into();
         let value = vec![b'x'; self.env.draw.below(value_bytes_max) as usize].into();
         self.write_numbered(slot, |_| Request::Put(pb::PutRequest { key, value, ..Default::default() }));
+    }
 
-        if self.calls_made.is_multiple_of(WRITES_PER_COMPACTION)
-            && let Some(leader) = self.leader()
+    fn compact(&mut self) {
+        if let Some(leader) = self.leader()
             && let Some(member) = self.env.member(leader)
         {
             let revision = member.state().revision();
@@ -114,24 +127,40 @@ impl World {
         }
     }
 
+    fn move_leader_to(&mut self, slot: usize) {
+        if let Some(leader) = self.leader() {
+            let id = self.hosts[slot].member_id;
+            self.with_process(leader, |process, _| process.server.member_mut().transfer_leader(id));
+        }
+    }
+
+    fn pass(&mut self, duration: Micros) {
+        self.env.at(self.env.now + duration, Event::Nothing);
+        self.run_for(duration);
+    }
+
+    fn has_alarm(&self) -> bool {
+        let mut members = (0..self.hosts.len()).filter_map(|slot| self.env.member(slot));
+        members.any(|member| member.state().alarms().any(AlarmType::Nospace))
+    }
+
     fn check_quota(&mut self, quota: u64) -> Result<(), End> {
-        let mut has_alarm = false;
         for (slot, host) in self.hosts.iter_mut().enumerate() {
             let Some(member) = self.env.member(slot) else { continue };
             let size = member.state().read_tx().size();
-            has_alarm |= member.state().alarms().any(AlarmType::Nospace);
+            let used = member.state().read_tx().size_in_use();
 
             if !reaches(size, NEARLY_FULL_PERCENT, Some(quota)) {
                 host.has_inherited_size = false;
             } else if !member.consensus().is_leader() {
                 host.has_inherited_size = true;
                 self.env.report.add(Count::FollowerOverQuota, (size >= quota).into());
-            } else if !host.has_inherited_size {
+            } else if !host.has_inherited_size || reaches(used, NEARLY_FULL_PERCENT, Some(quota)) {
                 return Err(End::LeaderIsFull);
             }
         }
 
-        if has_alarm {
+        if self.has_alarm() {
             return Err(End::Violation("a NOSPACE alarm is raised, although the leader has room".into()));
         }
         match self.ledger().has_lacked_space {

@@ -37,6 +37,7 @@ pub struct Copy {
 pub struct Ledger {
     pub(super) copies: Vec<Copy>,
     acknowledged: Writes,
+    failed: Writes,
     /// True once the shared bug is gone. Logs keep what it has written.
     pub is_bug_mended: bool,
     /// True once the quota has refused a write.
@@ -53,6 +54,7 @@ impl Ledger {
         Ledger {
             copies: (0..members).map(|_| Copy::default()).collect(),
             acknowledged: Writes::new(),
+            failed: Writes::new(),
             is_bug_mended: false,
             has_lacked_space: false,
         }
@@ -65,8 +67,13 @@ impl Ledger {
     pub fn on_frame(&mut self, call: CallId, frame: &Frame) {
         self.acknowledged.extend(matches!(frame, Frame::Reply(_)).then_some(call.connection));
         if let Frame::Fail(status) = frame {
+            self.failed.insert(call.connection);
             self.has_lacked_space |= matches!(CallResult::of_status(status.clone()), CallResult::Full);
         }
+    }
+
+    pub fn has_answered(&self, write: u64) -> bool {
+        self.acknowledged.contains(&write) || self.failed.contains(&write)
     }
 
     pub fn on_applied(&mut self, slot: usize, changes: Changes) {
