@@ -62,9 +62,7 @@ impl Maintenance {
     ) -> Result<(), Status> {
         let _: pb::DefragmentRequest = call.decode()?;
         if !self.is_defragmenting() {
-            // As in etcd, the new file has every change that was applied before the call.
-            env.member.force_commit(env.out);
-            env.out.defragment = true;
+            env.member.defragment(env.out);
             health.set_defragmenting(true, env);
         }
         self.defragment_calls.push(call.id);

@@ -11,6 +11,9 @@ use crate::{
 use bytes::Bytes;
 use std::collections::VecDeque;
 
+/// The bytes that a row of the `key` bucket takes in its leaf besides its value: its key, and bolt's element header.
+const ROW_OVERHEAD_BYTES: u64 = TOMBSTONE_BYTES as u64 + 16;
+
 /// Identifies a batch for [`Buffer::is_committed`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
@@ -44,9 +47,21 @@ pub struct Buffer {
     meta_ops: Vec<usize>,
     /// The rows of the `key` bucket that are not committed yet.
     rows: Rows,
-    /// Number of segments of `rows` in each sealed batch, oldest batch first.
-    sealed: VecDeque<usize>,
+    /// The oldest batch is first.
+    sealed: VecDeque<Sealed>,
     committed_batches: u64,
+    written_bytes: u64,
+    /// The part of `written_bytes` that is committed.
+    committed_bytes: u64,
+}
+
+/// A batch that the committer has yet to finish.
+#[derive(Debug)]
+struct Sealed {
+    /// The number of its segments in [`Rows`].
+    segments: usize,
+    /// [`Buffer::written_bytes`] with its last row.
+    written_bytes: u64,
 }
 
 impl Buffer {
@@ -59,11 +74,14 @@ impl Buffer {
             rows: Rows::default(),
             sealed: VecDeque::new(),
             committed_batches: 0,
+            written_bytes: 0,
+            committed_bytes: 0,
         }
     }
 
     /// Adds a row to the `key` bucket. Panics unless row keys ascend.
     pub fn put_row(&mut self, at: RowKey, value: Bytes) {
+        self.written_bytes += value.len() as u64 + ROW_OVERHEAD_BYTES;
         self.rows.push(at, value);
     }
 
@@ -133,6 +151,18 @@ impl Buffer {
         self.open.ops.len() + self.rows.open()
     }
 
+    /// The bytes of all rows of the `key` bucket that were ever put into this buffer.
+    #[inline]
+    pub fn written_bytes(&self) -> u64 {
+        self.written_bytes
+    }
+
+    /// The part of [`Buffer::written_bytes`] that the file does not have yet.
+    #[inline]
+    pub fn uncommitted_bytes(&self) -> u64 {
+        self.written_bytes - self.committed_bytes
+    }
+
     /// How soon the open batch should be committed.
     pub fn urgency(&self) -> Urgency {
         self.urgency
@@ -165,7 +195,7 @@ impl Buffer {
         }
 
         let rows = self.rows.seal();
-        self.sealed.push_back(rows.len());
+        self.sealed.push_back(Sealed { segments: rows.len(), written_bytes: self.written_bytes });
         self.meta_ops.clear();
         self.urgency = Urgency::Routine;
         Some(Batch { rows, ..std::mem::take(&mut self.open) })
@@ -173,8 +203,9 @@ impl Buffer {
 
     /// Records that the oldest sealed batch was committed, with `read_tx` as the result.
     pub fn committed(&mut self, read_tx: ReadTx) {
-        let segments = self.sealed.pop_front().expect("every commit is of a sealed batch");
-        self.rows.drop_front(segments);
+        let batch = self.sealed.pop_front().expect("every commit is of a sealed batch");
+        self.rows.drop_front(batch.segments);
+        self.committed_bytes = batch.written_bytes;
         self.committed_batches += 1;
         self.read_tx = read_tx;
     }

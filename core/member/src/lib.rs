@@ -25,6 +25,7 @@ pub mod request_id;
 mod requester;
 pub mod restart;
 pub mod retention;
+mod space;
 pub mod timeline;
 pub mod times;
 
@@ -34,3 +35,4 @@ pub use member::{ApplyRule, Confirmation, LongEntry, LongEntryApplied, Member, R
 pub use outputs::{Notice, Outputs, SnapshotJob, Totals};
 pub use requester::InternalRequester;
 pub use restart::InstallJob;
+pub use space::DefragJob;

@@ -17,10 +17,10 @@ mod lease_clock;
 mod long_entry;
 mod markers;
 mod returns;
-mod room;
 mod settings;
 mod snapshot_pauses;
 mod snapshots;
+mod space;
 mod stats;
 mod versions;
 mod watches;
@@ -37,7 +37,6 @@ use compaction::Compaction;
 use expiry::Expiry;
 use internal::{PendingProposal, Proposer};
 use markers::Markers;
-use room::Room;
 use snapshots::Snapshots;
 use stats::{EntryCost, Stats};
 use versions::Versions;
@@ -50,6 +49,7 @@ use crate::{
     proposal::{Payload, Refused},
     raft::Role,
     reader::{ReadDone, ReadJob},
+    space::Space,
 };
 use bytes::Bytes;
 use mvcc::watch::Hub;
@@ -72,7 +72,7 @@ pub struct Member {
     hub: Hub,
     expiry: Expiry,
     proposer: Proposer,
-    room: Room,
+    space: Space,
     queue: ApplyQueue,
     batches: Batches,
     markers: Markers,
@@ -101,7 +101,7 @@ impl Member {
 
         let mut member = Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
-            room: Room::new(&settings),
+            space: Space::new(settings.quota_bytes, settings.free_bytes_min),
             expiry: Expiry::new(settings.lease_timing, settings.election_ms),
             markers: Markers::new(
                 snapshot_index,
@@ -173,7 +173,7 @@ impl Member {
         self.consensus.tick();
         self.batches.tick();
         self.queue.tick();
-        self.room.views.tick();
+        self.space.views.tick();
         self.tick_backlog();
         self.forget_transfers();
         self.report_room();
@@ -359,7 +359,7 @@ impl Member {
         self.compact(out);
         self.backend_duties(out);
         self.log_commit_index(out);
-        self.manage_room(out);
+        self.advance_space(out);
         self.prepare_snapshots(out);
         watches::catch_up(&mut self.hub, &mut self.state, out);
         Ok(())
@@ -439,10 +439,11 @@ impl Member {
         for (before, now) in turn.changed {
             if before.role == Role::Leader {
                 self.forget_leader_proposals();
+                self.space.follow();
             }
             // Allow the NOSPACE alarm to be proposed again, because a leader change may lose the proposal in flight.
             // Raising the alarm twice is harmless.
-            self.room.alarm_again_at = Time::ZERO;
+            self.proposer.alarm_again_at = Time::ZERO;
             out.notices.push(Notice::RaftStatusChanged { before, now });
         }
     }
@@ -568,6 +569,7 @@ impl Member {
             Some(Effect::Auth(event)) => out.logins.push(event),
             Some(Effect::Compaction { physical }) => {
                 self.compaction.begin(self.now);
+                self.space.begin_compaction();
                 waits_for_compaction = physical;
                 out.notices
                     .push(Notice::CompactionScheduled { revision: self.state.mvcc().compact_revision() });

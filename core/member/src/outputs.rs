@@ -23,9 +23,7 @@ pub struct Outputs {
     /// Jobs for the reader threads, which may finish in any order.
     pub reads: Vec<ReadJob>,
     /// Requests a defragmentation. Report it with [`crate::Member::defragmentation_ended`].
-    pub defragment: bool,
-    /// Requests a background defragmentation because much of the file is free. No client waits for it.
-    pub return_space: bool,
+    pub defragment: Option<crate::space::DefragJob>,
     /// Results of proposals, by request ID, in log order.
     pub replies: Vec<(u64, Result<Reply, Reject>)>,
     /// Authentication events in log order. Handle them before `replies`.

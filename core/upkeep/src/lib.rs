@@ -21,7 +21,7 @@ pub use context::{Context, Outputs, Response};
 pub use handover::{Handover, Reason};
 pub use hash_checks::corruption::Intervals;
 pub use scrub::ScrubConfig;
-pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usage, Volume};
+pub use space::{DiskSpace, Disks, Obstacle, SpaceConfig, SpaceMonitor, SpaceNotice, Usage, Volume};
 pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
@@ -99,7 +99,7 @@ pub struct Upkeep {
     scrub: Scrub,
     handover: Handover,
     late_leader: LateLeader,
-    space: Space,
+    space: SpaceMonitor,
     out: Outputs,
 }
 
@@ -126,7 +126,7 @@ impl Upkeep {
             late_leader: LateLeader::new(config.keeps_leading),
             scrub: Scrub::new(config.scrub),
             handover: Handover::new(config.avoids_leading, config.keeps_leading, member),
-            space: Space::new(config.space),
+            space: SpaceMonitor::new(config.space),
             out,
         }
     }
@@ -376,7 +376,7 @@ impl Upkeep {
         self.space.on_disk_space(measured, &mut self.out);
     }
 
-    pub fn space(&self) -> &Space {
+    pub fn space(&self) -> &SpaceMonitor {
         &self.space
     }
 

@@ -141,7 +141,7 @@ impl Scrub {
         let before = std::mem::replace(&mut self.unchecked_pages, read_tx.unchecked_pages());
         if self.unchecked_pages > before {
             log::info!(pages = self.unchecked_pages; "the database has pages without a checksum; a defragmentation will add them");
-            member.want_defragmentation();
+            member.request_defrag();
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The policies that keep a full database or a full disk from stopping the cluster, or that warn of it in time.
 //!
-//! They act only through ordinary log entries, so a Go member applies their decisions too. The member itself decides on
-//! defragmentation, with [`state::space`].
+//! They act only through ordinary log entries, so a Go member applies their decisions too. The member itself decides
+//! which size counts against the quota, and when to defragment.
 
 mod alarms;
 mod disks;
@@ -91,7 +91,7 @@ impl SpaceNotice {
 }
 
 #[derive(Debug)]
-pub struct Space {
+pub struct SpaceMonitor {
     config: SpaceConfig,
     alarms: Alarms,
     reclaim: Option<Reclaim>,
@@ -99,9 +99,9 @@ pub struct Space {
     disks: Disks,
 }
 
-impl Space {
-    pub(crate) fn new(config: SpaceConfig) -> Space {
-        Space {
+impl SpaceMonitor {
+    pub(crate) fn new(config: SpaceConfig) -> SpaceMonitor {
+        SpaceMonitor {
             config,
             alarms: Alarms::new(config.disarm_after_ms),
             reclaim: config.reclaim_ms.map(Reclaim::new),

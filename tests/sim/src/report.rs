@@ -58,7 +58,7 @@ pub enum Count {
     ReturnWithoutSnapshot,
     /// A look at the members has found a follower's file at its quota.
     FollowerOverQuota,
-    /// A run under a tight quota has ended early, because a leader's file was nearly full.
+    /// The absences of a run under a tight quota have ended early, because a leader's file was nearly full.
     FullLeader,
     /// The quota has refused a writer that never deletes.
     StoppedWriter,

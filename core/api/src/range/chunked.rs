@@ -8,7 +8,7 @@
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
 use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Work};
 use member::reader::ReadJob;
-use state::{ChunkedResponse, KvReply, space::Crowding};
+use state::{ChunkedResponse, KvReply, space::PinnedSpace};
 use std::collections::BTreeMap;
 use units::Time;
 
@@ -142,10 +142,10 @@ impl ChunkedResponses {
         self.responses.retain(|id, response| {
             let Some(rest) = &mut response.rest else { return true };
             let bytes = rest.remaining();
-            let crowding = renew_view(rest, env);
+            let pinned = renew_view(rest, env);
             let age_ms = env.now - response.started_at;
             let unread_ms = env.now - response.last_chunk_at;
-            let is_due = age_ms >= VIEW_MS_MAX || crowding >= Crowding::Third;
+            let is_due = age_ms >= VIEW_MS_MAX || pinned >= PinnedSpace::High;
 
             if is_due
                 && self.jobs.len() < JOBS_MAX
@@ -158,7 +158,7 @@ impl ChunkedResponses {
                 return true;
             }
 
-            let crowds = crowding.ends_call(unread_ms.min(env.backlogs.silent_ms(*id)), age_ms);
+            let crowds = pinned.ends_call(unread_ms.min(env.backlogs.silent_ms(*id)), age_ms);
             let must_end = (crowds || unread_ms >= CHUNK_MS_MAX) && !self.ready.contains(*id);
             if must_end && crowds {
                 env.fail(*id, &status::response_crowds_quota());
@@ -209,12 +209,12 @@ impl ChunkedResponses {
     }
 }
 
-/// Returns the crowding for which the response is to blame.
-fn renew_view(rest: &mut ChunkedResponse, env: &mut Env<'_>) -> Crowding {
+/// Returns the pinned for which the response is to blame.
+fn renew_view(rest: &mut ChunkedResponse, env: &mut Env<'_>) -> PinnedSpace {
     let state = env.member.state_mut();
     let is_current = rest.renew_view(state.view(), state.mvcc().compact_revision());
-    let crowding = env.member.report_view(rest.read_tx());
-    if is_current { Crowding::None } else { crowding }
+    let pinned = env.member.report_view(rest.read_tx());
+    if is_current { PinnedSpace::Low } else { pinned }
 }
 
 fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) -> Ticket {

@@ -8,7 +8,7 @@ use crate::{call_queue::CallQueue, continuation::Continuation, env::Env, status,
 use call::{CallId, Charge, Purpose};
 use member::reader::{Interest, ReadDone, ReadJob};
 use mvcc::watch::StreamId;
-use state::space::Crowding;
+use state::space::PinnedSpace;
 use std::{collections::BTreeMap, sync::Arc};
 use units::Time;
 
@@ -130,11 +130,11 @@ impl Watches {
             bytes += sender.memory_bytes();
 
             let mut is_current = true;
-            let mut crowding = Crowding::None;
+            let mut pinned = PinnedSpace::Low;
             for events in sender.stored_mut() {
                 if !events.renew_view(&view, env.member.state().mvcc()) {
                     is_current = false;
-                    crowding = crowding.max(env.member.report_view(&events.view().read_tx));
+                    pinned = pinned.max(env.member.report_view(&events.view().read_tx));
                 }
             }
             if is_current {
@@ -142,7 +142,7 @@ impl Watches {
             }
 
             let crowds = !env.backlogs.has_room(sender.call)
-                && crowding.ends_call(env.backlogs.silent_ms(sender.call), env.now - *current_ms);
+                && pinned.ends_call(env.backlogs.silent_ms(sender.call), env.now - *current_ms);
             if crowds || env.now >= *current_ms + VIEW_MS_MAX || sender.held_count() > HELD_MAX {
                 overdue.push(sender.call);
             }

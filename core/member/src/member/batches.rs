@@ -181,9 +181,7 @@ impl Member {
     fn batch_interval_ms(&self) -> u64 {
         let is_light = self.batches.open_bytes < LIGHT_BYTES
             && self.state.buffer_pending() < LIGHT_CHANGES
-            && self.state.buffer().urgency() == Urgency::Routine
-            // The quota sees only committed changes.
-            && self.room.space.has_room(2 * LIGHT_BYTES as u64, self.state.read_tx().size());
+            && self.state.buffer().urgency() == Urgency::Routine;
 
         self.settings.batch_interval_ms.unwrap_or(if is_light { LIGHT_INTERVAL_MS } else { INTERVAL_MS })
     }

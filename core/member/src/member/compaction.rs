@@ -17,7 +17,7 @@ use crate::{
 };
 use backend::Urgency;
 use mvcc::{CompactionRead, CompactionStep};
-use state::{Reject, Reply, space::Crowding};
+use state::{Reject, Reply, space::PinnedSpace};
 use std::collections::VecDeque;
 use units::{Index, Time};
 
@@ -114,12 +114,8 @@ impl Compaction {
         self.removed_rows * 100 < self.written_rows * PACE_PERCENT
     }
 
-    pub fn is_active(&self) -> bool {
-        self.active
-    }
-
-    pub fn has_finished(&self, revision: i64) -> bool {
-        !self.active || self.finished >= revision
+    pub fn finished_revision(&self) -> i64 {
+        self.finished
     }
 
     /// The time of the next step, unless it waits for a read or a commit.
@@ -181,7 +177,7 @@ impl Member {
     }
 
     fn yields_to_views(&self) -> bool {
-        self.room.views.crowding(self.state.read_tx()) >= Crowding::Third
+        self.space.views.pinned_space(self.state.read_tx()) >= PinnedSpace::High
             && self.state.mvcc().compactions_queued() <= 1
     }
 
@@ -219,7 +215,7 @@ impl Member {
                 let rows = if self.yields_to_views() {
                     1
                 } else {
-                    self.room.views.compaction_rows_max(self.state.read_tx())
+                    self.space.views.compaction_rows_max(self.state.read_tx())
                 };
                 let read = self.state.compaction_read().map(|read| read.limit_rows(rows));
                 out.reads.extend(read.map(ReadJob::Compaction));

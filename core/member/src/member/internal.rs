@@ -68,6 +68,8 @@ pub(super) struct Proposer {
     envelopes: SharedWriter,
     /// Internal proposals in flight, by request ID.
     pub internal: FxHashMap<u64, PendingProposal>,
+    /// Until then, a proposal of the NOSPACE alarm is in flight. It can be lost without any sign.
+    pub alarm_again_at: Time,
     pub journal: Journal<Record>,
 }
 
@@ -77,6 +79,7 @@ impl Proposer {
             ids: RequestIds::new(member_id, start_unix_ms),
             envelopes: SharedWriter::default(),
             internal: FxHashMap::default(),
+            alarm_again_at: Time::ZERO,
             journal: Journal::default(),
         }
     }
@@ -142,7 +145,7 @@ impl Member {
             | InternalProposal::CorruptAlarm
             | InternalProposal::Disarm
             | InternalProposal::LeaderDecision => {}
-            InternalProposal::Alarm => self.room.alarm_again_at = Time::ZERO,
+            InternalProposal::Alarm => self.proposer.alarm_again_at = Time::ZERO,
             InternalProposal::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
                 if compacted && let Some(auto) = &mut self.compaction.auto {
@@ -163,7 +166,7 @@ impl Member {
     /// from clients, and its quota must not stop those of the voters.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
         let is_voter = self.state.members().get(self.settings.member_id).is_some_and(|own| !own.is_learner);
-        if !is_voter || self.now < self.room.alarm_again_at {
+        if !is_voter || self.now < self.proposer.alarm_again_at {
             return;
         }
 
@@ -177,7 +180,7 @@ impl Member {
             alarm: pb::AlarmType::Nospace as i32,
         };
         if self.propose_internal(InternalProposal::Alarm, Payload::Alarm(&request)) {
-            self.room.alarm_again_at = self.now + self.settings.request_timeout_ms;
+            self.proposer.alarm_again_at = self.now + self.settings.request_timeout_ms;
         }
     }
 
@@ -213,10 +216,5 @@ impl Member {
             alarm: pb::AlarmType::Corrupt as i32,
         };
         self.propose_internal(InternalProposal::CorruptAlarm, Payload::Alarm(&request));
-    }
-
-    /// True if a request that adds an estimated `cost` bytes fits into the database quota.
-    pub fn has_room(&self, cost: u64) -> bool {
-        self.room.space.has_room(cost, self.counted_bytes())
     }
 }

@@ -273,6 +273,7 @@ impl Member {
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
 
         self.restart_compaction(out);
+        self.space.follow();
         self.hub.fall_behind(old_revision);
 
         self.consensus.node_mut().applied(received.index);

@@ -30,6 +30,23 @@ fn a_full_backend_raises_one_alarm_and_takes_no_more() {
 }
 
 #[test]
+fn the_quota_counts_rows_that_the_file_does_not_have_yet() {
+    let settings = |settings: &mut super::Settings| {
+        settings.quota_bytes = Some(100_000);
+        settings.batch_interval_ms = Some(60_000);
+    };
+    let mut world =
+        World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), settings).unwrap();
+    world.until(|w| w.notices.contains(&Notice::Published));
+
+    let put = pb::PutRequest { key: "k".into(), value: vec![0; 10_000].into(), ..Default::default() };
+    let put = put.encode_to_vec();
+    let refused = (0..10).find_map(|_| world.call(Payload::Put(&put)).err());
+    assert!(matches!(refused, Some(Reject::NoSpace)), "{refused:?}");
+    assert!(world.member.is_nearly_full());
+}
+
+#[test]
 fn a_request_may_be_as_large_as_the_settings_say() {
     let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     let put =

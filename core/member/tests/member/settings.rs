@@ -68,12 +68,9 @@ fn by_default_only_a_light_batch_waits_for_a_second() {
         world.call(Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id: 7 })).unwrap();
     };
     let large: fn(&mut World) = |world| world.put(&"k".repeat(130 << 10), 0);
-    for (load, quota_bytes, waits) in
-        [(light, None, true), (large, None, false), (light, Some(200 << 10), false)]
-    {
+    for (load, waits) in [(light, true), (large, false)] {
         let mut world = started(|settings| {
             settings.batch_interval_ms = None;
-            settings.quota_bytes = quota_bytes;
             settings.request_bytes_max = 1 << 20;
         });
         world.idle(3000);

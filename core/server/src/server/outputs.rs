@@ -26,11 +26,7 @@ impl Server {
             driver.execute(Output::Secret(job));
         }
 
-        let requested = take(&mut self.out.defragment);
-        let automatic = take(&mut self.out.return_space);
-        if requested || (automatic && !self.api.is_defragmenting()) {
-            let quota = if requested { None } else { self.member.settings().quota_bytes };
-            let bytes_max = state::space::copy_bytes_max(quota);
+        if let Some(member::DefragJob { is_for_client: requested, bytes_max }) = self.out.defragment.take() {
             driver.execute(Output::Defragment {
                 requested,
                 bytes_max,

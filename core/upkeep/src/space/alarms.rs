@@ -10,7 +10,6 @@ use super::{SpaceNotice, notify};
 use crate::{Context, Outputs, Response, status};
 use messages::process::Status;
 use proto::etcdserverpb::AlarmType;
-use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::BTreeMap;
 use units::{MemberId, Time};
 
@@ -104,10 +103,9 @@ impl Alarms {
 impl Alarm {
     fn disarm_if_due(&mut self, id: MemberId, after_ms: u64, cx: &mut Context<'_>, out: &mut Outputs) {
         let settings = cx.member.settings();
-        let state = cx.member.state();
-        let is_member = state.members().get(id).is_some();
+        let is_member = cx.member.state().members().get(id).is_some();
         let (may_disarm, wait_ms) = if id == settings.member_id {
-            (!reaches(state.read_tx().size(), NEARLY_FULL_PERCENT, settings.quota_bytes), after_ms)
+            (!cx.member.is_nearly_full(), after_ms)
         } else {
             (!is_member && cx.member.is_settled_leader(), after_ms.min(NON_MEMBER_MS))
         };

@@ -60,7 +60,7 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
 }
 
 /// Sets the gauges of the database's parts and of the disks. A disk of unknown size has 0 bytes.
-pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now: Time) {
+pub fn space(metrics: &Metrics, space: &upkeep::SpaceMonitor, member: &Member, now: Time) {
     let usage = space.usage(member, now);
     for (part, bytes) in
         [("data", usage.data_bytes), ("history", usage.history_bytes), ("free", usage.free_bytes)]

@@ -28,7 +28,7 @@ const VALUE_FRACTION: u64 = 30;
 const WRITES_PER_COMPACTION: u64 = 8;
 
 enum End {
-    /// The promise no longer applies.
+    /// The first promise no longer applies.
     LeaderIsFull,
     Violation(String),
 }
@@ -41,7 +41,7 @@ impl World {
 
         match self.play_absences() {
             Ok(()) => self.compare_states(),
-            Err(End::LeaderIsFull) => return self.env.count(Count::FullLeader),
+            Err(End::LeaderIsFull) => self.env.count(Count::FullLeader),
             Err(End::Violation(text)) => return self.env.fail(text),
         }
 
@@ -147,8 +147,8 @@ impl World {
     fn check_quota(&mut self, quota: u64) -> Result<(), End> {
         for (slot, host) in self.hosts.iter_mut().enumerate() {
             let Some(member) = self.env.member(slot) else { continue };
-            let size = member.state().read_tx().size();
-            let used = member.state().read_tx().size_in_use();
+            let used = member.state().read_tx().size_in_use() + member.state().buffer().uncommitted_bytes();
+            let size = member.state().read_tx().size().max(used);
 
             if !reaches(size, NEARLY_FULL_PERCENT, Some(quota)) {
                 host.has_inherited_size = false;

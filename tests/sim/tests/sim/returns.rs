@@ -16,7 +16,7 @@ fn a_returning_member_catches_up_with_one_snapshot_at_most() {
 fn the_quota_stops_a_runaway_writer_and_no_follower_that_catches_up_does() {
     let Some(totals) = sound_totals(Mode::Quota, LONG_SEEDS) else { return };
     assert!(totals.counted(Count::FollowerOverQuota) > LONG_SEEDS);
-    assert!(totals.counted(Count::FullLeader) < LONG_SEEDS / 5);
-    assert!(totals.counted(Count::StoppedWriter) > LONG_SEEDS / 3);
+    assert!(totals.counted(Count::FullLeader) < LONG_SEEDS / 3);
+    assert!(totals.counted(Count::StoppedWriter) > LONG_SEEDS / 2);
     assert!(totals.counted(Count::StoppedByFollower) > LONG_SEEDS / 20);
 }

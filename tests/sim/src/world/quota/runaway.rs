@@ -38,7 +38,7 @@ struct Writer {
 
 impl World {
     pub(super) fn play_runaway(&mut self, quota: u64) -> Result<(), String> {
-        self.delete_all()?;
+        self.make_room()?;
         let mut writer = Writer {
             value_bytes: quota / self.env.draw.between(40, 120),
             window: self.env.draw.between(1, 6) as usize,
@@ -54,6 +54,19 @@ impl World {
         self.delete_all()?;
         self.compact();
         self.outgrow_leaders(&mut writer, quota)
+    }
+
+    /// Ends all faults, and empties the database. An alarm must then end by itself.
+    fn make_room(&mut self) -> Result<(), String> {
+        self.env.heal_links();
+        (0..self.hosts.len()).for_each(|slot| self.set_pace(slot, DiskPace::default()));
+        self.delete_all()?;
+
+        self.until(60 * SECOND, |world| {
+            world.compact();
+            world.pass(200 * MS);
+            if world.has_alarm() { Err("the alarm of an empty database stays".into()) } else { Ok(()) }
+        })
     }
 
     fn delete_all(&mut self) -> Result<(), String> {
@@ -114,7 +127,6 @@ impl World {
 
     /// Restarts a follower with a smaller quota, and writes while compactions follow one another.
     fn outgrow_follower(&mut self, writer: &mut Writer, quota: u64) -> Result<(), String> {
-        self.compact();
         let slot = (self.leader().unwrap_or(0) + 1) % self.hosts.len();
         let small_quota = quota / SMALL_QUOTA_DIVISOR;
         self.env.tell(format_args!("m{slot} gets a quota of {small_quota} bytes."));

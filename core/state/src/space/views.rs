@@ -13,27 +13,28 @@ const STEP_ROWS_MIN: u64 = 64;
 /// A client that has read nothing for this many milliseconds counts as frozen.
 const FROZEN_MS: u64 = 1000;
 /// A view that is older than this many milliseconds may not delay a compaction.
-const PATIENCE_MS: u64 = 60_000;
+const VIEW_AGE_MAX_MS: u64 = 60_000;
 /// Views that move on release their pages within a few commits. Room that is still missing after this many ticks has another
 /// holder, such as a snapshot.
-const BLAMELESS_TICKS_MAX: u32 = 10;
+const TICKS_WITHOUT_STALE_VIEW_MAX: u32 = 10;
 
 /// How much of the room under the quota has gone since views have been open without a break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Crowding {
-    None,
-    /// A compaction waits.
-    Third,
-    ThreeQuarters,
+pub enum PinnedSpace {
+    Low,
+    /// A third is gone, and a compaction waits.
+    High,
+    /// Three quarters are gone.
+    Critical,
 }
 
-impl Crowding {
+impl PinnedSpace {
     /// True if a call must fail that waits for its client, and cannot do without its view.
     pub fn ends_call(self, silent_ms: u64, age_ms: u64) -> bool {
         match self {
-            Crowding::None => false,
-            Crowding::Third => silent_ms >= FROZEN_MS || age_ms >= PATIENCE_MS,
-            Crowding::ThreeQuarters => true,
+            PinnedSpace::Low => false,
+            PinnedSpace::High => silent_ms >= FROZEN_MS || age_ms >= VIEW_AGE_MAX_MS,
+            PinnedSpace::Critical => true,
         }
     }
 }
@@ -47,7 +48,7 @@ pub struct Views {
     first_room: u64,
     is_reported: bool,
     /// The ticks in a row in which room was missing although all views were current.
-    blameless_ticks: u32,
+    ticks_without_stale_view: u32,
 }
 
 impl Views {
@@ -56,32 +57,34 @@ impl Views {
             quota_bytes: quota_bytes.unwrap_or(u64::MAX),
             first_room: 0,
             is_reported: false,
-            blameless_ticks: 0,
+            ticks_without_stale_view: 0,
         }
     }
 
     pub fn tick(&mut self) {
-        self.blameless_ticks += 1;
-        if !std::mem::take(&mut self.is_reported) || self.blameless_ticks > BLAMELESS_TICKS_MAX {
-            self.blameless_ticks = 0;
+        self.ticks_without_stale_view += 1;
+        if !std::mem::take(&mut self.is_reported)
+            || self.ticks_without_stale_view > TICKS_WITHOUT_STALE_VIEW_MAX
+        {
+            self.ticks_without_stale_view = 0;
             self.first_room = 0;
         }
     }
 
-    pub fn report(&mut self, view: &ReadTx, current: &ReadTx) -> Crowding {
+    pub fn report(&mut self, view: &ReadTx, current: &ReadTx) -> PinnedSpace {
         if !view.has_same_file(current) {
-            return Crowding::None;
+            return PinnedSpace::Low;
         }
 
         self.is_reported = true;
         let unused = self.quota_bytes.saturating_sub(current.size_in_use());
         self.first_room = self.first_room.max(self.room(view)).min(unused);
 
-        let crowding = self.crowding(current);
-        if crowding == Crowding::None || !view.has_same_commit(current) {
-            self.blameless_ticks = 0;
+        let pinned = self.pinned_space(current);
+        if pinned == PinnedSpace::Low || !view.has_same_commit(current) {
+            self.ticks_without_stale_view = 0;
         }
-        crowding
+        pinned
     }
 
     /// The most rows that the next step of a compaction may remove. A file beyond its quota has no room left to protect.
@@ -96,13 +99,13 @@ impl Views {
         self.quota_bytes.saturating_sub(read_tx.size_in_use() + read_tx.size_held())
     }
 
-    pub fn crowding(&self, current: &ReadTx) -> Crowding {
+    pub fn pinned_space(&self, current: &ReadTx) -> PinnedSpace {
         let gone = self.first_room.saturating_sub(self.room(current));
         match (gone * 100).checked_div(self.first_room) {
-            Some(75..) => Crowding::ThreeQuarters,
-            Some(33..) => Crowding::Third,
+            Some(75..) => PinnedSpace::Critical,
+            Some(33..) => PinnedSpace::High,
             // Also if the quota was full already. An operator may be listing what to delete.
-            _ => Crowding::None,
+            _ => PinnedSpace::Low,
         }
     }
 }

@@ -1,0 +1,309 @@
+//! The state machine that decides which size counts against the quota, and when the database is defragmented.
+//!
+//! A member that catches up applies entries faster than it compacts, so its file can pass the quota while the others have room.
+//! The [`Role`] therefore says what counts:
+//!
+//! | role | counts | ends |
+//! |---|---|---|
+//! | `Follower` | the bytes in use that a check has confirmed | when it leads, and has applied the entries of earlier terms |
+//! | `NewLeader` | the bytes in use | when it has compacted; as a `DefragmentingLeader` if its file then needs that urgently |
+//! | `DefragmentingLeader` | the bytes in use | with that defragmentation, whatever its outcome |
+//! | `SettledLeader` | the file's size | with its leadership, as the two above |
+//!
+//! The [`Phase`] says what the member waits for:
+//!
+//! | phase | event | next phase |
+//! |---|---|---|
+//! | `Idle` | a follower has nearly its quota in use, and more than it has confirmed | `CatchingUp` |
+//! | `Idle` | the member is a `NewLeader`, or a defragmentation is due | `Compacting` |
+//! | `CatchingUp` | it has applied all that its leader had committed | `Checking` |
+//! | `Checking` | the compactions up to there have finished, which confirms the bytes that were in use | `Compacting` |
+//! | `Compacting` | the compactions have finished, and a defragmentation is due | `Defragmenting`, or `Refilling` for a large file with room |
+//! | `Refilling` | the writes reuse the free pages too slowly | `Defragmenting` |
+//! | any | a client asks for a defragmentation | `Defragmenting` |
+//! | any | its work is done, or its reason is gone | `Idle` |
+//!
+//! Invariants:
+//! - A leader always counts at least its keys and values, committed to the file or not. No election can suspend the quota.
+//! - A follower counts only bytes that the cluster had in use after the check began, so a backlog raises no alarm.
+//! - No phase waits for a compaction that was applied after the phase began, because those may follow one another without a pause.
+
+mod defrag;
+
+pub use defrag::{DefragJob, DefragOutcome};
+
+use crate::Confirmation;
+use backend::Buffer;
+use defrag::{DefragPolicy, FreeSample};
+use state::space::{NEARLY_FULL_PERCENT, Views, available, reaches};
+use units::Time;
+
+/// The pages of new rows take at most this percentage of the rows' bytes; `bolt` packs leaves more tightly than that.
+const PAGES_PERCENT_MAX: u64 = 125;
+
+/// The sizes of a database, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sizes {
+    pub file: u64,
+    /// The file's free pages.
+    pub free: u64,
+    /// The rows that are applied, and not yet in the file.
+    pub uncommitted: u64,
+}
+
+impl Sizes {
+    #[inline]
+    pub fn of(buffer: &Buffer) -> Sizes {
+        let file = buffer.read_tx().size();
+        Sizes { file, free: file - buffer.read_tx().size_in_use(), uncommitted: buffer.uncommitted_bytes() }
+    }
+
+    /// The bytes that no defragmentation can remove.
+    #[inline]
+    fn in_use(self) -> u64 {
+        self.file - self.free + self.uncommitted
+    }
+
+    /// The file's size once it has all rows, if they reuse its free pages.
+    #[inline]
+    pub fn total(self) -> u64 {
+        self.file.max(self.in_use())
+    }
+}
+
+/// The facts that [`Space::advance`] acts on.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Observation {
+    pub now: Time,
+    pub sizes: Sizes,
+    /// See [`Buffer::written_bytes`].
+    pub written_bytes: u64,
+    /// The revision of the last compaction that was applied.
+    pub compact_revision: i64,
+    /// The revision of the last compaction whose rows are removed.
+    pub finished_revision: i64,
+    /// The read round that would show that this member has caught up with the present.
+    pub next_round: Confirmation,
+    /// True if [`Space::awaited_round`] has shown that.
+    pub has_caught_up: bool,
+    /// True while any member has a NOSPACE alarm.
+    pub has_alarm: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Follower { confirmed_bytes: u64 },
+    NewLeader,
+    DefragmentingLeader,
+    SettledLeader,
+}
+
+const UNCONFIRMED: Role = Role::Follower { confirmed_bytes: 0 };
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Idle,
+    CatchingUp(Confirmation),
+    /// The fields are those of the [`Observation`] with which the phase began, here and below.
+    Checking {
+        compact_revision: i64,
+        written_bytes: u64,
+    },
+    Compacting {
+        compact_revision: i64,
+    },
+    Refilling {
+        compact_revision: i64,
+        from: FreeSample,
+    },
+    Defragmenting {
+        finished_revision: i64,
+    },
+}
+
+/// One member's decisions about space. They are not replicated.
+#[derive(Debug)]
+pub struct Space {
+    quota_bytes: Option<u64>,
+    role: Role,
+    phase: Phase,
+    policy: DefragPolicy,
+    pub views: Views,
+}
+
+impl Space {
+    /// `free_bytes_min` is `None` if automatic defragmentation is off.
+    pub fn new(quota_bytes: Option<u64>, free_bytes_min: Option<u64>) -> Space {
+        let policy = DefragPolicy::new(quota_bytes, free_bytes_min);
+        Space { quota_bytes, role: UNCONFIRMED, phase: Phase::Idle, policy, views: Views::new(quota_bytes) }
+    }
+
+    /// The size that counts against the quota.
+    #[inline]
+    pub fn counted_bytes(&self, sizes: Sizes) -> u64 {
+        match self.role {
+            Role::Follower { confirmed_bytes } => confirmed_bytes.min(sizes.in_use()),
+            Role::NewLeader | Role::DefragmentingLeader => sizes.in_use(),
+            Role::SettledLeader => sizes.total(),
+        }
+    }
+
+    /// True if a request of this cost may be proposed.
+    #[inline]
+    pub fn has_room(&self, cost: u64, sizes: Sizes) -> bool {
+        available(cost, self.counted_bytes(sizes), self.quota_bytes)
+    }
+
+    pub fn awaited_round(&self) -> Option<Confirmation> {
+        if let Phase::CatchingUp(round) = self.phase { Some(round) } else { None }
+    }
+
+    /// Call this while the member leads, and has applied the entries of earlier terms.
+    #[inline]
+    pub fn lead(&mut self) {
+        if matches!(self.role, Role::Follower { .. }) {
+            self.restart_as(Role::NewLeader);
+        }
+    }
+
+    /// Call this when a leadership has ended, or a snapshot has replaced the database.
+    pub fn follow(&mut self) {
+        self.restart_as(UNCONFIRMED);
+    }
+
+    fn restart_as(&mut self, role: Role) {
+        self.role = role;
+        if !matches!(self.phase, Phase::Defragmenting { .. }) {
+            self.phase = Phase::Idle;
+        }
+    }
+
+    /// Call this when a compaction is applied. It may free the bytes that a follower has confirmed.
+    pub fn begin_compaction(&mut self) {
+        if let Role::Follower { confirmed_bytes } = &mut self.role {
+            *confirmed_bytes = 0;
+        }
+    }
+
+    /// Makes one defragmentation due after the usual pause, however little of the file is free.
+    pub fn request_defrag(&mut self) {
+        self.policy.request();
+    }
+
+    /// Begins a client's defragmentation, which replaces a running one.
+    pub fn begin_client_defrag(&mut self, finished_revision: i64) -> DefragJob {
+        self.phase = Phase::Defragmenting { finished_revision };
+        DefragJob::FOR_CLIENT
+    }
+
+    pub fn end_defrag(&mut self, outcome: DefragOutcome, compact_revision: i64) {
+        // A client's request can cross the result of an automatic defragmentation. Two results then follow one beginning.
+        let Phase::Defragmenting { finished_revision } = self.phase else { return };
+
+        self.policy.end(outcome, compact_revision > finished_revision);
+        self.phase = Phase::Idle;
+        if self.role == Role::DefragmentingLeader {
+            self.role = Role::SettledLeader;
+        }
+    }
+
+    /// Takes the transitions that are due, and returns a defragmentation to run. Call this in each turn, except while a snapshot
+    /// is installed.
+    #[inline]
+    pub fn advance(&mut self, seen: &Observation) -> Option<DefragJob> {
+        let was_defragmenting = matches!(self.phase, Phase::Defragmenting { .. });
+        while let Some(next) = self.next_phase(seen) {
+            self.phase = next;
+            self.assert_invariants();
+            if next == Phase::Idle {
+                break;
+            }
+        }
+
+        let begins = !was_defragmenting && matches!(self.phase, Phase::Defragmenting { .. });
+        begins.then(|| self.policy.begin(seen))
+    }
+
+    #[inline]
+    fn next_phase(&mut self, seen: &Observation) -> Option<Phase> {
+        let Observation { compact_revision, finished_revision, written_bytes, .. } = *seen;
+        match self.phase {
+            Phase::Idle if self.needs_check(seen.sizes) => Some(Phase::CatchingUp(seen.next_round)),
+            Phase::Idle if self.role == Role::NewLeader || self.is_defrag_due(seen) => {
+                Some(Phase::Compacting { compact_revision })
+            }
+
+            Phase::CatchingUp(_) if !self.needs_check(seen.sizes) => Some(Phase::Idle),
+            Phase::CatchingUp(_) if seen.has_caught_up => {
+                Some(Phase::Checking { compact_revision, written_bytes })
+            }
+
+            Phase::Checking { compact_revision, written_bytes } if finished_revision >= compact_revision => {
+                // The rows that were written since may be another backlog.
+                let newer_bytes = (seen.written_bytes - written_bytes) * PAGES_PERCENT_MAX / 100;
+                self.role =
+                    Role::Follower { confirmed_bytes: seen.sizes.in_use().saturating_sub(newer_bytes) };
+                Some(Phase::Compacting { compact_revision })
+            }
+
+            Phase::Compacting { compact_revision } if finished_revision >= compact_revision => {
+                Some(self.after_compactions(seen))
+            }
+
+            Phase::Refilling { compact_revision: known, .. }
+                if known != compact_revision || !self.is_defrag_due(seen) || !self.policy.may_wait(seen) =>
+            {
+                Some(Phase::Idle)
+            }
+            Phase::Refilling { from, .. } => match from.is_refilled(seen)? {
+                true => Some(Phase::Idle),
+                false => Some(Phase::Defragmenting { finished_revision }),
+            },
+
+            _ => None,
+        }
+    }
+
+    /// The phase that follows `Compacting`. A new leader settles here, unless its file needs a defragmentation first.
+    fn after_compactions(&mut self, seen: &Observation) -> Phase {
+        if self.role == Role::NewLeader && !self.policy.is_urgent(seen, false) {
+            self.role = Role::SettledLeader;
+        }
+
+        if !self.is_defrag_due(seen) {
+            return Phase::Idle;
+        }
+        if self.policy.may_wait(seen) {
+            return Phase::Refilling { compact_revision: seen.compact_revision, from: FreeSample::of(seen) };
+        }
+
+        if self.role == Role::NewLeader {
+            self.role = Role::DefragmentingLeader;
+        }
+        Phase::Defragmenting { finished_revision: seen.finished_revision }
+    }
+
+    #[inline]
+    fn needs_check(&self, sizes: Sizes) -> bool {
+        let Role::Follower { confirmed_bytes } = self.role else { return false };
+        sizes.in_use() > confirmed_bytes && reaches(sizes.in_use(), NEARLY_FULL_PERCENT, self.quota_bytes)
+    }
+
+    #[inline]
+    fn is_defrag_due(&self, seen: &Observation) -> bool {
+        self.policy.is_due(seen, self.role == Role::SettledLeader)
+    }
+
+    fn assert_invariants(&self) {
+        let is_possible = match self.phase {
+            Phase::CatchingUp(_) | Phase::Checking { .. } => matches!(self.role, Role::Follower { .. }),
+            Phase::Refilling { .. } => matches!(self.role, Role::Follower { .. } | Role::SettledLeader),
+            Phase::Idle | Phase::Compacting { .. } => self.role != Role::DefragmentingLeader,
+            Phase::Defragmenting { .. } => true,
+        };
+        assert!(is_possible, "a {:?} is never {:?}", self.role, self.phase);
+    }
+}
+
+#[cfg(test)]
+mod tests;
