@@ -1,6 +1,6 @@
 //! A batch: the changes that one bolt transaction commits.
 
-use crate::{Bucket, rows::Segment};
+use crate::{Bucket, row_key::TOMBSTONE_BYTES, rows::Segment};
 use bytes::Bytes;
 
 /// Default number of changes at which a batch is sealed (closed and handed to the committer) without waiting for the
@@ -26,6 +26,16 @@ pub struct Batch {
 impl Batch {
     pub fn put(&mut self, bucket: Bucket, key: Bytes, value: Bytes) {
         self.ops.push(Op::Put { bucket, key, value });
+    }
+
+    /// The bytes of the key and the value of each row that the batch puts.
+    pub(crate) fn added_rows(&self) -> impl Iterator<Item = usize> {
+        let rows = self.rows.iter().flat_map(|segment| segment.iter());
+        let others = self.ops.iter().filter_map(|op| match op {
+            Op::Put { key, value, .. } => Some(key.len() + value.len()),
+            Op::Delete { .. } => None,
+        });
+        rows.map(|row| TOMBSTONE_BYTES + row.value.len()).chain(others)
     }
 
     pub fn delete(&mut self, bucket: Bucket, key: Bytes) {

@@ -93,6 +93,7 @@ impl Committer {
         // newer one.
         if let Some(defragmentation) = &mut self.defragmentation {
             defragmentation.mirror(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));
+            batch.added_rows().for_each(|bytes| defragmentation.count_added(bytes));
         }
         Ok(self.store.reader())
     }
@@ -116,13 +117,23 @@ impl Committer {
         self.defragmentation.is_some()
     }
 
-    /// Copies the next chunk of the defragmentation. Returns `Some` when the defragmentation ends: either a read
-    /// transaction of the new file, or the reason why the copy was abandoned, with the old file unchanged. The outer
-    /// error is fatal.
+    /// True if the commits outrun the defragmentation. The caller should then take the next step without a rest.
+    pub fn is_defragmentation_behind(&self) -> bool {
+        self.defragmentation.as_ref().is_some_and(Defragmentation::is_behind)
+    }
+
+    /// Copies the next chunk of the defragmentation, and further ones while it is behind. Returns `Some` when the defragmentation
+    /// ends: either a read transaction of the new file, or the reason why the copy was abandoned, with the old file unchanged. The
+    /// outer error is fatal.
     pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Abandoned>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
 
-        let end = match defragmentation.step(&mut self.store)? {
+        let mut progress = defragmentation.step(&mut self.store)?;
+        while matches!(progress, Progress::InProgress) && defragmentation.is_behind() {
+            progress = defragmentation.step(&mut self.store)?;
+        }
+
+        let end = match progress {
             Progress::InProgress => return Ok(None),
             Progress::Done(replaced) => {
                 self.replaced = Some(replaced);

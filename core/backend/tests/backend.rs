@@ -117,6 +117,42 @@ fn a_meta_key_is_written_once_per_batch() {
 }
 
 #[test]
+fn a_defragmentation_ends_however_fast_the_writes_are() {
+    for rows_per_step in [2, 10, 100] {
+        let options = bolt::Options { defragment_chunk_bytes: 4000, ..bolt::Options::default() };
+        let mut committer =
+            Committer::open(Arc::new(disk::sim::SimDisk::new()), Path::new("db"), options).unwrap();
+        let mut buffer = Buffer::new(committer.reader());
+        let mut main = 0;
+        let mut write = |committer: &mut Committer, rows: i64| {
+            for _ in 0..rows {
+                main += 1;
+                buffer.put_row(RowKey { main, sub: 0, tombstone: false }, vec![7; 1900].into());
+            }
+            let batch = buffer.seal().unwrap();
+            buffer.committed(committer.commit(&batch).unwrap());
+        };
+
+        write(&mut committer, 200);
+        committer.begin_defragmentation(false, u64::MAX);
+        let steps_max = 220 / rows_per_step + 1;
+        let ended = (0..steps_max).find_map(|_| {
+            write(&mut committer, rows_per_step);
+            committer.defragment_step().unwrap()
+        });
+        let file = ended.expect("it ends before the database has doubled").unwrap();
+        assert!(
+            file.get(
+                Bucket::Key.name(),
+                RowKey { main, sub: 0, tombstone: false }.encode(&mut [0; TOMBSTONE_BYTES])
+            )
+            .unwrap()
+            .is_some()
+        );
+    }
+}
+
+#[test]
 fn defragmentation_keeps_all_buckets_and_rows() {
     let mut committer = committer();
     let buckets = committer.reader().buckets().unwrap();

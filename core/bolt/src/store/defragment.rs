@@ -1,7 +1,8 @@
 //! Defragmentation: copies the file without its free pages, one chunk at a time, while commits continue.
 //!
-//! The caller commits between chunks, so a commit waits for at most one chunk. Changes to keys that were already copied
-//! are mirrored into the copy. The complete copy is renamed over the old file, whose space is then freed in steps.
+//! The caller commits between chunks, so a commit waits for at most one chunk unless the copy has fallen behind the writes.
+//! Changes to keys that were already copied are mirrored into the copy. The complete copy is renamed over the old file, whose
+//! space is then freed in steps.
 //!
 //! The old file is not modified before the rename, so a crash leaves one complete file under the name. An error in the
 //! copy only abandons the defragmentation. An error in reading the old file is fatal, as it is for any other reader.
@@ -23,6 +24,8 @@ const TARGET_SUFFIX: &str = ".tmp.defrag";
 const SHRINK_BYTES: u64 = 16 << 20;
 /// Bytes that each row counts towards the size of a chunk in addition to its key and value.
 const ROW_BYTES: usize = 100;
+/// The copy should take this many bytes for each byte that commits add. It then ends before they have doubled the database.
+const PACE_FACTOR: usize = 2;
 /// A copy beside other writers starts only if it leaves its own size free, or this many bytes: two segments of the log.
 const SPARE_BYTES_MAX: u64 = 128 << 20;
 
@@ -38,6 +41,8 @@ pub struct Defragmentation {
     free_bytes_min: u64,
     /// It is also abandoned when it is larger than both the file and this.
     bytes_max: u64,
+    /// The bytes by which the copy trails its pace; see [`Defragmentation::is_behind`]. It is negative while the copy is ahead.
+    owed_bytes: i64,
 }
 
 /// The part of the database that is already copied: all buckets before `bucket`, and the keys of `bucket` up to and
@@ -128,6 +133,7 @@ impl Defragmentation {
             copied: Copied::default(),
             free_bytes_min: 0,
             bytes_max: u64::MAX,
+            owed_bytes: 0,
         }
     }
 
@@ -164,6 +170,7 @@ impl Defragmentation {
     /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         self.give_way();
+        self.owed_bytes -= store.options.defragment_chunk_bytes as i64;
 
         let is_complete = match &mut self.copy {
             Ok(copy) => match read_chunk(store, &mut self.copied) {
@@ -203,6 +210,17 @@ impl Defragmentation {
                 Ok(Progress::Abandoned(error))
             }
         }
+    }
+
+    /// Counts a row of this many bytes that a commit has added to the store.
+    pub fn count_added(&mut self, row_bytes: usize) {
+        self.owed_bytes += (PACE_FACTOR * (row_bytes + ROW_BYTES)) as i64;
+    }
+
+    /// True if the next step must come before the next commit. New rows lie at the end of their bucket, so a copy that is slower than
+    /// the writes would never end.
+    pub fn is_behind(&self) -> bool {
+        self.owed_bytes > 0
     }
 
     /// Repeats a commit of the store in the copy. `change` must apply that commit's changes to the keys for which

@@ -1,7 +1,7 @@
 //! The thread `commit`: commits batches, installs databases received as snapshots, and defragments between those jobs.
 //!
-//! Defragmentation copies the database in chunks, so a batch waits for at most one chunk. The old file is then freed in
-//! steps.
+//! Defragmentation copies the database in chunks, with rests between them unless the writes outrun it. The old file is then
+//! freed in steps.
 
 use super::{CommitTiming, Done, ResultSender};
 use crate::{damage, failpoints::pass};
@@ -84,7 +84,7 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
             Err(RecvTimeoutError::Disconnected) => return,
         }
 
-        if due.is_some_and(|due| Instant::now() >= due) {
+        if due.is_some_and(|due| Instant::now() >= due) || backend.committer.is_defragmentation_behind() {
             let rest_factor = if is_automatic { AUTOMATIC_REST_FACTOR } else { 1 };
             let next = defragmenting_since
                 .and_then(|started| defragment_chunk(&mut backend.committer, started, rest_factor, to_main));
