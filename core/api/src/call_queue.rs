@@ -75,6 +75,10 @@ impl<T> CallQueue<T> {
         self.has_turns() && env.budget.room(Work::Lists) > env.outbox.bytes()
     }
 
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (CallId, &mut T)> {
+        self.items.iter_mut().map(|(id, item)| (*id, item))
+    }
+
     pub fn resume(&mut self, connection: u64) {
         self.items.resume(connection);
     }

@@ -7,6 +7,7 @@
 mod chunked;
 mod fetches;
 mod scans;
+mod views;
 
 use self::{
     chunked::ChunkedResponses,
@@ -438,6 +439,7 @@ impl Ranges {
     pub fn tick(&mut self, env: &mut Env<'_>) {
         self.chunked.shrink_windows(env);
         self.chunked.release_old_views(env);
+        self.fetches.release_old_views(env);
         if self.scans.has_waiting() {
             self.chunked.evict_stopped(env);
         }

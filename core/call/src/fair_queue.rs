@@ -81,6 +81,11 @@ impl<T> FairQueue<T> {
         Some(item)
     }
 
+    /// Visits all items, also those of the parties that are set aside.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.items.values_mut()
+    }
+
     fn oldest(&self, party: u64) -> Option<Place> {
         let (place, _) = self.items.range(Place { party, arrival: 0 }..).next()?;
         (place.party == party).then_some(*place)

@@ -29,7 +29,7 @@ mod space;
 pub mod timeline;
 pub mod times;
 
-pub use backend::Abandoned;
+pub use backend::{Abandoned, ReadTx};
 pub use fault::{Cause, Fault, Part};
 pub use member::{ApplyRule, Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{Notice, Outputs, SnapshotJob, Totals};

@@ -47,7 +47,8 @@ pub struct InlineDriver {
     pub job_results: VecDeque<JobResult>,
     /// The responses of the last turn. The next turn discards them.
     pub responses: Batch,
-    outputs: Vec<Output>,
+    /// The outputs since the last [`InlineDriver::run_jobs`].
+    pub outputs: Vec<Output>,
     committer: Committer,
 }
 

@@ -36,7 +36,7 @@ pub use auth::Auth;
 pub use error::{Error, Failure};
 pub use kv::{
     Bounds, ChunkedResponse, ColdRows, DeferredRanges, FetchStage, Fetched, KvReply, KvResponse, RangeFetch,
-    RangeStart, RangeStep, RangeTask, Stop,
+    RangeStart, RangeStep, RangeTask, ResponseView, Stop,
 };
 pub use lease::{Deadlines, Leases};
 pub use machine::{Inadmissible, Options, State, is_legacy, past_reads};

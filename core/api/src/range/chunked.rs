@@ -5,8 +5,9 @@
 //! To release its view, the rest of the response is loaded into memory after [`VIEW_MS_MAX`], or sooner if the view crowds the quota.
 //! If the rest does not fit, the call fails once its client stops reading, or before the pages fill the quota.
 
+use super::views::{self, Job};
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
-use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Work};
+use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Status, Work};
 use member::reader::ReadJob;
 use state::{ChunkedResponse, KvReply, space::PinnedSpace};
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ pub struct ChunkedResponses {
     responses: BTreeMap<CallId, Response>,
     /// The calls whose clients have room for another chunk, and for which no job runs.
     ready: CallQueue<()>,
-    jobs: Vec<Ticket>,
+    jobs: Vec<Job>,
 }
 
 #[derive(Debug)]
@@ -48,7 +49,46 @@ struct Response {
     paced_bytes: usize,
 }
 
+/// What a response does about its view.
+#[derive(Debug)]
+enum ViewAction {
+    Keep,
+    /// Reads all remaining rows into memory, and so releases the view.
+    LoadRest,
+    Fail(Status),
+}
+
 impl Response {
+    /// Renews the view if it can. `may_load` is true if another job may start.
+    fn review(
+        &mut self,
+        id: CallId,
+        waits_for_client: bool,
+        may_load: bool,
+        env: &mut Env<'_>,
+    ) -> ViewAction {
+        let Some(rest) = &mut self.rest else { return ViewAction::Keep };
+        let pinned = views::renew(rest.view_mut(), env);
+        let age_ms = env.now - self.started_at;
+
+        // All jobs together must not make memory short.
+        let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
+        let is_due = age_ms >= VIEW_MS_MAX || pinned >= PinnedSpace::High;
+        if is_due && may_load && rest.remaining() <= bytes_max {
+            return ViewAction::LoadRest;
+        }
+
+        let unread_ms = env.now - self.last_chunk_at;
+        let silent_ms = unread_ms.min(env.backlogs.silent_ms(id));
+        if pinned == PinnedSpace::Critical || waits_for_client && pinned.ends_call(silent_ms, age_ms) {
+            ViewAction::Fail(status::response_crowds_quota())
+        } else if waits_for_client && unread_ms >= CHUNK_MS_MAX {
+            ViewAction::Fail(status::response_exceeds_memory(rest.remaining(), bytes_max, false))
+        } else {
+            ViewAction::Keep
+        }
+    }
+
     fn limit_window(&mut self, id: CallId, env: &Env<'_>) {
         let Some(rest) = &mut self.rest else { return };
         self.paced_bytes = self.paced_bytes.max(WINDOW_PER_SENT * env.backlogs.sent_lately(id).unwrap_or(0));
@@ -116,15 +156,32 @@ impl ChunkedResponses {
         {
             let response = self.responses.get_mut(&id).expect("a canceled response is not queued");
             response.limit_window(id, env);
-            let mut rest = response.rest.take().expect("a ready response has no job");
-            renew_view(&mut rest, env);
-            rest.limit_chunks(env.backlogs.chunk_bytes(id).max(SENT_REPORT_BYTES));
-            self.jobs.push(request_chunk(id, rest, env));
+            let action = response.review(id, false, true, env);
+            self.continue_with(id, action, env);
         }
     }
 
+    /// Starts the next job of a response that has none, or fails the response.
+    fn continue_with(&mut self, id: CallId, action: ViewAction, env: &mut Env<'_>) {
+        self.ready.remove(id);
+        let rest = self.responses.get_mut(&id).and_then(|response| response.rest.take());
+        let mut rest = rest.expect("the response has no job");
+        match action {
+            ViewAction::Keep => rest.limit_chunks(env.backlogs.chunk_bytes(id).max(SENT_REPORT_BYTES)),
+            ViewAction::LoadRest => rest.disable_chunking(),
+            ViewAction::Fail(status) => {
+                self.responses.remove(&id);
+                return env.fail(id, &status);
+            }
+        }
+
+        let read_tx = rest.view_mut().read_tx().clone();
+        let job = |tag, wanted| ReadJob::Chunk { tag, wanted, rest };
+        self.jobs.push(Job { ticket: super::run_while_wanted(id, FetchStep::NextChunk, env, job), read_tx });
+    }
+
     pub fn on_job_finished(&mut self, ticket: Ticket) {
-        self.jobs.retain(|job| *job != ticket);
+        self.jobs.retain(|job| job.ticket != ticket);
     }
 
     pub fn shrink_windows(&mut self, env: &Env<'_>) {
@@ -137,36 +194,17 @@ impl ChunkedResponses {
     }
 
     pub fn release_old_views(&mut self, env: &mut Env<'_>) {
-        // All jobs together must not make memory short.
-        let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
-        self.responses.retain(|id, response| {
-            let Some(rest) = &mut response.rest else { return true };
-            let bytes = rest.remaining();
-            let pinned = renew_view(rest, env);
-            let age_ms = env.now - response.started_at;
-            let unread_ms = env.now - response.last_chunk_at;
-            let is_due = age_ms >= VIEW_MS_MAX || pinned >= PinnedSpace::High;
+        for job in &self.jobs {
+            env.member.report_view(&job.read_tx);
+        }
 
-            if is_due
-                && self.jobs.len() < JOBS_MAX
-                && bytes <= bytes_max
-                && let Some(mut rest) = response.rest.take()
-            {
-                rest.disable_chunking();
-                self.ready.remove(*id);
-                self.jobs.push(request_chunk(*id, rest, env));
-                return true;
+        for id in Vec::from_iter(self.responses.keys().copied()) {
+            let response = self.responses.get_mut(&id).expect("only its own action ends a response");
+            match response.review(id, !self.ready.contains(id), self.jobs.len() < JOBS_MAX, env) {
+                ViewAction::Keep => {}
+                action => self.continue_with(id, action, env),
             }
-
-            let crowds = pinned.ends_call(unread_ms.min(env.backlogs.silent_ms(*id)), age_ms);
-            let must_end = (crowds || unread_ms >= CHUNK_MS_MAX) && !self.ready.contains(*id);
-            if must_end && crowds {
-                env.fail(*id, &status::response_crowds_quota());
-            } else if must_end {
-                env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
-            }
-            !must_end
-        });
+        }
     }
 
     /// Fails the lists that have been unread longest, until the keys of the others fit the budget.
@@ -207,16 +245,4 @@ impl ChunkedResponses {
     pub fn is_empty(&self) -> bool {
         self.responses.is_empty()
     }
-}
-
-/// Returns the pinned for which the response is to blame.
-fn renew_view(rest: &mut ChunkedResponse, env: &mut Env<'_>) -> PinnedSpace {
-    let state = env.member.state_mut();
-    let is_current = rest.renew_view(state.view(), state.mvcc().compact_revision());
-    let pinned = env.member.report_view(rest.read_tx());
-    if is_current { PinnedSpace::Low } else { pinned }
-}
-
-fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) -> Ticket {
-    super::run_while_wanted(id, FetchStep::NextChunk, env, |tag, wanted| ReadJob::Chunk { tag, wanted, rest })
 }

@@ -3,15 +3,20 @@
 //! Each [`FetchStage`] has queues of its own, and one running job, which bounds the memory of responses that are being built.
 //! A short list therefore never waits for a long one to be measured or built.
 
-use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, slow::CallTiming, waits::Ticket};
+use super::views::{self, Job};
+use crate::{
+    call_queue::CallQueue, continuation::FetchStep, env::Env, slow::CallTiming, status, waits::Ticket,
+};
 use call::{CallId, Charge, Purpose};
-use state::{FetchStage, RangeFetch};
+use state::{FetchStage, RangeFetch, space::PinnedSpace};
+use units::Time;
 
 #[derive(Debug)]
 struct Queued {
     step: FetchStep,
     fetch: Box<RangeFetch>,
     timing: CallTiming,
+    queued_at: Time,
     charge: Charge,
     window: Charge,
 }
@@ -23,7 +28,7 @@ struct Stage {
     many: CallQueue<Queued>,
     /// The two queues take turns.
     prefers_few: bool,
-    running: Option<(Ticket, [Charge; 2])>,
+    running: Option<(Job, [Charge; 2])>,
 }
 
 impl Stage {
@@ -54,21 +59,57 @@ impl Fetches {
         } else {
             &mut stage.many
         };
-        queue.push(id, Queued { step, fetch, timing: env.timer.current, charge, window });
+        queue.push(id, Queued { step, fetch, timing: env.timer.current, queued_at: env.now, charge, window });
     }
 
     /// Starts a job in each idle stage, if there is memory for its response.
     pub fn start(&mut self, env: &mut Env<'_>) {
         for stage in self.stages.iter_mut().filter(|stage| stage.running.is_none()) {
-            if let Some((id, Queued { step, mut fetch, timing, charge, mut window })) = stage.pop(env) {
-                let bytes_max = env.budget.window_bytes_max(&window);
-                fetch.limit_window(bytes_max);
-                window.set(fetch.window_bytes());
-                env.member.report_view(fetch.read_tx());
-
-                env.timer.current = timing;
-                stage.running = Some((super::start_fetch(id, step, fetch, env), [charge, window]));
+            let Some((id, Queued { step, mut fetch, timing, charge, mut window, .. })) = stage.pop(env)
+            else {
+                continue;
+            };
+            if views::renew(fetch.view_mut(), env) == PinnedSpace::Critical {
+                env.fail(id, &status::response_crowds_quota());
+                continue;
             }
+
+            let bytes_max = env.budget.window_bytes_max(&window);
+            fetch.limit_window(bytes_max);
+            window.set(fetch.window_bytes());
+
+            env.timer.current = timing;
+            let read_tx = fetch.view_mut().read_tx().clone();
+            let ticket = super::start_fetch(id, step, fetch, env);
+            stage.running = Some((Job { ticket, read_tx }, [charge, window]));
+        }
+    }
+
+    /// Renews the views of the queued fetches, and fails those whose old pages would fill the quota.
+    pub fn release_old_views(&mut self, env: &mut Env<'_>) {
+        let mut ended = Vec::new();
+        for Stage { few, many, running, .. } in &mut self.stages {
+            if let Some((job, _)) = running {
+                env.member.report_view(&job.read_tx);
+            }
+
+            for (id, queued) in few.iter_mut() {
+                let waited_ms =
+                    if env.backlogs.must_wait(id.connection) { env.now - queued.queued_at } else { 0 };
+                if views::renew(queued.fetch.view_mut(), env).ends_call(waited_ms, waited_ms) {
+                    ended.push(id);
+                }
+            }
+            for (id, queued) in many.iter_mut() {
+                if views::renew(queued.fetch.view_mut(), env) == PinnedSpace::Critical {
+                    ended.push(id);
+                }
+            }
+        }
+
+        for id in ended {
+            self.remove(id);
+            env.fail(id, &status::response_crowds_quota());
         }
     }
 
@@ -87,7 +128,7 @@ impl Fetches {
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {
         for stage in &mut self.stages {
-            stage.running.take_if(|(running, _)| *running == ticket);
+            stage.running.take_if(|(running, _)| running.ticket == ticket);
         }
     }
 

@@ -176,9 +176,13 @@ impl Member {
         }
     }
 
+    /// A compaction that has another queued behind it waits only for the last of the room, whose views are about to end.
     fn yields_to_views(&self) -> bool {
-        self.space.views.pinned_space(self.state.read_tx()) >= PinnedSpace::High
-            && self.state.mvcc().compactions_queued() <= 1
+        match self.space.views.pinned_space(self.state.read_tx()) {
+            PinnedSpace::Low => false,
+            PinnedSpace::High => self.state.mvcc().compactions_queued() <= 1,
+            PinnedSpace::Critical => true,
+        }
     }
 
     /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.

@@ -5,6 +5,7 @@ use call::{
     SharedBytes,
 };
 use disk::sim::SimDisk;
+use member::reader::ReadJob;
 use proto::{Message, method::Rpc};
 use server::{
     Config, Server,
@@ -78,6 +79,8 @@ pub struct Links {
     pub outputs: BTreeMap<CallId, Output>,
     /// The most memory that was charged at once.
     pub peak: usize,
+    /// While this is set, the jobs of long responses collect in it, as if a reader thread were slow.
+    held_jobs: Option<Vec<server::Output>>,
     driver: InlineDriver,
     links: Vec<Link>,
     unread: BTreeSet<CallId>,
@@ -101,6 +104,7 @@ impl Links {
             server: Server::new(config, single_member_log(), state, Time(1)).unwrap(),
             outputs: BTreeMap::new(),
             peak: 0,
+            held_jobs: None,
             driver: InlineDriver::new(committer, Time(1)),
             links: Vec::new(),
             unread: BTreeSet::new(),
@@ -148,6 +152,14 @@ impl Links {
         self.unread.insert(id);
     }
 
+    pub fn hold_jobs(&mut self) {
+        self.held_jobs = Some(Vec::new());
+    }
+
+    pub fn release_jobs(&mut self) {
+        self.driver.outputs.extend(self.held_jobs.take().unwrap_or_default());
+    }
+
     pub fn cancel(&mut self, id: CallId) {
         self.driver.client_events.push(Event::Closed { id });
     }
@@ -190,6 +202,11 @@ impl Links {
 
     fn turn(&mut self) {
         self.server.turn(&mut self.driver).unwrap();
+        if let Some(held) = &mut self.held_jobs {
+            held.extend(self.driver.outputs.extract_if(.., |output| {
+                matches!(output, server::Output::Read(ReadJob::Range { .. } | ReadJob::Chunk { .. }))
+            }));
+        }
         self.driver.run_jobs().unwrap();
         self.driver.responses.drain(|id, part, message| {
             let shared = if let ResponsePart::Shared(bytes) = &part { Some(bytes.clone()) } else { None };

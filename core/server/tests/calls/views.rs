@@ -4,7 +4,7 @@ use crate::{
     links::Links,
     memory::{FAST, SLOW, WRITER, fill, list, start},
 };
-use call::Purpose;
+use call::{CallId, Purpose};
 use proto::{
     etcdserverpb::{self as pb, watch_request::RequestUnion},
     method::Rpc,
@@ -75,9 +75,18 @@ fn crowded() -> Links {
 
 #[test]
 fn a_frozen_list_outlasts_a_compaction_before_its_revision() {
+    outlast_compaction(1);
+}
+
+#[test]
+fn a_frozen_list_outlasts_a_compaction_at_its_revision() {
+    outlast_compaction(0);
+}
+
+fn outlast_compaction(later_writes: usize) {
     let mut links = crowded();
     let revision = links.server.member().state().revision();
-    fill(&mut links, "hot", 1, 1);
+    fill(&mut links, "hot", later_writes, 1);
     let connection = links.connect(0);
     let call = links.call(connection, Rpc::Range, &list("k"));
     links.run(50);
@@ -88,6 +97,93 @@ fn a_frozen_list_outlasts_a_compaction_before_its_revision() {
 
     links.set_speed(connection, FAST);
     assert_eq!(links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs.len(), 600);
+}
+
+/// Compacts at the current revision, and lets five seconds pass in which the file must stay below the quota.
+fn compact_within_quota(links: &mut Links) -> CallId {
+    let revision = links.server.member().state().revision();
+    let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
+    for _ in 0..50 {
+        links.run(100);
+        assert!(links.server.member().state().read_tx().size() < CROWDED_QUOTA_BYTES);
+    }
+    compaction
+}
+
+#[test]
+fn a_queued_list_moves_on_to_new_views_or_makes_the_compaction_wait() {
+    for later_writes in [0, 1] {
+        let mut links = crowded();
+        let shortage = links.budget.charge_for(Purpose::Transit, 4 << 20);
+        let call = links.call(WRITER, Rpc::Range, &list("k"));
+        links.run(200);
+        fill(&mut links, "hot", later_writes, 1);
+
+        let compaction = compact_within_quota(&mut links);
+        assert_eq!(links.outputs[&compaction].end.is_some(), later_writes == 0);
+        assert_eq!(links.outputs[&call].end, None);
+
+        drop(shortage);
+        assert_eq!(links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs.len(), 600);
+        links.finish::<()>(compaction, 1000).unwrap();
+    }
+}
+
+#[test]
+fn a_queued_list_fails_before_its_old_pages_fill_the_quota() {
+    let mut links = crowded();
+    let _shortage = links.budget.charge_for(Purpose::Transit, 4 << 20);
+    let call = links.call(WRITER, Rpc::Range, &list("k"));
+    links.run(200);
+
+    // A compaction takes more of the room while another is queued behind it.
+    for _ in 0..3 {
+        fill(&mut links, "hot", 1, 1);
+        compact_within_quota(&mut links);
+    }
+    assert!(links.finish::<pb::RangeResponse>(call, 0).unwrap_err().contains("old pages"));
+    fill(&mut links, "hot", 1, 1);
+}
+
+#[test]
+fn a_compaction_waits_for_the_job_of_a_list() {
+    for has_begun_sending in [false, true] {
+        let mut links = crowded();
+        let connection = links.connect(0);
+        let call = links.call(connection, Rpc::Range, &list("k"));
+        links.run(if has_begun_sending { 50 } else { 0 });
+        links.hold_jobs();
+        links.set_speed(connection, FAST);
+        links.run(200);
+
+        let compaction = compact_within_quota(&mut links);
+        links.release_jobs();
+        assert_eq!(links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs.len(), 600);
+        links.finish::<()>(compaction, 1000).unwrap();
+    }
+}
+
+#[test]
+fn a_queued_message_of_a_stream_keeps_the_rows_of_the_streams_revision() {
+    let mut links = start(64 << 20);
+    fill(&mut links, "k", 100, 4000);
+    let past = links.server.member().state().revision();
+    fill(&mut links, "k", 100, 1);
+
+    links.hold_jobs();
+    links.call(WRITER, Rpc::Range, &pb::RangeRequest { revision: past, ..list("k") });
+    let call =
+        links.call(WRITER, Rpc::RangeStream, &pb::RangeRequest { revision: past, limit: -1, ..list("k") });
+    links.run(200);
+    let compaction =
+        links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision: past + 1, physical: true });
+    links.finish::<()>(compaction, 2000).unwrap();
+    links.run(200);
+
+    links.release_jobs();
+    let messages = links.finish::<pb::RangeStreamResponse>(call, 1000).unwrap();
+    let kvs = messages.into_iter().flat_map(|message| message.range_response.unwrap().kvs);
+    assert_eq!(kvs.filter(|kv| kv.value.len() == 4000).count(), 100);
 }
 
 #[test]
@@ -113,6 +209,7 @@ fn a_compaction_that_would_fill_the_quota_waits_for_a_list_that_is_read() {
     let connection = links.connect(500);
     let call = links.call(connection, Rpc::Range, &list("k"));
     links.run(50);
+    fill(&mut links, "hot", 1, 1);
     let revision = links.server.member().state().revision();
     let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
     for _ in 0..500 {

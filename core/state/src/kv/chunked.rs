@@ -3,9 +3,9 @@
 //! Only one [`Window`] of rows is in memory at a time. The rows come from a view (an immutable snapshot of the database),
 //! whose pages cannot be reused while the response holds it.
 
-use super::{backward::Tag, stored_row, window::Window};
+use super::{ResponseView, backward::Tag, stored_row, window::Window};
 use crate::Error;
-use backend::{ReadTx, RowReader, View};
+use backend::RowReader;
 use bytes::Bytes;
 use mvcc::{Length, Revision};
 use proto::put_varint;
@@ -20,9 +20,7 @@ const TAIL_BYTES: usize = 64;
 /// The remainder of a large response: a *skeleton* of already encoded bytes, and sections of rows to insert into it.
 #[derive(Clone, Debug)]
 pub struct ChunkedResponse {
-    view: View,
-    /// Each row was current at this revision or a later one.
-    oldest_revision: i64,
+    view: ResponseView,
     skeleton: VecDeque<Bytes>,
     /// Total bytes in `skeleton`.
     skeleton_left: usize,
@@ -52,8 +50,7 @@ pub(super) struct Section {
 impl ChunkedResponse {
     /// `length` covers the skeleton and the rows.
     pub(super) fn new(
-        view: View,
-        oldest_revision: i64,
+        view: ResponseView,
         skeleton: Vec<Bytes>,
         sections: Vec<Section>,
         length: Length,
@@ -61,7 +58,6 @@ impl ChunkedResponse {
     ) -> ChunkedResponse {
         ChunkedResponse {
             view,
-            oldest_revision,
             skeleton_left: skeleton.iter().map(Bytes::len).sum(),
             skeleton: skeleton.into(),
             sections: sections.into(),
@@ -90,19 +86,8 @@ impl ChunkedResponse {
         self.sections.iter().map(|section| section.rows.len()).sum::<usize>() - self.encoded_rows
     }
 
-    /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a compaction may
-    /// have removed rows that are still needed, or if the file was replaced.
-    pub fn renew_view(&mut self, view: View, compact_revision: i64) -> bool {
-        let has_all_rows =
-            compact_revision <= self.oldest_revision && view.read_tx.has_same_file(&self.view.read_tx);
-        if has_all_rows {
-            self.view = view;
-        }
-        has_all_rows
-    }
-
-    pub fn read_tx(&self) -> &ReadTx {
-        &self.view.read_tx
+    pub fn view_mut(&mut self) -> &mut ResponseView {
+        &mut self.view
     }
 
     pub fn window_bytes(&self) -> usize {

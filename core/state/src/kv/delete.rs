@@ -13,7 +13,7 @@ impl KvStore {
         let mut write = self.mvcc.write(&mut self.buffer);
         let draft = execute(&mut write, &mut self.leases, request);
         write.end();
-        Ok(Reply::DeleteRange(self.respond(draft)?))
+        Ok(Reply::DeleteRange(self.respond_to_write(draft)?))
     }
 }
 

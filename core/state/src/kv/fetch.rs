@@ -4,6 +4,7 @@
 //! jobs, between which other responses have their turn. The rows that fit in the first [`Window`] are read only this once.
 
 use super::{
+    ResponseView,
     chunked::{CHUNK_BYTES, ChunkedResponse},
     draft::Draft,
     reply::{EncodeError, KvReply, measure_row},
@@ -12,7 +13,6 @@ use super::{
     writer::{self, Bounds, Writer, Written},
 };
 use crate::Error;
-use backend::{ReadTx, View};
 use mvcc::Length;
 use std::{
     cell::{Cell, RefCell},
@@ -45,9 +45,7 @@ pub enum FetchStage {
 #[derive(Clone, Debug)]
 pub struct RangeFetch {
     draft: Draft,
-    view: View,
-    /// See [`ChunkedResponse::renew_view`].
-    oldest_revision: i64,
+    view: ResponseView,
     bytes: usize,
     is_small: bool,
     is_json: bool,
@@ -83,7 +81,7 @@ pub enum Fetched {
 }
 
 impl RangeFetch {
-    pub(super) fn new(draft: Draft, view: View, oldest_revision: i64) -> RangeFetch {
+    pub(super) fn new(draft: Draft, view: ResponseView) -> RangeFetch {
         let stage = if draft.len() > SHORT_ROWS_MAX { FetchStage::Measuring } else { FetchStage::Short };
         let is_small = draft.len() < LARGE_ROWS;
 
@@ -91,7 +89,6 @@ impl RangeFetch {
             bytes: draft.bytes(),
             draft,
             view,
-            oldest_revision,
             is_small,
             is_json: false,
             first_chunk_bytes: CHUNK_BYTES,
@@ -134,8 +131,8 @@ impl RangeFetch {
         self.window_bytes_max = bytes / 2;
     }
 
-    pub fn read_tx(&self) -> &ReadTx {
-        &self.view.read_tx
+    pub fn view_mut(&mut self) -> &mut ResponseView {
+        &mut self.view
     }
 
     pub fn window_bytes(&self) -> usize {
@@ -252,14 +249,7 @@ impl RangeFetch {
         let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
         let window = self.first_window.take().unwrap_or_default();
-        let mut rest = Box::new(ChunkedResponse::new(
-            self.view.clone(),
-            self.oldest_revision,
-            skeleton,
-            sections,
-            length,
-            window,
-        ));
+        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length, window));
         rest.limit_chunks(self.first_chunk_bytes);
         if bounds.chunked.is_none() {
             rest.disable_chunking();

@@ -15,7 +15,7 @@ impl KvStore {
         let mut write = self.mvcc.write(&mut self.buffer);
         let draft = execute(&mut write, &mut self.leases, request);
         write.end();
-        Ok(Reply::Put(self.respond(draft?)?))
+        Ok(Reply::Put(self.respond_to_write(draft?)?))
     }
 }
 

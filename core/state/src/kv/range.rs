@@ -7,7 +7,7 @@
 //! The revision is fixed when the range begins, so the response is consistent however long it takes.
 
 use super::{
-    KvStore,
+    KvStore, ResponseView,
     draft::{Draft, Part},
     fetch::{RangeFetch, SMALL_BYTES},
     reply::{CachedRow, EncodeError, KvReply},
@@ -126,16 +126,21 @@ impl KvStore {
         walked
     }
 
-    /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread.
-    pub(super) fn respond(&mut self, mut draft: Draft) -> Result<KvResponse, Error> {
+    /// Like [`KvStore::respond`], for a write. It can return the values of the revision before its own.
+    #[inline]
+    pub(super) fn respond_to_write(&mut self, draft: Draft) -> Result<KvResponse, Error> {
         // The response to a plain put is only a header.
         if let Part::Put { previous: None } = draft.part {
             return Ok(KvResponse::Reply(KvReply::new(draft.revision, Vec::new())));
         }
 
-        // A write can return the values of the revision before its own. The message of a RangeStream may be older still,
-        // but it is never chunked, and so keeps its view.
-        let oldest = draft.oldest_revision_found().unwrap_or(i64::MAX).min(draft.revision - 1);
+        let oldest_revision = draft.oldest_revision_found().unwrap_or(i64::MAX).min(draft.revision - 1);
+        self.respond(draft, oldest_revision)
+    }
+
+    /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread. Each of its
+    /// rows was current at `oldest_revision` or later.
+    pub(super) fn respond(&mut self, mut draft: Draft, oldest_revision: i64) -> Result<KvResponse, Error> {
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
             let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
@@ -147,7 +152,8 @@ impl KvStore {
             }
         }
 
-        Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, self.buffer.view(), oldest))))
+        let view = ResponseView::new(self.buffer.view(), oldest_revision);
+        Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, view))))
     }
 
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {

@@ -153,7 +153,7 @@ impl KvStore {
         }
         if sorts {
             let draft = Draft::range(stream.header_revision, request.clone(), scan.hits);
-            return Ok(StreamStep::of(self.respond(draft)?, true));
+            return Ok(StreamStep::of(self.respond(draft, request.revision)?, true));
         }
 
         let mut keys = scan.hits.keys;
@@ -210,7 +210,8 @@ impl KvStore {
 
         let Totals { more, count } = totals.unwrap_or_default();
         let part = Part::Range { rows: Rows::of(stream.request.clone(), keys), more, count };
-        Ok(StreamStep::of(self.respond(Draft { revision: stream.header_revision, part })?, last))
+        let draft = Draft { revision: stream.header_revision, part };
+        Ok(StreamStep::of(self.respond(draft, stream.request.revision)?, last))
     }
 }
 

@@ -217,7 +217,8 @@ impl KvStore {
                 let ranges = if task.written.is_none() { task.ranges.len() as u64 } else { 0 };
                 self.mvcc.count_read(task.compared + ranges);
                 let draft = task.draft();
-                return Ok(self.respond(draft)?.into());
+                let oldest_revision = task.pinned.expect("the task has not ended");
+                return Ok(self.respond(draft, oldest_revision)?.into());
             };
             left = left.saturating_sub(cost);
         }

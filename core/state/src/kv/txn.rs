@@ -48,7 +48,7 @@ impl KvStore {
         if left == 0 {
             return Ok(Reply::Deferred(Box::new(self.defer_ranges(draft))));
         }
-        Ok(Reply::Txn(self.respond(draft)?))
+        Ok(Reply::Txn(self.respond_to_write(draft)?))
     }
 }
 

@@ -1,0 +1,35 @@
+//! The view from which a long response reads its rows. The view's pages cannot be reused while the response holds it.
+
+use backend::{ReadTx, RowReader, View};
+
+#[derive(Clone, Debug)]
+pub struct ResponseView {
+    view: View,
+    /// Each row of the response was current at this revision or a later one.
+    oldest_revision: i64,
+}
+
+impl ResponseView {
+    pub(super) fn new(view: View, oldest_revision: i64) -> ResponseView {
+        ResponseView { view, oldest_revision }
+    }
+
+    /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a compaction may
+    /// have removed rows that are still needed, or if the file was replaced.
+    pub fn renew(&mut self, view: View, compact_revision: i64) -> bool {
+        let has_all_rows =
+            compact_revision <= self.oldest_revision && view.read_tx.has_same_file(&self.view.read_tx);
+        if has_all_rows {
+            self.view = view;
+        }
+        has_all_rows
+    }
+
+    pub fn read_tx(&self) -> &ReadTx {
+        &self.view.read_tx
+    }
+
+    pub(super) fn reader(&self) -> RowReader<'_> {
+        self.view.reader()
+    }
+}
