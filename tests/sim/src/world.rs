@@ -382,6 +382,7 @@ impl Simulation for World {
                 self.hosts[slot].note_serving(&self.env.machines[slot]);
                 self.observe(slot);
                 self.check_duties(slot);
+                self.observe_size(slot);
             }
             Ok(false) => {}
             Err(fault) => self.faulted(slot, &fault),

@@ -51,6 +51,8 @@ pub struct Host {
     pub answers_like_go: bool,
     /// True if the file has been nearly full since the member followed.
     pub has_inherited_size: bool,
+    /// True once the member has led with a nearly full database, and may rightly have refused writes.
+    pub has_led_full: bool,
 }
 
 impl Host {
@@ -76,6 +78,7 @@ impl Host {
             snapshots: 0,
             answers_like_go: false,
             has_inherited_size: false,
+            has_led_full: false,
         }
     }
 

@@ -144,21 +144,33 @@ impl World {
         members.any(|member| member.state().alarms().any(AlarmType::Nospace))
     }
 
-    fn check_quota(&mut self, quota: u64) -> Result<(), End> {
-        for (slot, host) in self.hosts.iter_mut().enumerate() {
-            let Some(member) = self.env.member(slot) else { continue };
-            let used = member.state().read_tx().size_in_use() + member.state().buffer().uncommitted_bytes();
-            let size = member.state().read_tx().size().max(used);
+    /// Call this after each turn, because a leader's compaction may end within milliseconds of its alarm.
+    pub(super) fn observe_size(&mut self, slot: usize) {
+        let (Some(member), quota @ Some(_)) = (self.env.member(slot), self.plan.features.quota_bytes) else {
+            return;
+        };
+        let used = member.state().read_tx().size_in_use() + member.state().buffer().uncommitted_bytes();
+        let size = member.state().read_tx().size().max(used);
 
-            if !reaches(size, NEARLY_FULL_PERCENT, Some(quota)) {
-                host.has_inherited_size = false;
-            } else if !member.consensus().is_leader() {
-                host.has_inherited_size = true;
-                self.env.report.add(Count::FollowerOverQuota, (size >= quota).into());
-            } else if !host.has_inherited_size || reaches(used, NEARLY_FULL_PERCENT, Some(quota)) {
-                return Err(End::LeaderIsFull);
-            }
+        let host = &mut self.hosts[slot];
+        if !reaches(size, NEARLY_FULL_PERCENT, quota) {
+            host.has_inherited_size = false;
+        } else if !member.consensus().is_leader() {
+            host.has_inherited_size = true;
+        } else if !host.has_inherited_size || reaches(used, NEARLY_FULL_PERCENT, quota) {
+            host.has_led_full = true;
         }
+    }
+
+    fn check_quota(&mut self, quota: u64) -> Result<(), End> {
+        if self.hosts.iter().any(|host| host.has_led_full) {
+            return Err(End::LeaderIsFull);
+        }
+
+        let members = (0..self.hosts.len()).filter_map(|slot| self.env.member(slot));
+        let followers = members.filter(|member| !member.consensus().is_leader());
+        let over_quota = followers.filter(|member| member.state().read_tx().size() >= quota).count();
+        self.env.report.add(Count::FollowerOverQuota, over_quota as u64);
 
         if self.has_alarm() {
             return Err(End::Violation("a NOSPACE alarm is raised, although the leader has room".into()));
