@@ -338,24 +338,13 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
         return Ok(Login::Anonymous);
     }
 
-    let password = match (password, user.split_once(':')) {
-        ("", Some((_, password))) => password.to_owned(),
-        ("", None) => prompt::password("Password: ").map_err(exit::with(exit::ERROR))?,
-        (password, _) => password.to_owned(),
+    // Beside `--password`, a colon belongs to the name, as in Go's etcdctl.
+    let (user, password) = match (password, user.split_once(':')) {
+        ("", Some((user, password))) => (user, password.to_owned()),
+        ("", None) => (user, prompt::password("Password: ").map_err(exit::with(exit::ERROR))?),
+        (password, _) => (user, password.to_owned()),
     };
-    Ok(Login::Password { user: user_name(flags).to_owned(), password })
-}
-
-/// Returns `--user` without its password.
-///
-/// Beside `--password`, a colon belongs to the name, as in Go. But Go's members log a wrong name, so an evident password is cut off.
-pub fn user_name(flags: &Flags) -> &str {
-    let user = flags.string("user");
-    let password = flags.string("password");
-    match user.split_once(':') {
-        Some((name, rest)) if password.is_empty() || rest == password || name == state::auth::ROOT => name,
-        _ => user,
-    }
+    Ok(Login::Password { user: user.to_owned(), password })
 }
 
 /// Removes `user:password@` from a list of endpoints. It has no effect there, and errors repeat an endpoint.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cobra::flag::Flags;
 use terminal::argument;
 
-use crate::session::{exported_variables, user_name, variable, without_logins};
+use crate::session::{exported_variables, variable, without_logins};
 
 /// The default connects without TLS and without a user.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ impl Shell {
             let text = given.text(name);
             flags += &match name {
                 "auth-jwt-token" => format!(" --{name} \"$TOKEN\""),
-                "user" => format!(" --user {}", argument(user_name(given))),
+                "user" => user_flags(&text, given.string("password"), &variables),
                 "insecure-skip-tls-verify" | "insecure-transport" => format!(" --{name}={text}"),
                 _ => format!(" --{name} {}", argument(text)),
             };
@@ -93,6 +93,19 @@ impl Shell {
     }
 }
 
+/// The flags that log in as the same user, without a copy of the password.
+fn user_flags(user: &str, password: &str, variables: &BTreeSet<String>) -> String {
+    let Some((name, rest)) = user.split_once(':') else { return format!(" --user {}", argument(user)) };
+    if password.is_empty() {
+        return format!(" --user {}", argument(name));
+    }
+
+    // The colon belongs to the name, and does so only beside a password.
+    let name = if rest == password { "\"$USER_NAME\"".to_owned() } else { argument(user) };
+    let password = if variables.contains(&variable("password")) { "" } else { " --password \"$PASSWORD\"" };
+    format!(" --user {name}{password}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -113,8 +126,19 @@ mod tests {
     fn secrets_stay_out_and_the_rest_is_quoted() {
         let given = [("user", "root:secret"), ("cacert", "my ca")];
         assert_eq!(line(&given, &[]), "x --endpoints 'a:1,b;' --cacert 'my ca' --user root");
-        assert!(line(&[("user", "a:b"), ("password", "secret")], &[]).ends_with("' --user a:b"));
         assert!(line(&[("auth-jwt-token", "secret")], &[]).ends_with(" --auth-jwt-token \"$TOKEN\""));
+    }
+
+    #[test]
+    fn a_name_with_a_colon_stays_whole() {
+        for (password, variables, end) in [
+            ("secret", &[][..], r#" --user a:b --password "$PASSWORD""#),
+            ("secret", &["ETCDCTL_PASSWORD"], " --user a:b"),
+            ("b", &[], r#" --user "$USER_NAME" --password "$PASSWORD""#),
+        ] {
+            let line = line(&[("user", "a:b"), ("password", password)], variables);
+            assert!(line.ends_with(end), "{line}");
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ fn a_password_in_the_wrong_place_reaches_no_output() {
         "--quorate-root-password-file password --bcrypt-cost 4 --quorate-audit-log audit --log-level debug \
          --discovery-password hunter2 --discovery-user=root:hunter2",
     );
-    site.until("put key 1 --user root:outdated --password hunter2 @1", 0, "OK");
+    site.until("put key 1 --user root --password hunter2 @1", 0, "OK");
 
     for (program, line) in [
         ("etcdctl", "get key --user hunter2 --password root @1"),
@@ -44,6 +44,22 @@ fn a_password_in_the_wrong_place_reaches_no_output() {
     site.member(1).stop().unwrap();
     let logs = site.member(1).logged_from(0) + &fs::read_to_string(site.dir().join("audit")).unwrap();
     assert!(logs.contains("invalid authentication") && !logs.contains("hunter2"), "{logs}");
+}
+
+#[test]
+fn a_name_may_have_a_colon_beside_the_flag_for_its_password() {
+    let site = Site::new(1, "--bcrypt-cost 4");
+    site.prepare(&["user add root:first", "user grant-role root root"]);
+    let users = [("ci:test", "test"), ("root:ops", "second")];
+    for (user, password) in users {
+        site.expect(&format!("user add {user} --new-user-password {password} @1"), 0, "created");
+        site.prepare(&[&format!("user grant-role {user} root")]);
+    }
+
+    site.prepare(&["auth enable"]);
+    for (user, password) in users {
+        site.expect(&format!("put key 1 --user {user} --password {password} @1"), 0, "OK");
+    }
 }
 
 #[test]

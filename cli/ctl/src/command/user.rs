@@ -19,11 +19,6 @@ pub async fn add(run: &mut Invocation) -> Outcome {
     let (user, password) = if no_password {
         (name, String::new())
     } else if !given.is_empty() {
-        if name.ends_with(&format!(":{given}")) {
-            return Err(bad_args(
-                "the name contains the password, and would be logged; give the password only once",
-            ));
-        }
         (name, given)
     } else if let Some((user, password)) = name.split_once(':') {
         if user.is_empty() {

@@ -125,10 +125,20 @@ fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Fail
     let flag = run.flags.lookup("password").expect("it is a connection flag");
     run.flags.set(flag, &password).map_err(bad_args)?;
 
-    let session = Session::open(run)?;
-    match &session.config.login {
-        client::Login::Password { .. } => Ok((session, Some(path))),
-        _ => Err(bad_args("--password-file needs --user")),
+    let mut session = Session::open(run)?;
+    let client::Login::Password { user, .. } = &mut session.config.login else {
+        return Err(bad_args("--password-file needs --user"));
+    };
+    *user = without_password(user, &password).to_owned();
+    Ok((session, Some(path)))
+}
+
+/// Removes an evident password from `--user`. A shell may export `ETCDCTL_USER=root:PASSWORD` for other commands, and Go
+/// etcd logs the name of a failed login.
+fn without_password<'a>(user: &'a str, password: &str) -> &'a str {
+    match user.split_once(':') {
+        Some((name, rest)) if rest == password || name == "root" => name,
+        _ => user,
     }
 }
 
@@ -201,4 +211,16 @@ fn archive(options: &WriterOptions<'_>) -> Result<Archive, Failure> {
         _ => location.open(access),
     }?;
     Ok(Archive { store, keys })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_an_evident_password_is_removed_from_a_name() {
+        let names = ["app:secret", "root:outdated", "system:backup"];
+        assert_eq!(
+            names.map(|user| super::without_password(user, "secret")),
+            ["app", "root", "system:backup"]
+        );
+    }
 }
