@@ -3,6 +3,8 @@
 //! A value is validated only by the step that needs it. An unattended run precedes every start of a member, and must not
 //! fail on a source or a target that it does not use.
 
+use std::io::{IsTerminal as _, stdin};
+
 use backup::{
     ReplayOptions, StoreAccess,
     flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
@@ -29,7 +31,7 @@ pub struct Options<'a> {
     /// The first given flag that needs a continuous backup.
     pub backup_flag: Option<&'static str>,
     pub confirmation: Confirmation,
-    /// False if no person is there to choose: with `--yes`, also in a dry run, and with `--once`.
+    /// False if no person is there to choose: with `--yes`, with `--once`, and in a dry run without a terminal.
     pub is_attended: bool,
     pub is_forced: bool,
     /// False if the session has only the default endpoint.
@@ -78,6 +80,8 @@ impl Options<'_> {
         } else {
             Confirmation::Ask
         };
+        // A person may also answer the question through a pipe, as with ssh.
+        let has_operator = confirmation == Confirmation::Ask || stdin().is_terminal();
 
         Options {
             mode: Mode::parse(flags),
@@ -86,7 +90,7 @@ impl Options<'_> {
             read: ReadOptions::parse(flags),
             backup_flag: BACKUP_FLAGS.into_iter().find(|name| flags.changed(name)),
             confirmation,
-            is_attended: !flags.bool("yes") && !flags.changed("once"),
+            is_attended: has_operator && !flags.bool("yes") && !flags.changed("once"),
             is_forced: flags.bool("force"),
             has_endpoints: flags.changed("endpoints") || flags.changed("discovery-srv"),
             repeated_arguments: repeated_arguments(flags),

@@ -1,6 +1,7 @@
 //! `quorate restore` with files and directories. `tests/system/backup` has backups and whole clusters.
 
-use crate::{command, site::Site};
+use crate::{command, site::Site, tools};
+use rustix::pty::{self, OpenptFlags};
 use std::fs;
 
 #[track_caller]
@@ -10,6 +11,15 @@ fn restore(site: &Site, line: &str, code: i32, part: &str) -> String {
     assert_eq!(finished.code, Some(code), "{line}: {:?}\n{text}", finished.code);
     assert!(text.contains(part), "{line}: {:?}\n{text}", finished.code);
     text
+}
+
+/// Like [`restore`], with a terminal as the standard input.
+#[track_caller]
+fn restore_at_terminal(site: &Site, line: &str, code: i32, part: &str) -> String {
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let mut invocation = command("quorate", site.dir(), &format!("restore {line}"));
+    invocation.command.stdin(pty::openpt(flags).expect("a terminal"));
+    tools::expect(invocation.run(), code, part)
 }
 
 #[test]
@@ -328,10 +338,14 @@ fn the_longer_log_of_a_file_is_no_proof() {
 
     let line = "--data-dir m1 --name m1 --from safety";
     for mode in ["", "--dry-run"] {
-        let said = restore(&site, &format!("{line} --from present {mode}"), 1, "no proof");
+        let said = restore_at_terminal(&site, &format!("{line} --from present {mode}"), 1, "no proof");
         assert!(said.contains("--use safety\n") && said.contains("--use present\n"), "{said}");
     }
-    restore(&site, &format!("{line} --from present --dry-run --yes"), 0, "To take it, add --use present");
+    restore(&site, &format!("{line} --from present"), 1, "no proof");
+
+    let doubt = "To take it, add --use present";
+    restore_at_terminal(&site, &format!("{line} --from present --dry-run --yes"), 0, doubt);
+    restore(&site, &format!("{line} --from present --dry-run"), 0, doubt);
 
     restore(&site, &format!("{line} --from present --yes"), 0, "Restored revision 11 ");
     site.start(1, "");
