@@ -1,17 +1,20 @@
-//! The log line `starting an etcd server`, which lists the configuration. Fields and order match etcd's, because etcd's
-//! tests and others search the raw text.
+//! The two log lines that list the configuration: etcd's settings, and Quorate's own. The first has etcd's fields in etcd's
+//! order, because etcd's tests and others search the raw text.
 
-use crate::{Config, Unusable, version};
+use crate::{Config, Unusable, flags::table, version};
 use initial_cluster::InitialMembers;
 use notation::GoDuration;
-
-const MESSAGE: &str = "starting an etcd server";
 
 /// Logs the configuration. `initialized` is true if the member has a WAL. Fails if `--initial-cluster` or
 /// `--auto-compaction-retention` is invalid.
 pub fn log_summary(config: &Config, initialized: bool) -> Result<(), Unusable> {
     let initial = if initialized { None } else { Some(config.cluster.initial_members()?) };
-    let fields = fields(config, initial.as_ref())?;
+    log_line("starting an etcd server", &fields(config, initial.as_ref())?);
+    log_line("using Quorate's settings", &own_fields(config));
+    Ok(())
+}
+
+fn log_line(message: &str, fields: &Fields) {
     log::logger().log(
         &log::Record::builder()
             .level(log::Level::Info)
@@ -19,11 +22,19 @@ pub fn log_summary(config: &Config, initialized: bool) -> Result<(), Unusable> {
             .module_path_static(Some(module_path!()))
             .file_static(Some(file!()))
             .line(Some(line!()))
-            .key_values(&fields)
-            .args(format_args!("{MESSAGE}"))
+            .key_values(fields)
+            .args(format_args!("{message}"))
             .build(),
     );
-    Ok(())
+}
+
+/// The value in force of each of Quorate's own flags.
+fn own_fields(config: &Config) -> Fields {
+    let mut fields = Fields::default();
+    for row in table::flags().filter(|row| row.is_own()) {
+        fields.flag(config, row.name, row.name);
+    }
+    fields
 }
 
 /// Builds the log fields in order. They are collected in a list because there are too many for `log::info!`. `initial`
@@ -213,5 +224,23 @@ mod tests {
         let (own, rest) = text.split_once("\"member-initialized\"").expect("the member follows the process");
         assert!(own.starts_with("{\"etcd-version\":\"3.7.5\",\"git-sha\":\""), "{own}");
         assert_eq!(format!("\"member-initialized\"{rest}"), ORACLE);
+    }
+
+    #[test]
+    fn our_own_settings_are_listed_as_they_are_in_force_and_without_a_secret() {
+        let line = "--quorate-reclaim 7m --quorate-client-memory-bytes 512 --initial-cluster-state auto \
+                    --quorate-cluster-size 3 --quorate-peers-command TOKEN=hunter2;hosts";
+        let text = zap::fields_text(&own_fields(&crate::testing::config(line)));
+        for field in [
+            r#""quorate-reclaim":"7m0s""#,
+            r#""quorate-client-memory-bytes":0"#,
+            r#""quorate-repair":true"#,
+            r#""quorate-peers-command":"<hidden>""#,
+        ] {
+            assert!(text.contains(field), "{field}: {text}");
+        }
+
+        let arguments: Vec<String> = line.split_whitespace().map(Into::into).collect();
+        assert!(!crate::flags::hidden::shown_arguments(&arguments).concat().contains("hunter2"));
     }
 }

@@ -5,6 +5,8 @@ const HIDDEN: &str = "<hidden>";
 pub(crate) fn shown_value(flag: &str, value: &str) -> String {
     match (flag, value.split_once(':')) {
         ("discovery-password", _) => HIDDEN.to_owned(),
+        // A shell command may hold a token.
+        ("quorate-peers-command", _) if !value.is_empty() => HIDDEN.to_owned(),
         // This is how etcdctl takes a password.
         ("discovery-user", Some((user, _))) => format!("{user}:{HIDDEN}"),
         _ => value.to_owned(),
