@@ -30,14 +30,19 @@ pub struct Flags {
     given: BTreeSet<&'static str>,
     /// The paths of the configuration file's keys that set nothing.
     pub(super) unknown_keys: BTreeSet<String>,
-    /// The durations for which the configuration file has a number of seconds without a unit.
-    pub(super) bare_seconds: Vec<&'static str>,
+    /// The configuration file's durations without a unit that the operator may have meant otherwise, as they were read.
+    pub(super) doubtful_durations: Vec<(&'static Row, GoDuration)>,
 }
 
 impl Default for Flags {
     fn default() -> Flags {
         let values = table::rows().map(|row| row.default_value()).collect();
-        Flags { values, given: BTreeSet::new(), unknown_keys: BTreeSet::new(), bare_seconds: Vec::new() }
+        Flags {
+            values,
+            given: BTreeSet::new(),
+            unknown_keys: BTreeSet::new(),
+            doubtful_durations: Vec::new(),
+        }
     }
 }
 

@@ -36,6 +36,7 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     check_intervals(&flags)?;
     check_stop_reservation(&flags)?;
     warn_default_name(&flags);
+    warn_doubtful_durations(&flags);
     mend_own_settings(&mut flags);
 
     security::check(&flags)?;
@@ -51,12 +52,17 @@ pub(super) fn warn(flags: &Flags) {
     warn_default_name(flags);
 }
 
+fn warn_doubtful_durations(flags: &Flags) {
+    for (row, duration) in &flags.doubtful_durations {
+        let key = row.yaml.unwrap_or(row.name);
+        let advice =
+            if row.is_own() { "add a unit, as in 30s, 5m or 7d" } else { "this key counts nanoseconds" };
+        log::warn!("{key} has no unit, and is taken as {duration}; {advice}");
+    }
+}
+
 /// Warns of Quorate's settings that cannot do what they say. None stops the start, since a cluster may run with it.
 fn mend_own_settings(flags: &mut Flags) {
-    for name in &flags.bare_seconds {
-        log::warn!("{name} has no unit, and is taken as {}", flags.duration(name));
-    }
-
     if flags.duration("quorate-reclaim").0 != 0 && !flags.bool("quorate-defrag") {
         log::warn!(
             "with --quorate-defrag=false, --quorate-reclaim cannot end a NOSPACE alarm until you run `etcdctl defrag`"

@@ -136,6 +136,25 @@ fn a_corrected_replacement_goes_on_even_at_the_old_member() {
 }
 
 #[test]
+fn the_start_log_tells_how_a_file_was_read() {
+    let mut site = Site::stopped(1);
+    let file = "{name: m1, data-dir: m1, quorate-reclaim: 2592000, grpc-keepalive-timeout: 20, quorate-stop-wait: 11s,
+                 listen-client-urls: 'unix://localhost:11', advertise-client-urls: 'unix://localhost:11',
+                 listen-peer-urls: 'unix://localhost:21', initial-advertise-peer-urls: 'unix://localhost:21',
+                 initial-cluster: 'm1=unix://localhost:21'}";
+    fs::write(site.dir().join("m1.yaml"), file).unwrap();
+    site.start(1, "--config-file m1.yaml");
+
+    for part in [
+        "quorate-reclaim has no unit, and is taken as 2.592ms",
+        "grpc-keepalive-timeout has no unit, and is taken as 20ns",
+        r#""quorate-stop-wait":"11s""#,
+    ] {
+        site.member(1).wait_for_log(part).unwrap();
+    }
+}
+
+#[test]
 fn a_setting_that_cannot_do_what_it_says_is_named() {
     let mut site = Site::new(
         1,

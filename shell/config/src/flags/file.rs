@@ -24,6 +24,9 @@ pub const BYTES_MAX: usize = 1 << 20;
 /// As nanoseconds, these numbers would be below the resolution of the member's clock. So they mean seconds.
 const BARE_SECONDS: std::ops::Range<i64> = 1..1_000_000;
 
+/// A duration that is meant in nanoseconds is nearly always a multiple of this.
+const MILLISECOND: GoDuration = GoDuration::from_millis(1);
+
 /// The nested sections and their Go types.
 const SECTIONS: [(&str, &str); 7] = [
     ("client-transport-security", "embed.securityConfig"),
@@ -163,6 +166,7 @@ impl Reader {
                 // Settings are logged, so none may contain the secret itself.
                 refuse_as_argument(&json.to_string()).map_err(|error| format!("{path}: {error}"))?;
                 self.value(row, &path, json)?;
+                self.note_doubtful_duration(row, json);
             } else {
                 self.unknown(format!("{section}{key}"), json);
             }
@@ -191,18 +195,15 @@ impl Reader {
         }
     }
 
-    /// The text of a value that only Quorate's own settings take.
-    fn own_text(&mut self, row: &'static Row, json: &Json) -> Option<String> {
-        match (row.kind, json) {
-            _ if !row.is_own() => None,
-            (Kind::Duration, Json::String(text)) => Some(text.clone()),
-            (Kind::Duration, Json::Number(number)) => {
-                let seconds = number.as_i64().filter(|number| BARE_SECONDS.contains(number))?;
-                self.flags.bare_seconds.push(row.name);
-                Some(format!("{seconds}s"))
-            }
-            (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),
-            _ => None,
+    /// Quorate's own durations should have a unit. etcd's cannot have one, so only an implausible number is in doubt.
+    fn note_doubtful_duration(&mut self, row: &'static Row, json: &Json) {
+        if row.kind != Kind::Duration || !json.is_number() {
+            return;
+        }
+
+        let duration = self.flags.duration(row.name);
+        if duration.0 != 0 && (row.is_own() || duration.0 % MILLISECOND.0 != 0) {
+            self.flags.doubtful_durations.push((row, duration));
         }
     }
 
@@ -223,7 +224,7 @@ impl Reader {
             return Ok(());
         }
 
-        if let Some(text) = self.own_text(row, json) {
+        if let Some(text) = own_text(row, json) {
             return self.flags.set(row, &text).map_err(|reason| format!("{path}: {reason}"));
         }
 
@@ -244,6 +245,20 @@ impl Reader {
             }
         }
         Ok(())
+    }
+}
+
+/// The text of a value that only Quorate's own settings take.
+fn own_text(row: &Row, json: &Json) -> Option<String> {
+    match (row.kind, json) {
+        _ if !row.is_own() => None,
+        (Kind::Duration, Json::String(text)) => Some(text.clone()),
+        (Kind::Duration, Json::Number(number)) => {
+            let seconds = number.as_i64().filter(|number| BARE_SECONDS.contains(number))?;
+            Some(format!("{seconds}s"))
+        }
+        (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),
+        _ => None,
     }
 }
 

@@ -131,6 +131,23 @@ fn only_our_own_durations_may_have_a_unit() {
 }
 
 #[test]
+fn a_duration_without_a_unit_is_in_doubt_unless_it_has_one_plausible_meaning() {
+    for row in table::rows().filter(|row| row.kind == Kind::Duration) {
+        let Some(path) = row.yaml else { continue };
+        let is_in_doubt = |value: &str| {
+            let text = path.rsplit('.').fold(value.to_owned(), |inner, key| format!("{{{key}: {inner}}}"));
+            !parse(&text).unwrap().doubtful_durations.is_empty()
+        };
+
+        // Five minutes and 30 days in seconds, and an hour in milliseconds.
+        assert!(["300", "2592000", "3600000"].into_iter().all(is_in_doubt), "{path}");
+        assert_eq!(is_in_doubt("300000000000"), row.is_own(), "{path}");
+        assert!(!is_in_doubt("0"), "{path}");
+        assert!(!row.is_own() || !is_in_doubt("5m"), "{path}");
+    }
+}
+
+#[test]
 fn our_own_settings_take_days_and_an_unquoted_version() {
     let flags = parse("{quorate-reclaim: 1d12h, quorate-cluster-version-max: 3.5}").unwrap();
     assert_eq!(flags.duration("quorate-reclaim"), GoDuration::from_secs(36 * 3600));
