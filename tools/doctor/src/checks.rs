@@ -58,6 +58,7 @@ const CHECKS: &[Check] = &[
     speed::lag,
     speed::leader_changes,
     quorum::learners,
+    quorum::size,
     data::versions,
     security::ports,
     security::audit,

@@ -22,7 +22,7 @@ use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 use units::MemberId;
 
-use crate::survey::{Answer, CallError, Member, Silence, Survey};
+use crate::survey::{Answer, CallError, Member, PortState, Silence, Survey};
 pub use observer::{Depth, Observer};
 use probe::{Listing, Probe, Probes};
 use visit::{Visit, join_ports, spread, visit};
@@ -97,7 +97,7 @@ async fn discover(
         if let Some(reason) =
             member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err())
         {
-            member.silence = Some(Silence { reason: reason.into(), is_hanging: false });
+            member.silence = Some(Silence { reason: reason.into(), port: PortState::Unreached });
         }
     }
 
@@ -277,7 +277,8 @@ fn add_known_peers(survey: &mut Survey) {
         metrics.raised("etcd_network_known_peers").filter_map(|peer| peer.id("Remote")).collect();
     for id in ids {
         if survey.members.iter().all(|member| member.id != id) {
-            let silence = Some(Silence { reason: "its client URL is unknown".into(), is_hanging: false });
+            let silence =
+                Some(Silence { reason: "its client URL is unknown".into(), port: PortState::Unreached });
             survey.members.push(Member { id, name: notation::hex(id), silence, ..Member::default() });
         }
     }

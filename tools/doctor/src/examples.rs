@@ -7,7 +7,7 @@ use proto::etcdserverpb as pb;
 
 use crate::{
     arguments::Arguments,
-    survey::{Answer, Hash, Member, Position, Reading, Silence, Survey, Variables},
+    survey::{Answer, Hash, Member, PortState, Position, Reading, Silence, Survey, Variables},
 };
 
 pub const NOW: i64 = 1_000_000;
@@ -93,5 +93,5 @@ pub fn set_flags(survey: &mut Survey, ids: &[usize], line: &str) {
 pub fn silence(survey: &mut Survey, id: usize) {
     let member = &mut survey.members[id - 1];
     member.answer = None;
-    member.silence = Some(Silence { reason: "refused".into(), is_hanging: false });
+    member.silence = Some(Silence { reason: "refused".into(), port: PortState::Unreached });
 }

@@ -85,8 +85,19 @@ pub struct Member {
 #[derive(Clone, Debug, Default)]
 pub struct Silence {
     pub reason: String,
-    /// True if the port accepts a connection, and then says nothing.
-    pub is_hanging: bool,
+    pub port: PortState,
+}
+
+/// The behaviour of a client port at which no member has answered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PortState {
+    /// It is closed or out of reach, or was not tried.
+    #[default]
+    Unreached,
+    /// It accepts a connection, and then says nothing.
+    Hanging,
+    /// It accepts a connection, and then ends it or refuses the request. A healthy member does that after wrong TLS flags.
+    Rejecting,
 }
 
 /// Two readings of one member, some time apart.
@@ -285,6 +296,15 @@ impl Member {
     #[must_use]
     pub fn label(&self) -> String {
         if self.name.is_empty() { hex(self.id) } else { terminal::name(&self.name) }
+    }
+
+    /// `None` if the member has answered, or has no client URL.
+    pub(crate) fn port(&self) -> Option<PortState> {
+        self.silence.as_ref().map(|silence| silence.port)
+    }
+
+    pub(crate) fn is_hanging(&self) -> bool {
+        self.port() == Some(PortState::Hanging)
     }
 
     /// The last reading.

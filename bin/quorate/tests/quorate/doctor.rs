@@ -30,7 +30,20 @@ fn it_follows_a_cluster_until_no_member_is_left() {
     site.kill(&[2]);
     until(&site, "@1 -w json", 2, r#"{"id":"quorum-lost","severity":"critical","members":["m2","m3"]"#);
     site.kill(&[1]);
-    until(&site, "@1", 2, "critical no-answer");
+    assert!(until(&site, "@1", 2, "critical no-answer").contains("quorate restore"));
+}
+
+#[test]
+fn wrong_tls_flags_are_no_reason_for_a_restore() {
+    let site = Site::stopped(1);
+    let mut member = site.describe(1, "--auto-tls");
+    member.client_urls = vec!["unixs://localhost:11".to_owned()];
+    member.start().expect("it runs");
+
+    for (endpoint, cause) in [("unix://localhost:11", "speaks TLS"), ("unixs://localhost:11", "x509")] {
+        let text = until(&site, endpoint, 2, cause);
+        assert!(text.contains("may be a healthy member") && !text.contains("quorate restore"), "{text}");
+    }
 }
 
 #[test]

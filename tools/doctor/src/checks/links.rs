@@ -112,8 +112,7 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
     // The CA files of Go etcd are out of sight, so the certificates that work stand in for them.
     let seen = || {
         let own = peer_chain(member)?;
-        let is_hanging = member.silence.as_ref().is_some_and(|it| it.is_hanging);
-        if survey.is_running(member).is_none() && !is_hanging {
+        if survey.is_running(member).is_none() && !member.is_hanging() {
             return None;
         }
 

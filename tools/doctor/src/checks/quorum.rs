@@ -7,7 +7,7 @@ use super::backup::restore;
 use crate::{
     report::{Finding, Report, Severity, Step, labels},
     shell::{Shell, Steps as _},
-    survey::{Member, Survey},
+    survey::{Member, PortState, Survey},
 };
 
 fn silence(member: &Member) -> &str {
@@ -17,10 +17,6 @@ fn silence(member: &Member) -> &str {
         "its client URL leads elsewhere from this host"
     };
     member.silence.as_ref().map_or(unknown, |silence| &silence.reason)
-}
-
-fn is_hanging(member: &Member) -> bool {
-    member.silence.as_ref().is_some_and(|silence| silence.is_hanging)
 }
 
 /// The step of a repair, as a peer reports it.
@@ -42,7 +38,7 @@ fn dial_error(survey: &Survey, member: &Member) -> Option<Step> {
 }
 
 fn revive(member: &Member) -> Step {
-    if is_hanging(member) {
+    if member.is_hanging() {
         Step::restart([member], Vec::new())
     } else {
         Step::Start { member: member.label() }
@@ -59,22 +55,40 @@ pub fn replacement(shell: &Shell, member: &Member, others: &[&str]) -> String {
     shell.line(&words, others, &[])
 }
 
+fn no_answer(survey: &Survey) -> Finding {
+    let all = || survey.silent.iter().chain(&survey.members);
+    let reasons: Vec<String> = all().map(|it| format!("{}: {}", it.label(), silence(it))).collect();
+    let message = format!("no member answers ({})", reasons.join("; "));
+    let finding = Finding::new("no-answer", Severity::Critical, message).about(all());
+
+    let rejecting = labels(all().filter(|it| it.port() == Some(PortState::Rejecting)));
+    if !rejecting.is_empty() {
+        return finding.fix([Step::note(format!(
+            "A process listens at {}, and may be a healthy member. Check --endpoints and the TLS flags.",
+            rejecting.join(", ")
+        ))]);
+    }
+
+    let advice = if all().any(Member::is_hanging) {
+        "A member that starts without a quorum accepts connections but does not answer: start the other members. \
+         If a host is only slow, raise --command-timeout."
+    } else {
+        "If the members are down, start them in any order. Otherwise check --endpoints and the TLS flags."
+    };
+    let unasked = survey.members.is_empty().then(|| {
+        Step::note(
+            "Only these endpoints were asked, and other members may be healthy. Name all in --endpoints.",
+        )
+    });
+    finding
+        .fix([Step::note(advice)])
+        .fix(unasked)
+        .fix([restore(survey, "Only if the members are gone for good")])
+}
+
 pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
     if survey.answering().next().is_none() {
-        let all = || survey.silent.iter().chain(&survey.members);
-        let reasons: Vec<String> = all().map(|it| format!("{}: {}", it.label(), silence(it))).collect();
-        let advice = if all().any(is_hanging) {
-            "A member that starts without a quorum accepts connections but does not answer: start the other members. \
-             If a host is only slow, raise --command-timeout."
-        } else {
-            "If the members are down, start them in any order. Otherwise check --endpoints and the TLS flags."
-        };
-        let message = format!("no member answers ({})", reasons.join("; "));
-        report.add(
-            Finding::new("no-answer", Severity::Critical, message)
-                .about(all())
-                .fix([Step::note(advice), restore(survey, "Only if the members are gone for good")]),
-        );
+        report.add(no_answer(survey));
         return;
     }
 
@@ -171,21 +185,33 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
                 .fix(note),
         );
     }
+}
 
-    let has_learner = voters.len() < survey.members.len();
-    if voters.len().is_multiple_of(2) && down.is_empty() && !has_learner && survey.list_error.is_none() {
-        let message = format!(
-            "{} voters survive {}, no more than {} would",
-            voters.len(),
-            counted(spare as u64, "failure"),
-            voters.len() - 1
-        );
-        let advice =
-            Step::note("Add a member as a learner, and promote it (docs/members.md, \"Add a member\").");
-        report.add(
-            Finding::new("even-voters", Severity::Warning, message).figure(spare, "voters").fix([advice]),
-        );
+/// Finds an even number of voters, unless [`margin`] has said more. A learner adds no margin.
+pub fn size(survey: &Survey, _: &Shell, report: &mut Report) {
+    let (learners, voters): (Vec<&Member>, Vec<&Member>) =
+        survey.members.iter().partition(|it| it.is_learner);
+    let voters = voters.len();
+    let is_reported = report.has(&["no-answer", "no-leader", "quorum-lost", "member-down"]);
+    if !voters.is_multiple_of(2) || voters == 0 || is_reported || survey.list_error.is_some() {
+        return;
     }
+
+    let spare = voters - units::quorum(voters);
+    let message = format!(
+        "{voters} voters survive {}, no more than {} would",
+        counted(spare as u64, "failure"),
+        voters - 1
+    );
+    let advice = match learners.first() {
+        Some(learner) => format!("This lasts until the learner {} votes.", learner.label()),
+        None => "Add a member as a learner, and promote it (docs/members.md, \"Add a member\").".to_owned(),
+    };
+    report.add(
+        Finding::new("even-voters", Severity::Warning, message)
+            .figure(spare as f64, "voters")
+            .fix([Step::note(advice)]),
+    );
 }
 
 fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
@@ -250,7 +276,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
             }
             // It serves no client until it has caught up, and a restart would only set it back.
             (None, _) if report.names(&["member-returning", "snapshots-repeat"], member) => continue,
-            (None, _) if survey.is_running(member) != Some(false) && is_hanging(member) => {
+            (None, _) if survey.is_running(member) != Some(false) && member.is_hanging() => {
                 let advice = Step::note(
                     "It may be starting or defragmenting: read its log. If this lasts, restart it.",
                 );
@@ -286,7 +312,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
 
 /// In an idle cluster, a learner that is cut off has no backlog either. Its promotion could cost the quorum.
 fn follows(survey: &Survey, learner: &Member) -> bool {
-    learner.reading().map_or(!is_hanging(learner), |reading| reading.has_leader())
+    learner.reading().map_or(!learner.is_hanging(), |reading| reading.has_leader())
         && survey.leader().and_then(Member::metrics).is_none_or(|metrics| metrics.is_connected_to(learner.id))
 }
 

@@ -13,7 +13,7 @@ use crate::{
     collect::add_notes,
     examples::*,
     report::Severity::{self, Critical, Warning},
-    survey::{Handshake, Presented},
+    survey::{Handshake, Member, PortState, Presented, Silence},
 };
 
 const LACKS_3: &str = "etcd_network_active_peers{Remote=\"1\"} 1\n\
@@ -50,10 +50,41 @@ fn only_an_even_size_is_a_finding() {
 }
 
 #[test]
+fn a_learner_does_not_hide_an_even_size() {
+    let mut survey = cluster(3);
+    survey.members[2].is_learner = true;
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1, 2], LACKS_3);
+
+    let text = expect(&survey, &[("learner-down", Warning), ("even-voters", Warning)]);
+    has(&text, "until the learner m3 votes");
+    assert!(!text.contains("Add a member"), "{text}");
+
+    survey.members[2].note = Some("replaces m4".into());
+    expect(&survey, &[("even-voters", Warning)]);
+}
+
+#[test]
+fn no_restore_is_offered_beside_a_port_that_rejects_the_doctor() {
+    for (port, is_offered) in
+        [(PortState::Unreached, true), (PortState::Hanging, true), (PortState::Rejecting, false)]
+    {
+        let endpoint =
+            |port| Member { silence: Some(Silence { port, ..Silence::default() }), ..Member::default() };
+        let survey =
+            Survey { silent: [PortState::Unreached, port].map(endpoint).into(), ..Survey::default() };
+
+        let text = expect(&survey, &[("no-answer", Critical)]);
+        assert_eq!(text.contains("other members may be healthy"), is_offered, "{text}");
+        assert_eq!(text.contains("quorate restore"), is_offered, "{text}");
+    }
+}
+
+#[test]
 fn a_returning_member_is_not_taken_for_a_hanging_one() {
     let mut survey = cluster(3);
     silence(&mut survey, 3);
-    survey.members[2].silence.as_mut().unwrap().is_hanging = true;
+    survey.members[2].silence.as_mut().unwrap().port = PortState::Hanging;
     let metrics = |count| {
         format!(
             "quorate_member_returning_entries{{member_id=\"3\",step=\"receives_snapshot\"}} 7000\n\
@@ -93,7 +124,7 @@ fn a_member_with_all_entries_is_returning_until_it_answers() {
     expect(&survey, &[]);
 
     silence(&mut survey, 3);
-    survey.members[2].silence.as_mut().unwrap().is_hanging = true;
+    survey.members[2].silence.as_mut().unwrap().port = PortState::Hanging;
     has(&expect(&survey, &[("member-returning", Warning)]), "m3 installs a snapshot");
 }
 
@@ -102,7 +133,7 @@ fn a_silent_member_is_down_only_if_its_peers_agree() {
     let mut survey = cluster(3);
     silence(&mut survey, 3);
     has(&expect(&survey, &[]), "not checked: member (m3): refused; its peers are connected to it");
-    survey.members[2].silence.as_mut().unwrap().is_hanging = true;
+    survey.members[2].silence.as_mut().unwrap().port = PortState::Hanging;
     expect(&survey, &[("member-hangs", Warning)]);
     set_metrics(&mut survey, &[1, 2], LACKS_3);
     has(&expect(&survey, &[("member-down", Critical)]), "Restart m3.");
@@ -322,16 +353,16 @@ fn changes_of_leader_are_weighed_against_the_uptime() {
 
 #[test]
 fn a_learner_is_left_alone_while_it_catches_up_or_is_managed() {
-    let mut survey = cluster(3);
+    let mut survey = cluster(4);
     survey.members[2].is_learner = true;
     has(
         &expect(&survey, &[("learner-waiting", Warning)]),
-        "member promote 3 --endpoints localhost:1,localhost:2\n",
+        "member promote 3 --endpoints localhost:1,localhost:2,localhost:4\n",
     );
     set_status(&mut survey, &[3], |status| status.raft_applied_index -= 10);
     expect(&survey, &[]);
     silence(&mut survey, 3);
-    set_metrics(&mut survey, &[1, 2], LACKS_3);
+    set_metrics(&mut survey, &[1, 2, 4], LACKS_3);
     expect(&survey, &[("learner-down", Warning)]);
     survey.members[2].note = Some("replaces m4".into());
     expect(&survey, &[]);

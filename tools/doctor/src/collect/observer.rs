@@ -101,8 +101,7 @@ impl Observer {
             }
 
             // If all time out, this process may have been the slow one, and the other rounds have nothing to do.
-            let hangs = answered.is_empty()
-                && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging);
+            let hangs = answered.is_empty() && survey.silent.iter().any(Member::is_hanging);
             let has_new_token = needs_token && blank.login_error.is_none();
             if hangs || has_new_token {
                 survey = blank;

@@ -25,7 +25,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
     arguments::Arguments,
-    survey::{CallError, Hash, Member, Position, Reading, Silence, Variables},
+    survey::{CallError, Hash, Member, PortState, Position, Reading, Silence, Variables},
 };
 
 /// How long a port that has not answered gets to accept one more connection: a round trip between continents.
@@ -283,10 +283,12 @@ impl Probe {
             if !is_late && lacks_tls.await == Ok(true) {
                 reason = "the port speaks TLS; use https://, and --cacert or --secret-file".into();
             }
-            return Err(Silence {
-                reason,
-                is_hanging: is_late && accepts(&self.endpoint).await == Some(true),
-            });
+            let port = match accepts(&self.endpoint).await {
+                Some(true) if is_late => PortState::Hanging,
+                Some(true) => PortState::Rejecting,
+                Some(false) | None => PortState::Unreached,
+            };
+            return Err(Silence { reason, port });
         }
         Ok(reading)
     }
@@ -354,7 +356,7 @@ impl Probe {
             is_learner: !it.is_voter,
             silence: Some(Silence {
                 reason: "its client URL is unknown without the member list".into(),
-                is_hanging: false,
+                port: PortState::Unreached,
             }),
             ..Member::default()
         };
