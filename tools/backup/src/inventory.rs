@@ -1,11 +1,14 @@
 //! Lists what a store can restore: the spans of time, the gaps between them, and the chains.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
     catalog::{self, Chain, Flaw, LogBranch, MARK_GAP_MAX, Span, Timeline, histories},
     error::Error,
+    format::name::ChainName,
     retention::last_chains,
 };
 
@@ -16,7 +19,7 @@ pub struct Inventory {
     pub gaps: Vec<Span>,
     /// The oldest comes first.
     pub chains: Vec<ChainSummary>,
-    /// The number of chains that were left out, because they are of other clusters.
+    /// The number of chains that were left out, because they are of other clusters' histories.
     pub other_chains: usize,
     /// A chain that only a newer program can read.
     pub later_format: Option<String>,
@@ -46,8 +49,9 @@ impl Inventory {
         all: Vec<Chain>,
         cluster_id: Option<u64>,
     ) -> Result<Inventory, Error> {
+        let own = cluster_id.map(|id| chains_of_cluster(&all, id));
         let (chains, others): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|chain| cluster_id.is_none_or(|id| id == chain.name.cluster_id));
+            all.into_iter().partition(|chain| own.as_ref().is_none_or(|own| own.contains(&chain.name)));
         let branches: Vec<Vec<LogBranch>> = chains.iter().map(Chain::branches).collect();
         let spans = catalog::spans(branches.iter().flatten());
 
@@ -70,6 +74,18 @@ impl Inventory {
             later_format: archive.later_format()?,
         })
     }
+}
+
+/// The chains of the histories that a cluster has written to. A restore changes the ID within a history.
+fn chains_of_cluster(all: &[Chain], cluster_id: u64) -> BTreeSet<ChainName> {
+    let mut own = BTreeSet::new();
+    for history in histories(all) {
+        let names = history.iter().flat_map(|timeline| &timeline.chains).map(|chain| chain.name);
+        if names.clone().any(|name| name.cluster_id == cluster_id) {
+            own.extend(names);
+        }
+    }
+    own
 }
 
 /// Writers that start together begin a chain each, and all but one stop after their base. That interrupts no backup.

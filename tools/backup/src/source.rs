@@ -45,7 +45,7 @@ impl Source {
         Location::parse(url).map(drop)
     }
 
-    /// Lists the chains of one cluster, or of all. It reads only names, so it needs no key.
+    /// Lists the chains of one cluster's histories, or of all. It reads only names, so it needs no key.
     pub fn inventory(&self, cluster_id: Option<u64>) -> Result<Inventory, Error> {
         Inventory::of(&self.archive, Chain::load_concurrently(&self.archive)?, cluster_id)
     }

@@ -9,6 +9,7 @@ use crate::{
     catalog::{Target, histories},
     error::Error,
     format::name::ChainName,
+    inventory::Inventory,
     retention::Retention,
 };
 
@@ -53,6 +54,28 @@ fn empty_hosts_delete_nothing_and_the_operator_chooses_once() {
     world.assert_latest();
     assert!(!names(&world).contains(&real[2]), "the restored cluster continues its source");
     assert!(names(&world).contains(&offered[0].tip.chain), "the empty cluster is another history");
+}
+
+#[test]
+fn a_clusters_inventory_has_the_chains_from_before_its_restore_and_no_others() {
+    for is_restored in [true, false] {
+        let mut world = World::settled();
+        world.lose_power();
+        if is_restored {
+            world.adopt(&world.restore(Target::Latest, "").unwrap());
+        } else {
+            world.shared().cluster.restore_labeled(Vec::new());
+        }
+        world.start(0);
+        world.run(80, 1);
+
+        let cluster_id = names(&world)[1].cluster_id;
+        let inventory = Inventory::of(&world.archive(), world.chains(), Some(cluster_id)).unwrap();
+        assert_eq!(
+            (inventory.chains.len(), inventory.other_chains),
+            if is_restored { (2, 0) } else { (1, 1) }
+        );
+    }
 }
 
 #[test]

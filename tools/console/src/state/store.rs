@@ -36,7 +36,7 @@ impl Store {
         Store { source, url, uses_instance_credentials, listing: RefCell::default(), wanted: Notify::new() }
     }
 
-    /// Lists the chains of the cluster. If it has none, as after a restore, or if its ID is unknown, lists all.
+    /// Lists the chains of the cluster's histories. If it has none, as after a restore, or if its ID is unknown, lists all.
     pub async fn run(&self, cluster_id: impl Fn() -> Option<u64>) {
         let mut pause = Duration::ZERO;
         loop {

@@ -57,6 +57,8 @@ fn content(console: &Console) -> Markup {
     };
 
     let cluster_id = console.monitor.health().survey().and_then(|survey| survey.cluster_id);
+    // The inventory has either this cluster's histories or, if there are none, those of the others.
+    let is_foreign = cluster_id.is_some_and(|id| inventory.chains.iter().all(|chain| chain.cluster_id != id));
     let later = html! {
         @if let Some(chain) = &inventory.later_format {
             (notice(
@@ -77,7 +79,7 @@ fn content(console: &Console) -> Markup {
         section.card {
             header.title { h2 { "What can be restored" } span.muted { (url) " · listed at " (clock(listing.begun)) } }
             (later)
-            @if cluster_id.is_some_and(|id| inventory.chains.iter().all(|chain| chain.cluster_id != id)) {
+            @if is_foreign {
                 (notice(
                     Tone::Warning,
                     "No chain is of this cluster.",
@@ -92,7 +94,7 @@ fn content(console: &Console) -> Markup {
             (restore(store, inventory))
         }
         @if !inventory.gaps.is_empty() { (gaps(&inventory.gaps)) }
-        (chains(&inventory.chains, cluster_id))
+        (chains(&inventory.chains, is_foreign))
     }
 }
 
@@ -217,7 +219,7 @@ fn gaps(gaps: &[Span]) -> Markup {
     }
 }
 
-fn chains(chains: &[ChainSummary], cluster_id: Option<u64>) -> Markup {
+fn chains(chains: &[ChainSummary], is_foreign: bool) -> Markup {
     let tone = |state| match state {
         "restorable" => Tone::Good,
         "damaged" => Tone::Bad,
@@ -245,7 +247,7 @@ fn chains(chains: &[ChainSummary], cluster_id: Option<u64>) -> Markup {
                         tr {
                             td.grow {
                                 span.key { (chain.name) }
-                                @if cluster_id.is_some_and(|id| id != chain.cluster_id) {
+                                @if is_foreign {
                                     " " (badge(Tone::Warning, "another cluster"))
                                 }
                                 @if let Some(problem) = &chain.problem { p.note { (line(problem)) } }
