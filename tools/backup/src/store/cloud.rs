@@ -26,6 +26,8 @@ pub struct Cloud {
     shown: String,
     /// The values that no message may show.
     secrets: Vec<String>,
+    /// See [`Settings::ca_variable`].
+    ca_variable: &'static str,
     runtime: Handle,
     waits_out_outages: bool,
     /// True once a response has shown that the endpoint is a store. A wrong endpoint is not worth waiting for.
@@ -54,14 +56,16 @@ impl Cloud {
         let prefix = Path::parse(prefix).map_err(|error| error.to_string())?;
         let bucket = settings.build(bucket)?;
         let secrets = settings.secrets();
-        let bucket =
-            bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
+        let ca_variable = settings.ca_variable();
+        let bucket = bucket
+            .map_err(|error| described(format!("open {shown}"), &error, &secrets, ca_variable).to_string())?;
 
         Ok(Cloud {
             bucket,
             prefix,
             shown,
             secrets,
+            ca_variable,
             runtime: follow::event_loop().map_err(|error| error.to_string())?,
             waits_out_outages: false,
             is_confirmed: false.into(),
@@ -84,10 +88,9 @@ impl Cloud {
     ) -> Result<T, Error> {
         let mut first_failure = None;
         loop {
-            let outcome = self
-                .runtime
-                .block_on(request())
-                .map_err(|error| described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets));
+            let outcome = self.runtime.block_on(request()).map_err(|error| {
+                described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets, self.ca_variable)
+            });
             self.is_confirmed.fetch_or(outcome.as_ref().err().is_none_or(Error::is_busy), Ordering::Relaxed);
 
             let may_wait = self.waits_out_outages && self.is_confirmed.load(Ordering::Relaxed);
@@ -160,10 +163,10 @@ impl Store for Cloud {
     }
 }
 
-fn described(operation: String, error: &object_store::Error, secrets: &[String]) -> Error {
+fn described(operation: String, error: &object_store::Error, secrets: &[String], ca_variable: &str) -> Error {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let text = error.to_string();
     let root = causes.last().map(ToString::to_string).unwrap_or_default();
     // The outer text does not always include the root cause.
-    Error::of_response(operation, if text.contains(&root) { &text } else { &root }, secrets)
+    Error::of_response(operation, if text.contains(&root) { &text } else { &root }, secrets, ca_variable)
 }

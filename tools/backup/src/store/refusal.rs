@@ -89,8 +89,8 @@ pub struct Error {
 }
 
 impl Error {
-    /// Interprets the text of a cloud's error.
-    pub fn of_response(operation: String, text: &str, secrets: &[String]) -> Error {
+    /// Interprets the text of a cloud's error. `ca_variable` names the file of further CAs for this cloud.
+    pub fn of_response(operation: String, text: &str, secrets: &[String], ca_variable: &str) -> Error {
         let lower = text.to_lowercase();
         let sign = SIGNS.iter().find(|(_, words)| words.iter().any(|word| lower.contains(word)));
 
@@ -120,6 +120,8 @@ impl Error {
             detail = format!(
                 "the credentials are wrong, or lack this permission, or the object is locked ({detail})"
             );
+        } else if cause == Cause::Authority {
+            detail = format!("name its file in {ca_variable} ({detail})");
         }
         Error { cause, operation, detail }
     }
@@ -139,7 +141,10 @@ impl Display for Error {
             Cause::Region => "wrong region: set AWS_REGION to that of the bucket",
             Cause::Clock => "skewed clock: the time of this machine is too far from the store's",
             Cause::Authority => {
-                "the store's certificate is from an unknown CA: name its file in AWS_CA_BUNDLE"
+                return write!(
+                    f,
+                    "cannot {operation}: the store's certificate is from an unknown CA: {detail}"
+                );
             }
             Cause::Full => "the store is full",
             Cause::NoObject => "it does not exist",
@@ -183,14 +188,14 @@ mod tests {
                 "{status}: <Error><Code>{code}</Code><Message>{message}</Message>\
                  <CanonicalRequest>x-amz-security-token:session</CanonicalRequest></Error>"
             );
-            let error = Error::of_response("list b".into(), &text, &secrets);
+            let error = Error::of_response("list b".into(), &text, &secrets, "");
             let shown = error.to_string();
             assert_eq!(error.cause, cause, "{shown}");
             assert!(shown.contains(code), "{shown}");
             assert!(["GK31c2", "session", "\x1b"].iter().all(|part| !shown.contains(part)), "{shown}");
         }
         let error =
-            Error::of_response("list b".into(), "GET https://a/b/c?sig=secret in 2s - timed out", &[]);
+            Error::of_response("list b".into(), "GET https://a/b/c?sig=secret in 2s - timed out", &[], "");
         assert_eq!(error.to_string(), "cannot list b: GET https://a/b in 2s - timed out");
     }
 }

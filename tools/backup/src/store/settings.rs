@@ -135,6 +135,11 @@ impl Settings {
         secret.map(|(_, value)| value.clone()).collect()
     }
 
+    /// The variable that names a file of trusted CAs. Only S3 has its own; the other clouds use that of the system's roots.
+    pub fn ca_variable(&self) -> &'static str {
+        if self.scheme == "s3" { "AWS_CA_BUNDLE" } else { "SSL_CERT_FILE" }
+    }
+
     /// The inner error is the library's, and may repeat a setting.
     pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn ObjectStore>>, String> {
         let tls = tls::Settings {

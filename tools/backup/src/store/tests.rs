@@ -9,6 +9,7 @@ use std::{
         ffi::OsStrExt as _,
         fs::{PermissionsExt as _, symlink},
     },
+    path::Path,
     sync::{Arc, mpsc},
     thread,
 };
@@ -68,9 +69,17 @@ fn with_bucket<T: Send + 'static>(endpoint: &str, more: &[(&str, &str)], test: f
         ("AWS_PROXY_URL", endpoint),
         ("AWS_PROXY_EXCLUDES", "127.0.0.1"),
     ];
-    let variables = usual.iter().chain(more).map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    with_cloud("s3", &[&usual, more].concat(), test)
+}
+
+fn with_cloud<T: Send + 'static>(
+    scheme: &'static str,
+    variables: &[(&str, &str)],
+    test: fn(Cloud) -> T,
+) -> T {
+    let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
     let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
-    let settings = Settings { scheme: "s3", variables, retry };
+    let settings = Settings { scheme, variables, retry };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime
         .block_on(runtime.spawn_blocking(move || test(Cloud::new(&settings, "bucket", "p").unwrap())))
@@ -101,6 +110,41 @@ fn a_deletion_needs_no_bulk_request() {
     }
 }
 
+/// Serves one empty listing with a new certificate for `name`, which it writes to `bundle`. Returns the endpoint.
+fn serve_self_signed(name: &str, bundle: &Path) -> String {
+    let mut params = rcgen::CertificateParams::new([name.into()]).unwrap();
+    let key = rcgen::KeyPair::generate().unwrap();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let der = params.self_signed(&key).unwrap().der().clone();
+    fs::write(bundle, pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).unwrap();
+
+    let tls = ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![der], key.serialize_der().try_into().unwrap());
+    serve(&[EMPTY], Some(Arc::new(tls.unwrap()))).0
+}
+
+#[test]
+fn the_advice_for_an_unknown_ca_names_a_variable_that_counts_for_that_cloud() {
+    let bundle = tempfile::NamedTempFile::new().unwrap();
+    let list: fn(Cloud) -> String = |store| store.folders().unwrap_err().to_string();
+    let error = with_bucket(&serve_self_signed("127.0.0.1", bundle.path()), &[], list);
+    assert!(error.contains("unknown CA: name its file in AWS_CA_BUNDLE ("), "{error}");
+
+    let endpoint = serve_self_signed("127.0.0.1", bundle.path());
+    let variables = [
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "MDEyMzQ1Njc4OQ=="),
+        ("AZURE_STORAGE_ENDPOINT", &endpoint),
+        ("AZURE_PROXY_URL", &endpoint),
+        ("AZURE_PROXY_EXCLUDES", "127.0.0.1"),
+    ];
+    let error = with_cloud("az", &variables, list);
+    assert!(error.contains("unknown CA: name its file in SSL_CERT_FILE ("), "{error}");
+}
+
 #[test]
 fn a_self_signed_certificate_is_trusted_only_from_the_bundle_and_for_its_name() {
     let bundle = tempfile::NamedTempFile::new().unwrap();
@@ -111,17 +155,7 @@ fn a_self_signed_certificate_is_trusted_only_from_the_bundle_and_for_its_name() 
         ("127.0.0.1", &[("AWS_ALLOW_INVALID_CERTIFICATES", "true")], None),
         ("127.0.0.2", &trusted, Some(Cause::Failure)),
     ] {
-        let mut params = rcgen::CertificateParams::new([name.into()]).unwrap();
-        let key = rcgen::KeyPair::generate().unwrap();
-        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-        let der = params.self_signed(&key).unwrap().der().clone();
-        fs::write(&bundle, pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).unwrap();
-        let tls = ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![der], key.serialize_der().try_into().unwrap());
-        let (endpoint, _) = serve(&[EMPTY], Some(Arc::new(tls.unwrap())));
+        let endpoint = serve_self_signed(name, bundle.path());
         let error = with_bucket(&endpoint, more, |store| store.folders().err());
         assert_eq!(error.as_ref().map(|error| error.cause), cause, "{error:?}");
         assert!(error.is_none_or(|error| error.detail.contains("certificate: x509: ")));
