@@ -68,7 +68,7 @@ impl Archive {
         Ok(self.store.delete(&chain.to_string(), &names)?)
     }
 
-    /// Returns the chains, oldest first.
+    /// Returns the names of the chains, oldest first. A deleted chain may be among them; see [`Store::folders`].
     pub fn chains(&self) -> Result<Vec<ChainName>, Error> {
         let mut chains: Vec<_> =
             self.store.folders()?.iter().filter_map(|name| ChainName::parse(name)).collect();
@@ -78,10 +78,29 @@ impl Archive {
 
     /// Returns a chain that a newer program has written, if there is one.
     pub fn later_format(&self) -> Result<Option<String>, Error> {
-        Ok(self.store.folders()?.into_iter().find(|name| ChainName::is_of_later_format(name)))
+        let mut folders = self.store.folders()?;
+        folders.retain(|name| ChainName::is_of_later_format(name));
+        folders.sort();
+
+        for folder in folders {
+            if !self.store.list(&folder, "", None)?.is_empty() {
+                return Ok(Some(folder));
+            }
+        }
+        Ok(None)
     }
 
-    /// Returns the objects of a chain whose names sort between `after` and `before`. Other files are ignored.
+    /// Returns the newest chain that has an object.
+    pub fn newest_chain(&self) -> Result<Option<ChainName>, Error> {
+        for chain in self.chains()?.into_iter().rev() {
+            if !self.objects(chain, "", None)?.is_empty() {
+                return Ok(Some(chain));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`Store::list`], for the objects of a chain. Other files are ignored.
     pub fn objects(&self, chain: ChainName, after: &str, before: Option<&str>) -> Result<Vec<Object>, Error> {
         let names = self.store.list(&chain.to_string(), after, before)?;
         Ok(names.into_iter().filter_map(|(name, bytes)| Object::parse(chain, &name, bytes)).collect())

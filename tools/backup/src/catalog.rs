@@ -60,15 +60,30 @@ impl Chain {
 
     /// Lists the base anew. A store that loses objects, as by a lifecycle rule, loses these first.
     pub fn list_base(&mut self, archive: &Archive) -> Result<(), Error> {
-        let found = archive.objects(self.name, "", Some(Kind::BEFORE_LOGS))?;
+        // In most stores, a listing begins with the base. But only a whole listing proves that a part is missing.
+        let mut listed = Chain::empty(self.name);
+        if self.base().is_ok() {
+            listed.add(archive.objects(self.name, "", Some(Kind::BEFORE_LOGS))?);
+        }
+        if listed.base().is_err() {
+            listed = Chain::load(archive, self.name)?;
+        }
+
         self.objects.retain(|_, object| !matches!(object.kind, Kind::Base { .. }));
-        self.add(found);
+        listed.objects.retain(|_, object| matches!(object.kind, Kind::Base { .. } | Kind::Hash { .. }));
+        self.objects.extend(listed.objects);
         Ok(())
     }
 
     /// Loads all chains, oldest first.
     pub fn load_all(archive: &Archive) -> Result<Vec<Chain>, Error> {
-        archive.chains()?.into_iter().map(|name| Chain::load(archive, name)).collect()
+        Chain::load_each(archive, archive.chains()?)
+    }
+
+    /// Loads the chains with these names, and leaves out the empty folders.
+    pub fn load_each(archive: &Archive, names: Vec<ChainName>) -> Result<Vec<Chain>, Error> {
+        let chains = names.into_iter().map(|name| Chain::load(archive, name));
+        chains.filter(|loaded| !loaded.as_ref().is_ok_and(Chain::is_empty)).collect()
     }
 
     /// Like [`Chain::load_all`], for a caller that waits. The writer starts no threads itself, so that a seed can replay it.
@@ -80,13 +95,18 @@ impl Chain {
                     names.iter().map(|name| scope.spawn(|| Chain::load(archive, *name))).collect();
                 listers.into_iter().map(|lister| lister.join().expect("a listing does not panic")).collect()
             });
-            chains.extend(loaded?);
+            chains.extend(loaded?.into_iter().filter(|chain| !chain.is_empty()));
         }
         Ok(chains)
     }
 
     pub fn add(&mut self, objects: Vec<Object>) {
         self.objects.extend(objects.into_iter().map(|object| (object.digest, object)));
+    }
+
+    /// True for a folder without objects, which is no chain.
+    pub fn is_empty(&self) -> bool {
+        self.objects.is_empty()
     }
 
     pub fn objects(&self) -> impl Iterator<Item = &Object> {

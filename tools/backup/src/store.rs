@@ -24,9 +24,13 @@ pub trait Store: Send + Sync {
 
     fn get(&self, folder: &str, name: &str) -> Result<Bytes, Error>;
 
+    /// The folders come in any order. Some stores keep listing a folder after its last object is deleted.
     fn folders(&self) -> Result<Vec<String>, Error>;
 
-    /// Returns the names in `folder` that sort after `after` and before `before`, each with its size in bytes.
+    /// Returns the names in `folder` that sort after `after`, in any order, each with its size in bytes.
+    ///
+    /// With `before`, the listing may end at the first name that does not sort before it. That saves requests, but in a
+    /// store that lists in no order, it proves only the presence of a name.
     fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error>;
 
     /// A missing object is no error.

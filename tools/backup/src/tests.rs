@@ -6,6 +6,7 @@ mod damage;
 mod days;
 mod golden;
 mod histories;
+mod listings;
 mod memory;
 mod outvoted;
 mod proofs;

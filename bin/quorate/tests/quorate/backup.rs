@@ -239,8 +239,12 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     assert!(names(&dir.join("store")).contains(&chains[1]));
     expect(expire("--apply"), 0, "Deleted 1 chain.");
     assert!(!expect(backup("list"), 0, &chains[0]).contains(&chains[1]));
-    // A full store takes the folder of a new chain, and none of its objects.
-    fs::create_dir(dir.join("store").join(chains[1].replacen("v1-2", "v1-3", 1))).expect("a directory");
+
+    // A full store takes the folder of a new chain, and none of its objects or only the first.
+    let folder = dir.join("store").join(chains[1].replacen("v1-2", "v1-3", 1));
+    fs::create_dir(&folder).expect("a directory");
+    assert!(!expect(backup("list"), 0, &chains[0]).contains("v1-3"));
+    fs::write(folder.join(format!("note-traced-{:032x}.zst", 1)), "0\n").expect("a file");
     assert!(!expect(backup("list"), 0, "unfinished").contains("several histories"));
 }
 

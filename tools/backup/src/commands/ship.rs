@@ -97,7 +97,7 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
     let member = Box::new(Remote::new(session, log.clone()).with_password_file(password_file));
     let cx = Context { host, member, log, archive, settings, reports: process.reports.clone() };
     if !cx.settings.is_write_only
-        && let Err(error) = cx.archive.chains().and_then(|chains| cx.check_key(&chains))
+        && let Err(error) = cx.archive.newest_chain().and_then(|newest| cx.check_key(newest))
         && !matches!(error.store_cause(), Some(Cause::Failure | Cause::Full))
     {
         return Err(error.into());

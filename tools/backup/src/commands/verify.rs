@@ -71,10 +71,9 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     let work_dir = options.work_dir.check()?;
     let selector = options.selector;
 
-    let names = archive.chains()?;
-    let names =
-        names.into_iter().filter(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
-    let chains = names.map(|name| Chain::load(&archive, name)).collect::<Result<Vec<_>, _>>()?;
+    let mut names = archive.chains()?;
+    names.retain(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
+    let chains = Chain::load_each(&archive, names)?;
     // The age counts from the listing, so that a long verification does not add to it.
     let listed = Timestamp::now();
 
@@ -246,7 +245,7 @@ impl Verifier<'_> {
 
     fn record_failure(&self, chain: &Chain) {
         // Retention may have deleted the chain meanwhile.
-        let exists = || self.archive.chains().is_ok_and(|names| names.contains(&chain.name));
+        let exists = || Chain::load(self.archive, chain.name).is_ok_and(|chain| !chain.is_empty());
         if self.options.records
             && chain.unsound().is_none()
             && exists()

@@ -1,7 +1,7 @@
 //! A store in memory that fails on request.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard},
 };
 
@@ -20,6 +20,10 @@ pub struct Content {
     /// The most bytes that it holds.
     pub capacity: Option<usize>,
     pub denies_overwrites: bool,
+    /// Folders that are listed even without an object.
+    pub lasting_folders: BTreeSet<String>,
+    /// True if listings begin with the last name.
+    pub is_reversed: bool,
     /// The listings of a chain's objects.
     pub listings: usize,
     /// The names that listings have returned.
@@ -40,6 +44,8 @@ impl Memory {
             failing_percent: 0,
             capacity: None,
             denies_overwrites: false,
+            lasting_folders: BTreeSet::new(),
+            is_reversed: false,
             listings: 0,
             names_listed: 0,
             rng: Rng::new(seed),
@@ -83,18 +89,22 @@ impl Store for Memory {
     }
 
     fn folders(&self) -> Result<Vec<String>, Error> {
-        let mut folders: Vec<String> =
-            self.reach()?.objects.keys().map(|(folder, _)| folder.clone()).collect();
-        folders.dedup();
-        Ok(folders)
+        let content = self.reach()?;
+        let mut folders = content.lasting_folders.clone();
+        folders.extend(content.objects.keys().map(|(folder, _)| folder.clone()));
+        Ok(folders.into_iter().rev().collect())
     }
 
     fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
         let mut content = self.reach()?;
         let later = content.objects.range((folder.to_owned(), format!("{after}\0"))..);
-        let found = later.take_while(|((within, name), _)| {
-            within == folder && before.is_none_or(|end| name.as_str() < end)
-        });
+        let mut found: Box<dyn Iterator<Item = _>> =
+            Box::new(later.take_while(|((within, _), _)| within == folder));
+        if content.is_reversed {
+            found = Box::new(found.collect::<Vec<_>>().into_iter().rev());
+        }
+
+        let found = found.take_while(|((_, name), _)| before.is_none_or(|end| name.as_str() < end));
         let names: Vec<_> = found.map(|((_, name), stored)| (name.clone(), stored.len() as u64)).collect();
         content.listings += 1;
         content.names_listed += names.len();

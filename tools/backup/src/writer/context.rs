@@ -97,10 +97,10 @@ impl Context {
         outcome.ok()
     }
 
-    /// Refuses to go on in plain text by mistake. `chains` has the oldest first.
-    pub fn check_key(&self, chains: &[ChainName]) -> Result<(), Error> {
+    /// Refuses to go on in plain text by mistake.
+    pub fn check_key(&self, newest_chain: Option<ChainName>) -> Result<(), Error> {
         let is_plain = self.archive.keys.id().is_none() && !self.settings.may_drop_key;
-        match chains.last() {
+        match newest_chain {
             Some(newest) if is_plain && newest.key.is_some() => Err(Error::KeyForgotten(newest.to_string())),
             _ => Ok(()),
         }

@@ -30,9 +30,9 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Oldest first.
+    /// Oldest first, and without the empty folders.
     pub fn iter(&self) -> impl Iterator<Item = &Chain> {
-        self.chains.values().map(|watched| &watched.chain)
+        self.chains.values().map(|watched| &watched.chain).filter(|chain| !chain.is_empty())
     }
 
     /// The chain that ends last.
@@ -42,8 +42,6 @@ impl Listing {
 
     pub fn refresh(&mut self, cx: &Context, own: Option<ChainName>) -> Result<(), Error> {
         let all = cx.archive.chains()?;
-        cx.check_key(&all)?;
-
         let oldest = match self.scope {
             Scope::Newest => self.chains.keys().next().or(all.last()).copied(),
             Scope::Widened | Scope::Recent => None,
@@ -53,9 +51,10 @@ impl Listing {
         let furthest = self.furthest();
         let now = cx.host.uptime();
         let mut finished = 0;
+        let mut newest = None;
         let mut abandoned = Vec::new();
         for (newer_count, name) in all.into_iter().rev().enumerate() {
-            let is_recent = finished < CHAINS_RECENT && Some(name) >= oldest;
+            let is_recent = finished < CHAINS_RECENT && (Some(name) >= oldest || newest.is_none());
             let is_watched = is_recent || Some(name) == own;
             if !is_watched {
                 self.chains.remove(&name);
@@ -72,10 +71,16 @@ impl Listing {
                 Some(watched) => watched.refresh(cx, is_urgent)?,
                 None => _ = self.chains.insert(name, WatchedChain::load(cx, name)?),
             }
-            if !self.chains[&name].chain.is_unfinished() {
+
+            let chain = &self.chains[&name].chain;
+            if !chain.is_empty() {
+                newest.get_or_insert(name);
+            }
+            if !chain.is_unfinished() {
                 finished += 1;
             }
         }
+        cx.check_key(newest)?;
 
         // There may be any number of abandoned chains, so each round lists only one of them.
         self.turn += 1;
