@@ -25,7 +25,7 @@ mod shell;
 
 pub use advertised::check_advertised;
 pub use cli::table::{GLOBAL, PROGRAM, membership::quorate};
-pub use command::replace::Replacement;
+pub use command::replace::{Connection, Replacement};
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
 pub use session::{Session, refuse_secrets, variable};

@@ -8,13 +8,13 @@
 
 use std::{thread, time::Duration};
 
-use client::{CallOptions, Client, ServerStream, method};
+use client::{CallOptions, ServerStream, method};
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, bad_args, write_line},
 };
 use ctl::{
-    Replacement, Session,
+    Connection, Replacement, Session,
     planner::{
         Data, Host, Source,
         choice::{self, Loss},
@@ -41,7 +41,7 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Cluster<'a> {
     session: &'a Session,
-    client: Client,
+    connection: Connection,
     options: &'a Options<'a>,
 }
 
@@ -50,8 +50,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
         return Err(bad_args("--join needs the restored member's client URL in --endpoints"));
     }
 
-    let cluster = Cluster { session, client: Handle::current().block_on(session.client())?, options };
-    let (cluster_id, members) = cluster.members()?;
+    let (cluster, cluster_id, members) = Cluster::connect(session, options)?;
     let old_id =
         host.directory.log_ids().filter(|ids| ids.cluster_id() == cluster_id).map(|ids| ids.member_id());
     let joined = members.iter().find(|member| old_id == Some(MemberId(member.id)));
@@ -135,19 +134,23 @@ fn check_not_corrupt(facts: &Survivor) -> Outcome {
     ))
 }
 
-impl Cluster<'_> {
-    fn members(&self) -> Result<(u64, Vec<pb::Member>), Failure> {
-        let call = self.client.call(
-            &method::MEMBER_LIST,
-            self.session.call(),
-            pb::MemberListRequest { linearizable: true },
-        );
+impl<'a> Cluster<'a> {
+    /// Also returns the cluster's ID and members. It asks only once, so that wrong endpoints fail within `--command-timeout`.
+    fn connect(
+        session: &'a Session,
+        options: &'a Options<'a>,
+    ) -> Result<(Cluster<'a>, u64, Vec<pb::Member>), Failure> {
+        let client = Handle::current().block_on(session.client())?;
+        let call =
+            client.call(&method::MEMBER_LIST, session.call(), pb::MemberListRequest { linearizable: true });
         let list = Handle::current().block_on(call).map_err(exit::with(exit::ERROR))?;
-        Ok((list.header.unwrap_or_default().cluster_id, list.members))
+
+        let cluster = Cluster { session, connection: Connection::new(session.clone(), client), options };
+        Ok((cluster, list.header.unwrap_or_default().cluster_id, list.members))
     }
 
-    fn changes(&self, host: &Host) -> Replacement {
-        Replacement::for_new_member(self.session.clone(), self.client.clone(), host.peer_urls.clone())
+    fn changes(&self, host: &Host) -> Replacement<'_> {
+        Replacement::for_new_member(&self.connection, host.peer_urls.clone())
     }
 
     /// A second copy of wrong data could outvote the right one.
@@ -163,7 +166,7 @@ impl Cluster<'_> {
 
     fn move_learner(&self, id: MemberId, host: &Host) -> Outcome {
         let request = pb::MemberUpdateRequest { id: id.0, peer_ur_ls: host.peer_urls.clone() };
-        let call = self.client.call(&method::MEMBER_UPDATE, self.session.call(), request);
+        let call = self.connection.call(&method::MEMBER_UPDATE, request);
         Handle::current().block_on(call).map(drop).map_err(refused)
     }
 
@@ -250,7 +253,7 @@ impl Cluster<'_> {
         let mut awaited = None;
         let mut refusal = None;
         loop {
-            let (_, members) = self.members()?;
+            let members = Handle::current().block_on(self.changes(host).members())?;
             check_peer_urls_free(host, &members)?;
             if let Some(own) = members.iter().find(|member| member.peer_ur_ls == host.peer_urls) {
                 return Ok(MemberId(own.id));
@@ -293,12 +296,9 @@ impl Cluster<'_> {
 
     async fn download(&self, copy: &Scratch) -> Outcome {
         let failed = |error: client::Error| refused(format!("cannot get the cluster's snapshot: {error}"));
-        let open = ServerStream::open(
-            &self.client,
-            &method::SNAPSHOT,
-            CallOptions::default(),
-            pb::SnapshotRequest {},
-        );
+        let client = self.connection.client();
+        let open =
+            ServerStream::open(&client, &method::SNAPSHOT, CallOptions::default(), pb::SnapshotRequest {});
         let mut stream = timeout(PIECE_TIMEOUT, open)
             .await
             .unwrap_or(Err(client::Error::DeadlineExceeded))

@@ -3,6 +3,5 @@
 mod fixture;
 mod harm;
 mod reading;
-mod relay;
 mod safety;
 mod undo;

@@ -4,15 +4,19 @@
 //! An interrupted replacement is resumed by running the command again, on any host; see [`markers`].
 
 mod admission;
+mod connection;
 mod liveness;
 mod markers;
 mod plan;
 
-use client::{CallOptions, Client, Config, EtcdError, method};
+use client::method;
 use proto::etcdserverpb as pb;
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+pub use self::connection::Connection;
 
 use self::admission::Admission;
+use self::connection::{POLL_INTERVAL, RETRY_TIMEOUT};
 use self::markers::Markers;
 use self::plan::{Options, ReplacementPlanner, Step};
 use super::member::{check_urls, environment, initial_cluster, peer_urls};
@@ -23,21 +27,23 @@ use crate::session::Session;
 use cobra::complain;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 
-/// Interval between polls of the successor, and between retries of a refused change.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The successor counts as caught up when it lags by at most this many log entries.
 const LAG_ENTRIES_MAX: u64 = 5000;
-
-/// Errors after which a membership change is retried. The first lasts until the members have been connected for some
-/// seconds. The second lasts until the learner has caught up.
-const TRANSIENT_ERRORS: [EtcdError; 2] = [EtcdError::Unhealthy, EtcdError::LearnerNotReady];
-/// A change is retried for this long after transient errors.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The successor is asked this often for its status. One response may be lost, but its URL may also be out of reach.
+const STATUS_ATTEMPTS: u32 = 3;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let options = parse_options(run)?;
     let session = Session::open(run)?;
-    Replacement { client: session.client().await?, session, options }.run(run.flags.bool("dry-run")).await
+    let client = session.client().await?;
+
+    // The first request is made only once, so that wrong endpoints fail within `--command-timeout`.
+    let list =
+        client.call(&method::MEMBER_LIST, session.call(), pb::MemberListRequest { linearizable: true });
+    let members = list.await.map_err(exit::with(exit::ERROR))?.members;
+
+    let connection = Connection::new(session, client);
+    Replacement { connection: &connection, options }.run(&members, run.flags.bool("dry-run")).await
 }
 
 fn parse_options(run: &Invocation) -> Result<Options, Failure> {
@@ -62,19 +68,21 @@ fn quoted(text: &str) -> String {
 }
 
 /// The changes of membership that bring a new member in.
-#[derive(Clone)]
-pub struct Replacement {
-    session: Session,
-    client: Client,
+pub struct Replacement<'a> {
+    connection: &'a Connection,
     options: Options,
 }
 
-impl Replacement {
+impl<'a> Replacement<'a> {
     /// For a member at `urls` that replaces nobody.
     #[must_use]
-    pub fn for_new_member(session: Session, client: Client, urls: Vec<String>) -> Replacement {
+    pub fn for_new_member(connection: &'a Connection, urls: Vec<String>) -> Replacement<'a> {
         let options = Options { target: String::new(), urls, name: String::new(), forced: false };
-        Replacement { session, client, options }
+        Replacement { connection, options }
+    }
+
+    fn session(&self) -> &Session {
+        self.connection.session()
     }
 
     /// Waits until the learner has started and caught up, and gives it its vote.
@@ -91,16 +99,17 @@ impl Replacement {
     /// # Errors
     /// The text names the cause.
     pub async fn check_new_member(&self, members: &[pb::Member], is_forced: bool) -> Outcome {
-        let admission = Admission::ask(&self.session, &self.client, is_forced).await.map_err(refused)?;
+        let client = self.connection.client();
+        let admission = Admission::ask(self.session(), &client, is_forced).await.map_err(refused)?;
         admission.check_urls(&self.options.urls, members).map_err(refused)
     }
 
-    async fn run(&self, is_dry_run: bool) -> Outcome {
-        let members = self.members().await?;
-        let earlier = self.markers().read(&members).await?;
-        let planner = ReplacementPlanner::find(&self.options, &members, earlier).map_err(refused)?;
+    async fn run(&self, members: &[pb::Member], is_dry_run: bool) -> Outcome {
+        let markers = Markers { connection: self.connection, options: &self.options };
+        let earlier = markers.read(members).await?;
+        let planner = ReplacementPlanner::find(&self.options, members, earlier).map_err(refused)?;
         let running = match planner.old {
-            Some(old) => liveness::is_running(&self.session, &self.client, old, &members).await,
+            Some(old) => liveness::is_running(self.session(), &self.connection.client(), old, members).await,
             None => None,
         };
         let steps = planner.steps(running).map_err(refused)?;
@@ -109,21 +118,25 @@ impl Replacement {
         if planner.old.is_none() && self.options.name.is_empty() && steps.contains(&Step::Add) {
             complain!("The old member is gone already. To give its successor another name, add --name.");
         }
-        self.check(&steps, &members, is_dry_run).await.map_err(refused)?;
+        self.check(&steps, members, is_dry_run).await.map_err(refused)?;
         if is_dry_run {
             return write_line("Nothing was changed. Run the command without --dry-run to begin.");
         }
 
         // The markers must exist before the first change, after which the old member may be gone.
-        self.markers().set(earlier).await;
-        let lasting = self.outlasting(planner.old, &members).await;
-        lasting.carry_out(&planner, steps).await?;
-        lasting.markers().clear(earlier).await;
-        Ok(())
-    }
+        let staying: Vec<pb::Member> = members
+            .iter()
+            .filter(|it| ![planner.old, planner.successor].contains(&Some(*it)))
+            .cloned()
+            .collect();
+        markers.set(&staying).await;
+        if let Some(old) = planner.old {
+            self.move_away_from(old.id).await?;
+        }
 
-    fn markers(&self) -> Markers<'_> {
-        Markers { session: &self.session, client: &self.client, options: &self.options }
+        self.carry_out(&planner, steps).await?;
+        markers.clear(&staying, earlier).await;
+        Ok(())
     }
 
     async fn check(&self, steps: &[Step], members: &[pb::Member], is_dry_run: bool) -> Result<(), String> {
@@ -131,7 +144,8 @@ impl Replacement {
         let mut remaining = members.to_vec();
         remaining.retain(|member| !steps[..at].contains(&Step::Remove(member.id)));
 
-        let admission = Admission::ask(&self.session, &self.client, self.options.forced).await?;
+        let client = self.connection.client();
+        let admission = Admission::ask(self.session(), &client, self.options.forced).await?;
         admission.check_urls(&self.options.urls, &remaining)?;
         admission.check_learners(&remaining)?;
 
@@ -147,30 +161,37 @@ impl Replacement {
         }
     }
 
-    /// Moves to another voter if the only endpoint is the old member, which stops before its successor is promoted.
-    async fn outlasting(&self, old: Option<&pb::Member>, members: &[pb::Member]) -> Replacement {
-        let status = self.client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await;
-        let serving = status.ok().and_then(|status| Some(status.header?.member_id));
-        if self.session.config.endpoints.len() > 1 || old.is_none_or(|old| Some(old.id) != serving) {
-            return self.clone();
+    /// Moves to another voter if the only endpoint is the member `id`, which stops at its removal.
+    async fn move_away_from(&self, id: u64) -> Outcome {
+        let config = &self.session().config;
+        if config.endpoints.len() > 1 {
+            return Ok(());
         }
 
-        for voter in members.iter().filter(|member| !member.is_learner && Some(member.id) != serving) {
-            let endpoints = safe_urls(&self.session.config, voter);
-            if status_of(&self.session, voter).await.is_some()
-                && let Ok(client) = Client::connect(Config { endpoints, ..self.session.config.clone() }).await
+        let status = self.connection.call(&method::STATUS, pb::StatusRequest {}).await;
+        if status.ok().and_then(|status| Some(status.header?.member_id)) != Some(id) {
+            return Ok(());
+        }
+
+        for voter in self.members().await?.iter().filter(|member| !member.is_learner && member.id != id) {
+            if status_of(self.session(), voter).await.is_some()
+                && self.connection.move_to(safe_urls(config, voter)).await
             {
-                return Replacement { client, ..self.clone() };
+                break;
             }
         }
-        self.clone()
+        Ok(())
     }
 
     async fn carry_out(&self, planner: &ReplacementPlanner<'_>, steps: Vec<Step>) -> Outcome {
         let mut successor = planner.successor.map_or(0, |member| member.id);
         for step in steps {
             match step {
-                Step::Remove(id) => self.remove(id).await?,
+                Step::Remove(id) => {
+                    // The only voter has had no other until now.
+                    self.move_away_from(id).await?;
+                    self.remove(id).await?;
+                }
                 Step::Add => successor = self.add().await?,
                 Step::CatchUp => {
                     self.print_start_command(successor, planner.name()).await?;
@@ -183,10 +204,10 @@ impl Replacement {
         Ok(())
     }
 
-    async fn members(&self) -> Result<Vec<pb::Member>, Failure> {
-        let request = pb::MemberListRequest { linearizable: true };
-        let list = self.client.call(&method::MEMBER_LIST, self.session.call(), request).await;
-        Ok(list.map_err(exit::with(exit::ERROR))?.members)
+    /// # Errors
+    /// The cluster does not answer, or refuses.
+    pub async fn members(&self) -> Result<Vec<pb::Member>, Failure> {
+        Ok(self.call(&method::MEMBER_LIST, pb::MemberListRequest { linearizable: true }).await?.members)
     }
 
     /// Adds the new member as a learner, and returns its ID.
@@ -195,12 +216,12 @@ impl Replacement {
     /// The cluster does not answer, or refuses.
     pub async fn add(&self) -> Result<u64, Failure> {
         let request = pb::MemberAddRequest { peer_ur_ls: self.options.urls.clone(), is_learner: true };
-        let refusal = match self.change(&method::MEMBER_ADD, request).await {
+        let refusal = match self.call(&method::MEMBER_ADD, request).await {
             Ok(added) => return Ok(added.member.map_or(0, |member| member.id)),
             Err(refusal) => refusal,
         };
 
-        // Under `auto`, the leader may have admitted a waiting host as soon as the place was free.
+        // An attempt whose response was lost may have added it. Under `auto`, the leader may have admitted a waiting host.
         let members = self.members().await?;
         if let Some(successor) = members.iter().find(|member| member.peer_ur_ls == self.options.urls) {
             return Ok(successor.id);
@@ -265,26 +286,30 @@ impl Replacement {
         }
     }
 
-    /// Returns the status of `member` and that of an endpoint, or `None` if a call fails.
+    /// Returns the status of `member` and that of an endpoint, or `None` if either cannot be had.
     async fn statuses(&self, member: &pb::Member) -> Option<(pb::StatusResponse, pb::StatusResponse)> {
-        let theirs = status_of(&self.session, member).await?;
-        let ours = self
-            .client
-            .call(&method::STATUS, CallOptions::with_timeout(POLL_INTERVAL * 4), pb::StatusRequest {})
-            .await
-            .ok()?;
-        Some((theirs, ours))
+        for _ in 0..STATUS_ATTEMPTS {
+            if let Some(theirs) = status_of(self.session(), member).await {
+                let ours = self.connection.call(&method::STATUS, pb::StatusRequest {}).await.ok()?;
+                return Some((theirs, ours));
+            }
+        }
+        None
     }
 
     async fn remove(&self, id: u64) -> Outcome {
-        let request = pb::MemberRemoveRequest { id };
-        self.change(&method::MEMBER_REMOVE, request).await?;
+        if let Err(refusal) = self.call(&method::MEMBER_REMOVE, pb::MemberRemoveRequest { id }).await {
+            // An attempt whose response was lost may have removed it.
+            if self.members().await?.iter().any(|member| member.id == id) {
+                return Err(refusal);
+            }
+        }
         write_line(&format!("Member {id:x} removed"))
     }
 
     async fn promote(&self, id: u64) -> Outcome {
-        if let Err(refusal) = self.change(&method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await {
-            // Under `auto`, the leader may have promoted the learner already.
+        if let Err(refusal) = self.call(&method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await {
+            // An attempt whose response was lost may have promoted it, or the leader under `auto`.
             let is_voter = self.members().await?.iter().any(|member| member.id == id && !member.is_learner);
             if !is_voter {
                 return Err(refusal);
@@ -293,29 +318,12 @@ impl Replacement {
         write_line(&format!("Member {id:x} promoted: it votes now"))
     }
 
-    /// Requests a membership change, retrying after transient errors.
-    async fn change<Req, Resp>(
-        &self,
-        method: &method::Unary<Req, Resp>,
-        request: Req,
-    ) -> Result<Resp, Failure>
+    async fn call<Req, Resp>(&self, method: &method::Unary<Req, Resp>, request: Req) -> Result<Resp, Failure>
     where
         Req: prost::Message + Clone + Default + 'static,
         Resp: prost::Message + Default + 'static,
     {
-        let is_transient =
-            |error: &client::Error| TRANSIENT_ERRORS.iter().any(|transient| error.is(*transient));
-        let started = Instant::now();
-
-        loop {
-            match self.client.call(method, self.session.call(), request.clone()).await {
-                Ok(response) => return Ok(response),
-                Err(error) if is_transient(&error) && started.elapsed() < RETRY_TIMEOUT => {
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                }
-                Err(error) => return Err(Failure::new(exit::ERROR, error)),
-            }
-        }
+        self.connection.call(method, request).await.map_err(exit::with(exit::ERROR))
     }
 }
 

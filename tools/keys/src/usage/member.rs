@@ -24,6 +24,8 @@ const ATTEMPTS: usize = 30;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 /// A balancer sends each poll to any member, and only one knows the walk. It counts as lost after this many misses in a row.
 const MISSES_MAX: usize = 60;
+/// A poll is repeated after this many timeouts in a row. A member that is silent for longer hangs.
+const TIMEOUTS_MAX: usize = 2;
 
 pub enum Answer {
     Usage(Usage),
@@ -62,6 +64,7 @@ async fn ask_one(
     let mut pause = POLL_PAUSE_MIN;
     let mut attempts = 1;
     let mut misses = 0;
+    let mut timeouts = 0;
     loop {
         let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;
@@ -69,8 +72,10 @@ async fn ask_one(
 
         let is_miss = matches!(page, Ok(http::Page { status: 404 | 410, .. }) | Err(client::Error::Plain(_)));
         misses = if is_miss && query != first { misses + 1 } else { 0 };
+        timeouts =
+            if has_begun && matches!(page, Err(client::Error::DeadlineExceeded)) { timeouts + 1 } else { 0 };
         let page = match page {
-            _ if (1..MISSES_MAX).contains(&misses) => continue,
+            _ if (1..MISSES_MAX).contains(&misses) || (1..=TIMEOUTS_MAX).contains(&timeouts) => continue,
             Err(_) if !has_begun => return Ok(Answer::Unknown),
             page => page?,
         };

@@ -1,6 +1,10 @@
 //! `ls`, `show` and `history`.
 
-use super::fixture::Fixture;
+use super::fixture::{Fixture, SOCKET};
+use crate::{
+    relay::{self, Relay},
+    tools,
+};
 
 #[test]
 fn ls_lists_one_level() {
@@ -111,4 +115,16 @@ fn history_has_earlier_lives_and_ends_at_the_compaction() {
         );
     }
     fixture.expect("history other", 0, "Revision 7: created");
+}
+
+#[test]
+fn usage_repeats_a_poll_whose_response_is_lost() {
+    let fixture = Fixture::new("");
+    fixture.put("/a/key", "value");
+    let relay = Relay::start(fixture.dir(), SOCKET);
+    relay.mute_after(b"walk=");
+
+    let usage = fixture.command("quorate", "usage").env("ETCDCTL_ENDPOINTS", relay::ENDPOINT);
+    tools::expect(usage.env("ETCDCTL_COMMAND_TIMEOUT", "5s").run(), 0, "/a/");
+    relay.take_muted();
 }

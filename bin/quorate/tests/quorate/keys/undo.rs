@@ -4,10 +4,8 @@ use std::{fs, process::Stdio};
 
 use kit::{Signal, wait};
 
-use super::{
-    fixture::Fixture,
-    relay::{self, Relay},
-};
+use super::fixture::{Fixture, SOCKET};
+use crate::relay::{self, Relay};
 
 #[test]
 fn the_plan_writes_nothing_and_new_keys_stay() {
@@ -94,7 +92,8 @@ fn a_lost_response_and_an_interruption_lose_nothing() {
         fixture.fill((0..300).map(|n| format!("/{n:03} marker")));
         let before = fixture.dump();
         fixture.ctl("del --prefix /");
-        let relay = Relay::start(fixture.dir(), b"marker");
+        let relay = Relay::start(fixture.dir(), SOCKET);
+        relay.mute_after(b"marker");
         let output = fixture.dir().join("output");
         let line = "undo / --to-revision 4 --apply";
         let mut undo = fixture.command("quorate", line).env("ETCDCTL_ENDPOINTS", relay::ENDPOINT);

@@ -1,10 +1,12 @@
 //! Records in the cluster that a replacement has begun.
 //!
 //! When the command is repeated, the old member may be gone, which would look like a mistyped name. A *marker* tells the two
-//! cases apart: a lease without keys, whose ID is derived from the arguments. One marker names only the old member, so that a
-//! command with corrected URLs finds it. The other also names the URLs, and so identifies the successor.
+//! cases apart: a lease without keys, whose ID is derived from the old member's name and one more fact.
+//!
+//! One marker names the successor's URLs, and so identifies the successor. The other names the voters that stay, so that a
+//! command with corrected URLs finds it. That one is void once the voters change, as when an operator fills the place by hand.
 
-use client::{Client, method};
+use client::method;
 use cobra::{
     complain,
     exit::{self, Failure},
@@ -12,39 +14,51 @@ use cobra::{
 use proto::etcdserverpb as pb;
 use sha2::{Digest, Sha256};
 
-use super::plan::{Earlier, Options};
-use crate::session::Session;
+use super::{
+    connection::Connection,
+    plan::{Earlier, Options},
+};
 
 /// An interrupted replacement can be resumed for a week.
 const TTL_S: i64 = 7 * 24 * 3600;
 
 pub struct Markers<'a> {
-    pub session: &'a Session,
-    pub client: &'a Client,
+    pub connection: &'a Connection,
     pub options: &'a Options,
 }
 
 impl Markers<'_> {
-    fn id(&self, urls: &[String]) -> i64 {
-        let digest = Sha256::digest(format!("member replace {} {}", self.options.target, urls.join(",")));
+    fn id(&self, fact: &str) -> i64 {
+        let digest = Sha256::digest(format!("member replace {} {fact}", self.options.target));
         i64::from_be_bytes(digest[..8].try_into().expect("a digest has 32 bytes")) & i64::MAX
     }
 
-    async fn exists(&self, urls: &[String]) -> Result<bool, Failure> {
-        let request = pb::LeaseTimeToLiveRequest { id: self.id(urls), keys: false };
-        let lease = self.client.call(&method::LEASE_TIME_TO_LIVE, self.session.call(), request).await;
+    fn of_successor(&self, urls: &[String]) -> i64 {
+        self.id(&urls.join(","))
+    }
+
+    fn of_vacancy(&self, staying: &[pb::Member]) -> i64 {
+        let voters = staying.iter().filter(|member| !member.is_learner);
+        let mut ids: Vec<String> = voters.map(|voter| format!("{:x}", voter.id)).collect();
+        ids.sort();
+        self.id(&format!("beside {}", ids.join(",")))
+    }
+
+    async fn exists(&self, id: i64) -> Result<bool, Failure> {
+        let request = pb::LeaseTimeToLiveRequest { id, keys: false };
+        let lease = self.connection.call(&method::LEASE_TIME_TO_LIVE, request).await;
         Ok(lease.map_err(exit::with(exit::ERROR))?.ttl > 0)
     }
 
     pub async fn read<'m>(&self, members: &'m [pb::Member]) -> Result<Earlier<'m>, Failure> {
         let urls = &self.options.urls;
         let mut earlier = Earlier {
-            has_begun: self.exists(&[]).await?,
-            had_same_urls: self.exists(urls).await?,
+            has_left_vacancy: self.exists(self.of_vacancy(members)).await?,
+            had_same_urls: self.exists(self.of_successor(urls)).await?,
             mistake: None,
         };
         for learner in members.iter().filter(|member| member.is_learner && member.name.is_empty()) {
-            if learner.peer_ur_ls != *urls && self.exists(&learner.peer_ur_ls).await? {
+            if learner.peer_ur_ls != *urls && self.exists(self.of_successor(&learner.peer_ur_ls)).await? {
                 earlier.mistake = Some(learner);
             }
         }
@@ -52,11 +66,14 @@ impl Markers<'_> {
     }
 
     /// Failure is only a warning: a cluster with an alarm grants no leases, but its members must remain replaceable.
-    pub async fn set(&self, earlier: Earlier<'_>) {
-        for (exists, urls) in [(earlier.had_same_urls, &self.options.urls[..]), (earlier.has_begun, &[])] {
-            let request = pb::LeaseGrantRequest { id: self.id(urls), ttl: TTL_S };
-            if !exists
-                && let Err(error) = self.client.call(&method::LEASE_GRANT, self.session.call(), request).await
+    pub async fn set(&self, staying: &[pb::Member]) {
+        for id in [self.of_successor(&self.options.urls), self.of_vacancy(staying)] {
+            // An earlier command may have granted the lease, or an attempt whose response was lost.
+            let is_missing = async || !self.exists(id).await.unwrap_or(false);
+            let request = pb::LeaseGrantRequest { id, ttl: TTL_S };
+            if is_missing().await
+                && let Err(error) = self.connection.call(&method::LEASE_GRANT, request).await
+                && is_missing().await
             {
                 complain!(
                     "Warning: cannot record the replacement ({error}); if it is interrupted, repeat it with --force"
@@ -66,11 +83,16 @@ impl Markers<'_> {
         }
     }
 
-    pub async fn clear(&self, earlier: Earlier<'_>) {
-        let mistaken = earlier.mistake.map(|learner| &learner.peer_ur_ls[..]);
-        for urls in mistaken.into_iter().chain([&[][..], &self.options.urls]) {
-            let request = pb::LeaseRevokeRequest { id: self.id(urls) };
-            let _expires_anyway = self.client.call(&method::LEASE_REVOKE, self.session.call(), request).await;
+    /// Tries only once, because the only endpoint may have been the old member.
+    pub async fn clear(&self, staying: &[pb::Member], earlier: Earlier<'_>) {
+        let mistaken = earlier.mistake.map(|learner| self.of_successor(&learner.peer_ur_ls));
+        let client = self.connection.client();
+        for id in
+            mistaken.into_iter().chain([self.of_vacancy(staying), self.of_successor(&self.options.urls)])
+        {
+            let call = self.connection.session().call();
+            let _expires_anyway =
+                client.call(&method::LEASE_REVOKE, call, pb::LeaseRevokeRequest { id }).await;
         }
     }
 }

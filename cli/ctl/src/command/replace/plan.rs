@@ -25,7 +25,8 @@ pub struct Options {
 /// The traces of interrupted commands for the same old member.
 #[derive(Clone, Copy)]
 pub struct Earlier<'a> {
-    pub has_begun: bool,
+    /// True if such a command has removed the old member, and the voters have not changed since.
+    pub has_left_vacancy: bool,
     pub had_same_urls: bool,
     /// A learner that such a command has added at other URLs, and that has never started.
     pub mistake: Option<&'a Member>,
@@ -73,7 +74,7 @@ impl<'a> ReplacementPlanner<'a> {
         let successor = members.iter().find(|member| member.peer_ur_ls == *urls).filter(is_successor);
         named.retain(|member| Some(*member) != successor && Some(*member) != earlier.mistake);
 
-        let resumed = earlier.has_begun || earlier.had_same_urls || earlier.mistake.is_some();
+        let resumed = earlier.has_left_vacancy || earlier.had_same_urls || earlier.mistake.is_some();
         let old = match named[..] {
             [] if successor.is_some() || resumed || *forced => None,
             [] => return Err(format!("no member has the ID or name {target}")),
@@ -212,9 +213,9 @@ mod tests {
             name,
             forced: words.contains(&"force"),
         };
-        let has_begun = words.contains(&"corrected");
-        let mistake = members.iter().find(|member| has_begun && member.is_learner);
-        let earlier = Earlier { has_begun, had_same_urls: words.contains(&"resumed"), mistake };
+        let has_left_vacancy = words.contains(&"corrected");
+        let mistake = members.iter().find(|member| has_left_vacancy && member.is_learner);
+        let earlier = Earlier { has_left_vacancy, had_same_urls: words.contains(&"resumed"), mistake };
         let steps =
             ReplacementPlanner::find(&options, &members, earlier).and_then(|planner| planner.steps(running));
         steps.map_or_else(|cause| cause, |steps| format!("{steps:?}"))
