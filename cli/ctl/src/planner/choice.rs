@@ -315,3 +315,8 @@ fn contains_up_to(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Los
         Likeness::Differs => None,
     }
 }
+
+#[cfg(test)]
+mod examples;
+#[cfg(test)]
+mod tests;
