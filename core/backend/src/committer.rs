@@ -63,6 +63,11 @@ impl Committer {
         self.store.reader()
     }
 
+    /// Checks that the database's path still names the open file.
+    pub fn check_file(&self) -> std::result::Result<(), disk::Lost> {
+        self.store.check_file()
+    }
+
     /// Commits `batch` in one bolt transaction and returns a read transaction of the result. An error is fatal.
     pub fn commit(&mut self, batch: &Batch) -> Result<ReadTx> {
         self.commit_observed(batch, &mut |_| {})

@@ -19,7 +19,7 @@ use crate::{
     placement::Placement,
     scan::{RowVisitor, Scanned, scan},
 };
-use disk::{Disk, File, LockKind, OpenMode};
+use disk::{Disk, File, LockKind, Lost, OpenMode};
 use std::{
     path::{Path, PathBuf},
     sync::{
@@ -135,6 +135,11 @@ impl Store {
     /// A reader of the last commit.
     pub fn reader(&self) -> ReadTx {
         ReadTx { commit: self.commit.clone() }
+    }
+
+    /// Checks that the store's path still names its file.
+    pub fn check_file(&self) -> std::result::Result<(), Lost> {
+        disk::lost::check(&*self.disk, &self.path, &*self.commit.file.file)
     }
 
     /// Commits the current tree once more, so that both meta pages name it. A file with one damaged meta page opens at

@@ -9,6 +9,7 @@
 
 pub mod ancestors;
 pub mod error;
+pub mod lost;
 pub mod real;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -17,6 +18,7 @@ pub mod unsynced;
 
 use std::{fmt::Debug, io, path::Path, sync::Arc};
 
+pub use lost::Lost;
 pub use real::RealDisk;
 
 /// Bytes that background work frees at a time. A sync of the log may have to wait for one such step.

@@ -4,7 +4,7 @@
 //! error is fatal, because the content of the disk is unknown after a failed sync.
 
 use crate::raft::Persist;
-use disk::Disk;
+use disk::{Disk, Lost};
 use proto::{raftpb, walpb};
 use std::{path::PathBuf, sync::Arc};
 use units::Index;
@@ -55,6 +55,11 @@ impl LogWriter {
         // Damage to the last write can then be told from a torn write.
         self.wal.append_sync_point();
         self.wal.close()
+    }
+
+    /// Checks that the open segment is still in the log's directory.
+    pub fn check_file(&self) -> Result<(), Lost> {
+        self.wal.check_file()
     }
 
     /// Writes all jobs and syncs once.

@@ -15,7 +15,7 @@ use crate::{
     tail,
 };
 use bytes::Bytes;
-use disk::{Disk, LockKind, OpenMode};
+use disk::{Disk, LockKind, Lost, OpenMode};
 use proto::{raftpb, walpb};
 use std::{
     io,
@@ -268,6 +268,12 @@ impl Wal {
         self.wants_spare = false;
     }
 
+    /// Checks that the open segment is still in the log's directory.
+    pub fn check_file(&self) -> Result<(), Lost> {
+        let Segment { name, file } = self.tail();
+        disk::lost::check(&*self.disk, &self.dir.join(name.to_string()), &**file)
+    }
+
     /// Syncs the log, and removes the spare segment.
     pub fn close(mut self) -> Result<()> {
         self.sync()?;
@@ -337,6 +343,8 @@ impl Wal {
     /// Truncates the current segment to its exact length and starts the next.
     fn cut(&mut self) -> Result<()> {
         assert!(self.is_synced(), "a segment is cut after a sync");
+        // Later checks see only the new segment.
+        self.check_file().map_err(io::Error::from)?;
 
         let old = self.tail();
         let is_longer = old.file.len()? != self.offset;

@@ -4,6 +4,7 @@
 //! damage and executes itself again, and the next start repairs it.
 
 use crate::os::restart;
+use disk::Lost;
 use logging::fault;
 use notation::hex;
 use server::{Fault, Server};
@@ -58,6 +59,16 @@ pub fn stop(error: impl Into<Fault>) -> ! {
         }
         Ok(_) => fault::die(&damage),
         Err(error) => fault::die(&format!("{damage}; failed to mark it: {error}")),
+    }
+}
+
+/// Ends the process, because the open WAL segment is lost. It does not start again by itself, since the files may still
+/// be changing.
+pub fn stop_without_segment(lost: &Lost) -> ! {
+    let run = lock();
+    match run.files.as_ref().map(|files| files.record_lost_segment(lost)) {
+        Some(Err(error)) => fault::die(&format!("{lost}; failed to mark the log as damaged: {error}")),
+        _ => fault::die(lost),
     }
 }
 

@@ -242,6 +242,14 @@ impl Process {
         files.damage(fault).map_or(Ok(false), |damage| files.record(damage).map(|_| true))
     }
 
+    /// Returns true if the open segment or the database is lost, and records the loss of the segment.
+    pub fn record_lost_file(&self) -> std::io::Result<bool> {
+        match self.host.log.check_file() {
+            Err(lost) => self.host.files.record_lost_segment(&lost).map(|()| true),
+            Ok(()) => Ok(self.host.commit.check_file().is_err()),
+        }
+    }
+
     pub fn is_obsolete(&self, due: &Due) -> bool {
         matches!(due, Due::Turn(at) if self.next_turn != Some(*at))
     }

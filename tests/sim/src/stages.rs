@@ -9,7 +9,7 @@ use crate::{
     schedule::{MS, Micros},
 };
 use backend::{Batch, Committer};
-use disk::Disk;
+use disk::{Disk, Lost};
 use member::{
     Fault, InstallJob,
     log_writer::{LogDone, LogJob, LogWriter},
@@ -95,6 +95,10 @@ impl LogStage {
         Ok(Some(self.pace.job_time(1, draw) + std::mem::take(&mut self.hang)))
     }
 
+    pub fn check_file(&self) -> Result<(), Lost> {
+        self.writer.check_file()
+    }
+
     pub fn hang(&mut self, hang: Micros) {
         self.hang = hang;
     }
@@ -169,6 +173,10 @@ impl CommitStage {
             running: None,
             pace: Pace::Fast,
         }
+    }
+
+    pub fn check_file(&self) -> Result<(), Lost> {
+        self.committer.as_ref().map_or(Ok(()), Committer::check_file)
     }
 
     /// Deletes old log segments and snapshot files.

@@ -12,6 +12,7 @@ mod directories;
 mod extremes;
 mod former_flags;
 mod host;
+mod lost_files;
 mod metrics;
 mod node;
 mod restarts;

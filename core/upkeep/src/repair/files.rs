@@ -6,7 +6,7 @@
 //! A failed read gets no marker, because files that can be read again have lost nothing. Every start reads them anew.
 
 use call::peer;
-use disk::{Disk, small_file};
+use disk::{Disk, Lost, small_file};
 use member::{
     Cause, Fault, Part,
     restart::{
@@ -163,6 +163,22 @@ impl Files {
             admission: before.and_then(|marker| marker.admission),
         })?;
         Ok(true)
+    }
+
+    /// Records the loss of the open segment as damage, if other segments or a copy are left. They may look like a whole
+    /// log, although they lack votes and entries. A start notices a directory without any segment by itself.
+    pub fn record_lost_segment(&self, lost: &Lost) -> io::Result<()> {
+        if wal::segment_names(&*self.disk, &self.layout.wal_dir).is_ok_and(|names| names.is_empty()) {
+            return Ok(());
+        }
+
+        // With `--wal-dir`, the marker's directory may be lost too.
+        let dir = disk::ancestors::parent(&self.layout.snap_dir);
+        if !self.disk.exists(dir)? {
+            self.disk.create_dir_all(dir)?;
+            disk::ancestors::sync(&*self.disk, dir, 2)?;
+        }
+        self.record(Damage { part: Part::Log, evidence: lost.to_string(), is_failed_read: false }).map(drop)
     }
 
     pub fn advance(&self, progress: Progress, unix_ms: u64) -> io::Result<()> {

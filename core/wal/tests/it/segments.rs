@@ -261,3 +261,19 @@ fn a_replay_reads_many_small_records_at_once() {
     disk.fail_reads(20..1000);
     assert_eq!(Wal::read(&disk, dir, &snapshot(0, 0)).unwrap().entries.len(), 100);
 }
+
+#[test]
+fn a_new_segment_does_not_hide_the_loss_of_the_open_one() {
+    let disk: std::sync::Arc<dyn disk::Disk> = std::sync::Arc::new(disk::sim::SimDisk::new());
+    let dir = std::path::Path::new("wal");
+    let mut log = wal::Wal::create_sized(disk.clone(), dir, &crate::metadata(), 4096).unwrap();
+    let mut fill = |index| {
+        log.append_entry(&crate::entry(1, index, vec![1; 4096]));
+        (log.sync().is_ok(), log.check_file())
+    };
+    assert_eq!(fill(1), (true, Ok(())));
+
+    let open = dir.join(wal::segment_names(&*disk, dir).unwrap().pop().unwrap());
+    disk.remove_file(&open).unwrap();
+    assert_eq!(fill(2), (false, Err(disk::Lost(open))));
+}

@@ -4,15 +4,19 @@
 //! Only `wal` accesses the open segment, and only `commit` the write transaction. Each thread has a job channel. All
 //! results return through one channel and wake the main loop once per batch. A disk fault ends the process at once,
 //! because no response may follow a failed write.
+//!
+//! `wal` and `commit` each check that their file still has its path. Only `wal` ends the process for a lost file, because
+//! the log may be lost together with the database, and that must be recorded first.
 
 mod commit;
 
 pub use commit::Backend;
 
+use crate::damage;
 use api::auth::secret::SecretResult;
 use backend::{Abandoned, Batch, ReadTx};
 use call::{CallId, HttpResponse};
-use disk::Disk;
+use disk::{Disk, Lost};
 use member::{
     InstallJob,
     log_writer::{LogDone, LogJob, LogWriter},
@@ -118,6 +122,14 @@ impl ResultSender {
     }
 }
 
+/// A job for the thread `wal`.
+#[derive(Debug)]
+enum LogWork {
+    Write(LogJob),
+    CheckFile,
+    DatabaseLost(Lost),
+}
+
 /// A background job for the thread `purge`.
 #[derive(Debug)]
 enum FileJob {
@@ -128,7 +140,7 @@ enum FileJob {
 /// Handles to the stage threads, which end with [`Stages::stop`].
 #[derive(Debug)]
 pub struct Stages {
-    log: mpsc::Sender<LogJob>,
+    log: mpsc::Sender<LogWork>,
     commit: mpsc::Sender<commit::Work>,
     file_jobs: mpsc::Sender<FileJob>,
     threads: Vec<JoinHandle<()>>,
@@ -168,7 +180,7 @@ impl Stages {
     }
 
     pub fn log(&self, job: LogJob) {
-        let _ = self.log.send(job);
+        let _ = self.log.send(LogWork::Write(job));
     }
 
     /// Deletes the oldest WAL segments and snapshot files beyond these limits.
@@ -176,8 +188,11 @@ impl Stages {
         let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, retention });
     }
 
+    /// Measures the free space, and checks that the open WAL segment and the database still have their paths.
     pub fn measure_disks(&self) {
         let _ = self.file_jobs.send(FileJob::MeasureDisks);
+        let _ = self.log.send(LogWork::CheckFile);
+        let _ = self.commit.send(commit::Work::CheckFile(self.log.clone()));
     }
 
     pub fn commit(&self, batch: Batch) {
@@ -235,15 +250,40 @@ fn tree_bytes(dir: &Path) -> u64 {
 
 /// The loop of the thread `wal`. It uses group commit: the jobs that arrive during one sync are written together and
 /// share the next sync. The thread never delays a job to wait for more.
-fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogJob>, to_main: &ResultSender) {
+fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, to_main: &ResultSender) {
     while let Ok(first) = queue.recv() {
-        let jobs = std::iter::once(first).chain(queue.try_iter()).collect();
-        let (done, took) = handle(&mut writer, jobs).unwrap_or_else(|fault| logging::fault::die(&fault));
-        to_main.send(Done::Log { done, took });
+        let mut jobs = Vec::new();
+        for work in std::iter::once(first).chain(queue.try_iter()) {
+            match work {
+                LogWork::Write(job) => jobs.push(job),
+                LogWork::CheckFile => check_segment(&writer),
+                LogWork::DatabaseLost(lost) => stop(&writer, &lost),
+            }
+        }
+
+        if !jobs.is_empty() {
+            let (done, took) = handle(&mut writer, jobs).unwrap_or_else(|fault| stop(&writer, &fault));
+            to_main.send(Done::Log { done, took });
+        }
     }
+
+    check_segment(&writer);
     if let Err(fault) = writer.close() {
         logging::fault::die(&fault);
     }
+}
+
+/// Ends the process if the open segment is lost.
+fn check_segment(writer: &LogWriter) {
+    if let Err(lost) = writer.check_file() {
+        damage::stop_without_segment(&lost);
+    }
+}
+
+/// Ends the process after a fault. A lost segment takes precedence, because it may be the cause, and must be recorded.
+fn stop(writer: &LogWriter, fault: &dyn std::fmt::Display) -> ! {
+    check_segment(writer);
+    logging::fault::die(fault)
 }
 
 fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone>, LogTiming)> {

@@ -8,7 +8,7 @@ use super::{Cx, Due, Effect, Host};
 use crate::{plant::Bug, rpc::Frame, schedule::MS, users};
 use bytes::Bytes;
 use call::{Outbox, ResponsePart};
-use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
+use member::{Fault, LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
 use server::{Driver, JobResult, Output, PeerEvent, Phase, RaftOnly, Server};
 use std::mem::take;
 use units::Time;
@@ -79,6 +79,9 @@ impl Driver for SimDriver<'_, '_> {
             Output::Upkeep(upkeep::Event::MeasureDisks) => {
                 let measured = upkeep::DiskSpace::measure(&*host.files.disk, &host.files.layout);
                 host.results.push_back(JobResult::DiskSpace(measured));
+                if let Err(lost) = host.log.check_file().and(host.commit.check_file()) {
+                    host.fault = Some(Fault::Io(lost.into()));
+                }
             }
             Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
             Output::AcceptClients => host.is_serving = true,

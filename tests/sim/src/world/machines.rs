@@ -112,6 +112,10 @@ impl World {
             return self.stop(slot, Crash::Killed, Some(1000 * MS));
         }
         let process = if self.hosts[slot].was_damaged { self.env.process(slot) } else { None };
+        if process.is_some_and(|process| matches!(process.record_lost_file(), Ok(true))) {
+            self.env.tell(format_args!("m{slot} has lost a file ({fault})."));
+            return self.stop(slot, Crash::Killed, None);
+        }
         match process.map(|process| process.record_damage(fault)) {
             Some(Ok(true)) => {
                 self.env.tell(format_args!("m{slot} finds damage ({fault})."));

@@ -259,7 +259,10 @@ impl Plan {
                 self.common.limits.log_bytes_max = 30_000;
                 self.common.limits.sends_from_wal = false;
             }
-            WorldScenario::RefillBesideOneVoter | WorldScenario::LateLeader | WorldScenario::Clone => {}
+            WorldScenario::RefillBesideOneVoter
+            | WorldScenario::LostFiles
+            | WorldScenario::LateLeader
+            | WorldScenario::Clone => {}
             WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),
             WorldScenario::BackupDuringInstall => {
                 // A plan that was drawn for another script keeps its whole log, and few clients would not fill that in time.

@@ -4,6 +4,7 @@
 
 mod consensus;
 mod last_write;
+mod lost_files;
 mod outvoted;
 mod repairs;
 mod torn_commit;
@@ -52,6 +53,9 @@ listed! {
         OutvotedFollower,
         /// A member refills its log when the leader restarts and the third member is gone. The two must elect a leader.
         RefillBesideOneVoter,
+        /// A running member's files are deleted, or replaced with an older copy. It must exit, and then not vote from what is left
+        /// of its log.
+        LostFiles,
         /// A second machine starts from a copy of a running member's disk. It must exit without a raft message.
         Clone,
         /// The leader's messages arrive later and later, without a silence. It must hand over.
@@ -98,6 +102,7 @@ impl World {
             WorldScenario::OutvotedLeader => self.outvoted_leader(leader, followers),
             WorldScenario::OutvotedFollower => self.outvoted_follower(leader, followers[0]),
             WorldScenario::RefillBesideOneVoter => self.refill_beside_one_voter(leader, followers),
+            WorldScenario::LostFiles => self.lose_files(),
             WorldScenario::Clone => self.clone_member(leader),
             WorldScenario::LateLeader => self.late_leader(leader),
             WorldScenario::ForgottenVote => self.forgotten_vote(leader),

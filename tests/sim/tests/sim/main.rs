@@ -150,6 +150,11 @@ fn a_clone_in_a_static_cluster_exits() {
 }
 
 #[test]
+fn a_member_that_loses_its_files_exits_and_is_repaired() {
+    play(WorldScenario::LostFiles);
+}
+
+#[test]
 fn a_leader_that_hears_its_majority_late_hands_over() {
     play(WorldScenario::LateLeader);
 }

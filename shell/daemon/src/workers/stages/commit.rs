@@ -45,6 +45,8 @@ pub(super) enum Work {
         bytes_max: u64,
     },
     Install(InstallJob),
+    /// Tells the thread `wal` if the database has lost its path.
+    CheckFile(std::sync::mpsc::Sender<super::LogWork>),
     Stop,
 }
 
@@ -74,6 +76,11 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
                 // `install` has abandoned the copy of the old database.
                 if defragmenting_since.is_some() {
                     backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
+                }
+            }
+            Ok(Work::CheckFile(log)) => {
+                if let Err(lost) = backend.committer.check_file() {
+                    let _ = log.send(super::LogWork::DatabaseLost(lost));
                 }
             }
             Ok(Work::Stop) => {

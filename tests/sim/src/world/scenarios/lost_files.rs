@@ -1,0 +1,63 @@
+//! A script in which a running member loses its files.
+
+use super::World;
+use crate::{boot, schedule::SECOND, simulation::Simulation};
+use disk::{Disk, sim::SimDisk, small_file};
+use std::io;
+use upkeep::repair::Step;
+
+#[derive(Clone, Copy, Debug)]
+enum Loss {
+    OpenSegment,
+    /// The log and the database are replaced with an older copy of both, which shows no damage.
+    Both,
+}
+
+impl World {
+    pub(super) fn lose_files(&mut self) -> Result<(), String> {
+        for loss in [Loss::Both, Loss::OpenSegment] {
+            let slot = self.any_machine();
+            let older = self.env.machines[slot].disk.fork();
+            self.run_for(SECOND);
+
+            self.env.tell(format_args!("m{slot} loses files: {loss:?}."));
+            self.hosts[slot].was_damaged = true;
+            lose(&self.env.machines[slot].disk, &older, loss).map_err(|error| error.to_string())?;
+            self.until(30 * SECOND, |world| match world.env.process(slot) {
+                Some(_) => Err(format!("m{slot} runs without its files")),
+                None => Ok(()),
+            })?;
+
+            self.start(slot);
+            let step = self.env.process(slot).and_then(|process| process.repair_step());
+            if matches!(step, None | Some(Step::FetchesDatabase)) {
+                return Err(format!("m{slot} starts with a shortened log"));
+            }
+            self.cue("the repair", |world| {
+                world.serves(slot) && world.env.process(slot).is_some_and(|it| it.repair_step().is_none())
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn lose(disk: &SimDisk, older: &SimDisk, loss: Loss) -> io::Result<()> {
+    let layout = boot::layout();
+    if let Loss::OpenSegment = loss {
+        let last = wal::segment_names(disk, &layout.wal_dir)?.pop().ok_or(io::ErrorKind::NotFound)?;
+        return small_file::remove(disk, &layout.wal_dir.join(last));
+    }
+
+    for dir in [&layout.wal_dir, &layout.snap_dir] {
+        disk.remove_dir_all(dir)?;
+        disk.create_dir_all(dir)?;
+        disk::ancestors::sync(disk, dir, 1)?;
+        for path in older.list(dir)?.iter().map(|name| dir.join(name)) {
+            // A subdirectory cannot be read, and holds nothing that a start needs.
+            if let Ok(Some(content)) = small_file::read(older, &path) {
+                small_file::replace(disk, &path, &content)?;
+            }
+        }
+    }
+    Ok(())
+}
