@@ -441,7 +441,8 @@ impl File for SimFile {
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         let mut state = self.disk.lock();
         let file = state.file(self)?;
-        if kind == LockKind::OpenFileDescription && !self.writable {
+        // NFS has this rule for `flock` too.
+        if kind != LockKind::SharedFlock && !self.writable {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         Ok(file.try_lock(self.handle, kind))

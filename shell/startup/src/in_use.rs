@@ -2,13 +2,9 @@
 //! no time limit, and no data may be touched before it ends. This module only tests the file lock; opening the database
 //! acquires it.
 
-use nix::{
-    errno::Errno,
-    fcntl::{Flock, FlockArg},
-};
+use disk::{Disk, LockKind, OpenMode, RealDisk};
 use notation::GoDuration;
 use std::{
-    fs::File,
     path::Path,
     thread,
     time::{Duration, Instant},
@@ -23,7 +19,7 @@ const LOG_AFTER: Duration = Duration::from_secs(10);
 pub fn wait_for_database(path: &Path) {
     let started = Instant::now();
     let mut silent = true;
-    while is_locked(path) {
+    while is_locked(&RealDisk, path) {
         if silent && started.elapsed() >= LOG_AFTER {
             silent = false;
             log::info!(
@@ -36,7 +32,29 @@ pub fn wait_for_database(path: &Path) {
 }
 
 /// True if another process has locked the file. Reopens the path each time, because that process may replace the file.
-fn is_locked(path: &Path) -> bool {
-    let Ok(file) = File::open(path) else { return false };
-    matches!(Flock::lock(file, FlockArg::LockExclusiveNonblock), Err((_, Errno::EWOULDBLOCK)))
+fn is_locked(disk: &dyn Disk, path: &Path) -> bool {
+    // NFS grants an exclusive lock only on a file that is open for writing.
+    let is_free = disk.open(path, OpenMode::ReadWrite).and_then(|file| file.try_lock(LockKind::Flock));
+    matches!(is_free, Ok(false))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use disk::sim::SimDisk;
+
+    #[test]
+    fn a_writer_and_a_reader_are_both_awaited() {
+        let disk = SimDisk::new();
+        let path = Path::new("db");
+        assert!(!is_locked(&disk, path));
+
+        for kind in [LockKind::Flock, LockKind::SharedFlock] {
+            let other = disk.open(path, OpenMode::Create).unwrap();
+            assert!(other.try_lock(kind).unwrap());
+            assert!(is_locked(&disk, path));
+            drop(other);
+            assert!(!is_locked(&disk, path));
+        }
+    }
 }
