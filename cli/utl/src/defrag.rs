@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use bolt::{Defragmentation, Progress, ReadTx, Store};
+use bolt::{ReadTx, Store};
 use cobra::exit::{self, Failure, Outcome};
 use disk::RealDisk;
 use notation::{GoDuration, si_size};
@@ -23,7 +23,7 @@ pub fn run(run: &Invocation) -> Outcome {
 fn defragment(run: &Invocation, path: &Path) -> Outcome {
     files::must_exist(path)?;
     let open = || Store::open(Arc::new(RealDisk), path, bolt::Options::default());
-    let mut store = files::open(files::timeout(&run.flags), open)?;
+    let store = files::open(files::timeout(&run.flags), open)?;
 
     let started = Instant::now();
     let (size, in_use) = sizes(&store.reader());
@@ -34,15 +34,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
         "defragmenting"
     );
 
-    let mut defragmentation = Defragmentation::begin(&store, false);
-    loop {
-        match defragmentation.step(&mut store) {
-            Ok(Progress::InProgress) => {}
-            Ok(Progress::Done(_)) => break,
-            Ok(Progress::Outgrown) => unreachable!("this copy has no limit"),
-            Ok(Progress::Abandoned(error)) | Err(error) => return Err(Failure::new(exit::ERROR, error)),
-        }
-    }
+    let store = store.into_defragmented().map_err(|error| Failure::new(exit::ERROR, error))?;
 
     let (new_size, new_in_use) = sizes(&store.reader());
     log::info!(

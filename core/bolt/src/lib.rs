@@ -39,7 +39,7 @@ pub use store::{
     write::{Phase, WriteTx},
 };
 
-/// Why a store could not be opened or used. Every variant is fatal: the process must stop writing.
+/// Why a store could not be opened or used. All but `NotReplaced` are fatal: the process must stop writing.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
@@ -47,6 +47,9 @@ pub enum Error {
     /// Another process has locked the file at this path.
     #[error("{0} is flocked by another process: an etcd is running on this data directory")]
     Locked(String),
+    /// The file system has refused to rename a defragmented copy over the file, as SMB does while that is open.
+    #[error("{0}")]
+    NotReplaced(std::io::Error),
     #[error("invalid database: {0}")]
     Invalid(String),
     #[error("page {page}: {reason}")]

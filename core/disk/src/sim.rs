@@ -45,6 +45,8 @@ struct State {
     next_handle: u64,
     /// Maximum bytes of blocks in all files together; `None` for no limit.
     capacity: Option<u64>,
+    /// See [`SimDisk::protect_open_files`].
+    protects_open_files: bool,
     /// While recording: a copy of the tree from before each mutating call.
     crash_points: Option<Vec<(u64, Tree)>>,
     crash_points_max: usize,
@@ -134,6 +136,11 @@ impl SimDisk {
         self.lock().capacity = bytes;
     }
 
+    /// Refuses, as an SMB share may, to remove or replace an open file, and to remove or rename a directory with one.
+    pub fn protect_open_files(&self) {
+        self.lock().protects_open_files = true;
+    }
+
     /// Number of mutating calls so far: writes, `set_len`, `allocate`, syncs, and directory changes.
     pub fn changes(&self) -> u64 {
         self.lock().calls.count()
@@ -177,6 +184,14 @@ impl State {
             Verdict::Proceed => Ok(()),
             Verdict::Fail(kind) => Err(kind.into()),
         }
+    }
+
+    /// See [`SimDisk::protect_open_files`].
+    fn check_closed(&self, inode: u64) -> io::Result<()> {
+        if self.protects_open_files && self.tree.has_open_file(inode) {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+        Ok(())
     }
 
     /// Fails if the handle was opened before a crash.
@@ -290,8 +305,11 @@ impl Disk for SimDisk {
                 (true, true) if state.tree.names(replaced).next().is_some() => {
                     return Err(io::ErrorKind::DirectoryNotEmpty.into());
                 }
-                (true, true) | (false, false) => {}
+                (true, true) | (false, false) => state.check_closed(replaced)?,
             }
+        }
+        if state.tree.is_dir(inode) {
+            state.check_closed(inode)?;
         }
 
         state.change(FaultOn::Name)?;
@@ -305,6 +323,7 @@ impl Disk for SimDisk {
         if state.tree.is_dir(inode) {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+        state.check_closed(inode)?;
 
         let entry = state.tree.parent_of(path)?;
         state.change(FaultOn::Name)?;
@@ -314,7 +333,7 @@ impl Disk for SimDisk {
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.tree.find_dir(path)?;
+        state.check_closed(state.tree.find_dir(path)?)?;
         let entry = state.tree.parent_of(path)?;
         state.change(FaultOn::Name)?;
         state.tree.remove(entry);

@@ -113,7 +113,7 @@ fn of_log(error: &wal::Error) -> Cause {
 pub(crate) fn of_backend(error: &backend::Error) -> Cause {
     match error {
         backend::Error::Io(error) => of_io(error, Part::Database),
-        backend::Error::Locked(_) => Cause::Environment,
+        backend::Error::Locked(_) | backend::Error::NotReplaced(_) => Cause::Environment,
         _ => Cause::Damage(Part::Database),
     }
 }

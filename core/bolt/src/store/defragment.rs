@@ -5,7 +5,10 @@
 //! space is then freed in steps.
 //!
 //! The old file is not modified before the rename, so a crash leaves one complete file under the name. An error in the
-//! copy only abandons the defragmentation. An error in reading the old file is fatal, as it is for any other reader.
+//! copy, or a refused rename, only abandons the defragmentation. An error in reading the old file is fatal, as it is
+//! for any other reader.
+
+mod switch;
 
 use crate::{Error, ReadTx, Result, Store, WriteTx, store::parent};
 use bytes::Bytes;
@@ -169,6 +172,11 @@ impl Defragmentation {
     /// Copies the next chunk. After the last chunk, replaces the store's file with the copy. A failure of the copy
     /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
+        self.copy_chunk(store)?.map_or_else(|| self.switch(store), Ok)
+    }
+
+    /// Like [`Defragmentation::step`], but returns `None` for a complete copy, and leaves the store's file in place.
+    fn copy_chunk(&mut self, store: &Store) -> Result<Option<Progress>> {
         self.give_way();
         self.owed_bytes -= store.options.defragment_chunk_bytes as i64;
 
@@ -191,23 +199,13 @@ impl Defragmentation {
         match is_complete {
             Ok(_) if self.copy.as_ref().is_ok_and(|copy| copy.reader().size() > bytes_max) => {
                 self.abandon();
-                Ok(Progress::Outgrown)
+                Ok(Some(Progress::Outgrown))
             }
-            Ok(false) => Ok(Progress::InProgress),
-            Ok(true) => {
-                let copy = mem::replace(&mut self.copy, Err(ended()))?;
-                let replaced = ReplacedFile(store.reader());
-                store.attempt(|store| {
-                    store.disk.rename(&self.target, &store.path)?;
-                    store.disk.sync_dir(parent(&store.path))?;
-                    store.replace(copy);
-                    Ok(())
-                })?;
-                Ok(Progress::Done(replaced))
-            }
+            Ok(false) => Ok(Some(Progress::InProgress)),
+            Ok(true) => Ok(None),
             Err(error) => {
                 self.abandon();
-                Ok(Progress::Abandoned(error))
+                Ok(Some(Progress::Abandoned(error)))
             }
         }
     }

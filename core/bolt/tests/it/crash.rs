@@ -185,6 +185,28 @@ fn a_full_disk_ends_a_defragmentation_and_nothing_else() {
 }
 
 #[test]
+fn on_smb_only_a_closed_file_is_defragmented() {
+    let disk = SimDisk::new();
+    disk.protect_open_files();
+    let mut store = open(&disk, CACHE_BYTES).unwrap();
+    let mut model = Model::new();
+    let change = Change::PutMany { bucket: 0, first: 0, count: 500, len: 100 };
+    let step = Step { changes: vec![change], commit: true, after: After::Nothing };
+    transact(&mut store, &mut model, &step, 0).unwrap();
+
+    assert!(matches!(store.defragment(), Err(bolt::Error::NotReplaced(_))));
+    assert_eq!(disk.list(Path::new("")).unwrap().len(), 1, "nothing is left of the copy");
+    transact(&mut store, &mut model, &step, 1).unwrap();
+
+    let before = store.reader().size();
+    let store = store.into_defragmented().unwrap();
+    assert!(store.reader().size() < before);
+    assert_eq!(store.check_file(), Ok(()));
+    disk.crash(Crash::DropUnsynced);
+    assert_eq!(reopened(&disk), model);
+}
+
+#[test]
 fn a_store_refuses_writes_after_a_failed_commit() {
     let disk = SimDisk::new();
     let mut store = open(&disk, CACHE_BYTES).unwrap();

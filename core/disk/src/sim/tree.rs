@@ -173,6 +173,14 @@ impl Tree {
         matches!(self.nodes.get(&inode), Some(Node::Dir(_)))
     }
 
+    /// True if `inode` is an open file, or a directory with one at any depth.
+    pub(super) fn has_open_file(&self, inode: u64) -> bool {
+        match &self.nodes[&inode] {
+            Node::File(file) => file.handles > 0,
+            Node::Dir(dir) => dir.live.values().any(|child| self.has_open_file(*child)),
+        }
+    }
+
     pub(super) fn file(&mut self, inode: u64) -> &mut FileNode {
         match self.nodes.get_mut(&inode) {
             Some(Node::File(file)) => file,

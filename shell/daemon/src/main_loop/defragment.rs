@@ -7,7 +7,7 @@ use notation::si_size;
 use startup::Error;
 use std::time::Instant;
 
-/// Defragments the database if its free space reaches the threshold. An error aborts startup.
+/// Defragments the database if its free space reaches the threshold. Any error but a refused rename aborts startup.
 pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
     let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
     let size = opened.state.read_tx().size();
@@ -24,7 +24,13 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
 
     notices::defragment_started(config, opened.state.read_tx());
     let started = Instant::now();
-    let read_tx = opened.committer.defragment().map_err(Fault::from)?;
+    let read_tx = match opened.committer.defragment() {
+        Err(error @ bolt::Error::NotReplaced(_)) => {
+            log::warn!(error:%; "failed to defragment");
+            return Ok(());
+        }
+        outcome => outcome.map_err(Fault::from)?,
+    };
     let read_tx = read_tx.ok_or_else(|| Error::NoSpaceToDefragment(config.member.backend_path()))?;
     notices::defragment_finished(&read_tx, started.elapsed());
     opened.state.reopened(read_tx);
@@ -43,12 +49,17 @@ mod tests {
 
     #[test]
     fn a_database_with_enough_free_space_is_defragmented() {
-        for (threshold, rewritten) in [("0", false), ("1", true), ("1000", false)] {
+        let cases = [("0", false, false), ("1", false, true), ("1", true, false), ("1000", false, false)];
+        for (threshold, is_smb, rewritten) in cases {
             let flag = format!("--bootstrap-defrag-threshold-megabytes={threshold}");
             let flags = config::flags::parse(&[flag]).expect("readable").flags;
             let config =
                 config::inspect(flags, &[], str::to_owned).and_then(|found| found.config).expect("valid");
-            let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+            let disk = SimDisk::new();
+            if is_smb {
+                disk.protect_open_files();
+            }
+            let disk: Arc<dyn Disk> = Arc::new(disk);
             let layout = settings::layout(&config);
             let begin = || Ok(Bootstrap::Join { member_id: MemberId(1), cluster_id: 1 });
             let mut opened = open(&disk, &layout, bolt::Options::default(), state::Options::default(), begin)
