@@ -91,7 +91,7 @@ pub struct Recovered {
 pub struct Prepared {
     paths: Paths,
     recovered: Recovered,
-    _locks: Vec<Arc<dyn File>>,
+    locks: Vec<Arc<dyn File>>,
 }
 
 impl Prepared {
@@ -102,7 +102,7 @@ impl Prepared {
 
     /// Puts the new data into effect. After an error or a crash, the member starts with either the old or the new data.
     pub fn commit(self, disk: &dyn Disk) -> io::Result<Recovered> {
-        self.paths.commit(disk)?;
+        self.paths.commit(disk, self.locks)?;
         Ok(self.recovered)
     }
 }
@@ -237,7 +237,7 @@ fn stage(
         // Free the space, but report the first error.
         _ = paths.remove_staging(&**disk);
     })?;
-    Ok(Prepared { paths, recovered, _locks: locks })
+    Ok(Prepared { paths, recovered, locks })
 }
 
 /// Locks the backend and the last segment, if they exist. Only the second lock excludes another recovery.

@@ -6,6 +6,8 @@
 //!
 //! The fence is a directory with the name of a log segment. The member therefore never looks empty, and a program that
 //! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
+//!
+//! No file is open while it or its directory is moved or removed, because SMB refuses that.
 
 use super::Origin;
 use crate::restart::{
@@ -16,6 +18,7 @@ use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
 use std::{
     io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 const STAGING: &str = "recovering.tmp";
@@ -49,7 +52,7 @@ pub fn is_unfinished(disk: &dyn Disk, layout: &Layout) -> io::Result<bool> {
 
 /// Completes a committed recovery, if there is one. Call this before reading a member's files.
 pub fn finish(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
-    if is_unfinished(disk, layout)? { Paths::new(layout).finish(disk) } else { Ok(()) }
+    if is_unfinished(disk, layout)? { Paths::new(layout).finish(disk, Vec::new()) } else { Ok(()) }
 }
 
 impl Paths {
@@ -134,12 +137,13 @@ impl Paths {
         Ok(self.aside.join(name))
     }
 
-    pub fn commit(&self, disk: &dyn Disk) -> io::Result<()> {
+    /// `old_files` are the locked files of the old data. They are closed once the fence keeps other processes out.
+    pub fn commit(&self, disk: &dyn Disk, old_files: Vec<Arc<dyn File>>) -> io::Result<()> {
         disk.rename(&self.wal_staging, &self.fence)?;
-        self.finish(disk)
+        self.finish(disk, old_files)
     }
 
-    fn finish(&self, disk: &dyn Disk) -> io::Result<()> {
+    fn finish(&self, disk: &dyn Disk, old_files: Vec<Arc<dyn File>>) -> io::Result<()> {
         let Layout { wal_dir, snap_dir, .. } = &self.layout;
         let name_file = disk.open(&self.fence.join(ASIDE_NAME), OpenMode::ReadWrite)?;
         if !name_file.try_lock(LockKind::Flock)? {
@@ -147,6 +151,7 @@ impl Paths {
                 "another process is finishing the recovery of this member; try again",
             ));
         }
+        drop(old_files);
 
         // Make the commit durable, and any step that a killed process has left unsynced.
         for dir in [wal_dir, &self.member, &self.staging, &self.aside] {
@@ -191,9 +196,8 @@ impl Paths {
         damaged::remove_scratch(disk, &self.layout)?;
 
         // One rename removes the fence, so that no start finds it half deleted.
-        rename(disk, &self.fence, &self.wal_staging)?;
-        // NFS cannot remove a directory that holds an open file.
         drop(name_file);
+        rename(disk, &self.fence, &self.wal_staging)?;
         self.remove_staging(disk)
     }
 }

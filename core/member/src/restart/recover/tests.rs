@@ -98,6 +98,17 @@ fn uncommitted_entries_and_former_cluster_ids_are_kept() {
 }
 
 #[test]
+fn a_recovery_works_on_smb() {
+    for wal_dir in ["member/wal", "apart"] {
+        let (sim, disk, layout) = survivor(wal_dir);
+        sim.protect_open_files();
+        let old = inspect(&disk, &layout).unwrap();
+        let new = recover(&disk, &layout).unwrap();
+        check(&disk, &layout, &old, &new);
+    }
+}
+
+#[test]
 fn a_received_database_counts_before_it_is_installed() {
     let (_, disk, layout) = survivor("member/wal");
     let first = recover(&disk, &layout).unwrap();
