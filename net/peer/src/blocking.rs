@@ -1,33 +1,44 @@
 //! A blocking HTTP client for bootstrap requests and snapshot threads. Every socket operation has a deadline.
 
-use crate::{Dialer, ReceivedResponse, endpoint::Endpoint};
+use crate::{Dialer, LookupError, ReceivedResponse, endpoint::Endpoint};
 use bytes::BytesMut;
 use link::{Address, Blocking, http1::response_head};
 use std::{
     io::{self, Read},
-    net::{SocketAddr, ToSocketAddrs},
     time::{Duration, Instant},
 };
 
 /// Size of one socket read, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
-/// Resolves the host and connects to the first address that accepts, with TLS if the URL's scheme requires it.
+/// Resolves the host and connects to the first address that accepts, with TLS if the URL's scheme requires it. Also returns
+/// the deadline, which is `timeout` after the end of the lookup.
 ///
 /// # Errors
 /// The DNS lookup failed, no address accepted the connection, or the TLS handshake failed. The error is worded as in
 /// Go.
-pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -> Result<Blocking, String> {
+pub(crate) fn connect(
+    endpoint: &Endpoint,
+    dialer: &Dialer,
+    timeout: Duration,
+) -> Result<(Blocking, Instant), String> {
+    let addresses = dialer.addresses(endpoint).map_err(|error| error.text(&endpoint.host))?;
     let deadline = Instant::now() + timeout;
-    let addresses = match endpoint.address() {
-        Some(address) => vec![address],
-        None => {
-            let addresses = resolve(&endpoint.host, endpoint.port)?;
-            addresses.into_iter().map(Address::Tcp).collect()
-        }
-    };
 
-    let mut last_error = format!("dial tcp: lookup {}: no such host", endpoint.host);
+    let stream = connect_plain(endpoint, addresses, dialer, deadline)?;
+    let stream =
+        if endpoint.secure { stream.secure(&dialer.connector, &endpoint.host, deadline)? } else { stream };
+    Ok((stream, deadline))
+}
+
+/// Connects to the first of an endpoint's addresses that accepts, without TLS.
+pub(crate) fn connect_plain(
+    endpoint: &Endpoint,
+    addresses: Vec<Address>,
+    dialer: &Dialer,
+    deadline: Instant,
+) -> Result<Blocking, String> {
+    let mut last_error = LookupError::NoSuchHost.text(&endpoint.host);
     for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
         // Divide the remaining time among the untried addresses, so that an unresponsive address does not use it all.
         let left = deadline.saturating_duration_since(Instant::now()) / untried;
@@ -36,21 +47,11 @@ pub(crate) fn connect(endpoint: &Endpoint, dialer: &Dialer, timeout: Duration) -
         }
 
         match dialer.connect(&address, left) {
-            Ok(stream) if endpoint.secure => {
-                return stream.secure(&dialer.connector, &endpoint.host, deadline);
-            }
             Ok(stream) => return Ok(stream),
             Err(error) => last_error = dial_error(&address, &error),
         }
     }
     Err(last_error)
-}
-
-/// Resolves a host name, keeping the system's address order. Only the system resolver's own timeouts apply.
-pub(crate) fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
-    let addresses = (host, port).to_socket_addrs();
-    let addresses = addresses.map_err(|_| format!("dial tcp: lookup {host}: no such host"))?;
-    Ok(addresses.collect())
 }
 
 pub(crate) fn dial_error(address: &Address, error: &io::Error) -> String {

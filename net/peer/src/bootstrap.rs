@@ -1,9 +1,9 @@
 //! Blocking requests that a starting member sends to the others: for the member list, versions, downgrade status and
-//! key-value hashes. Each request has its own timeout, as in etcd.
+//! key-value hashes. Each request has its own timeout, as in etcd. It begins after the name lookup.
 
 use crate::{
-    Dialer, ReceivedResponse,
-    blocking::{connect, error_text, read_response},
+    Dialer, LookupError, ReceivedResponse,
+    blocking::{connect, connect_plain, error_text, read_response},
     endpoint::Endpoint,
 };
 use bytes::BytesMut;
@@ -104,11 +104,16 @@ pub fn go_version(url: &str, dialer: &Dialer, timeout: Duration) -> Option<Strin
 }
 
 /// True if a connection to a peer URL is accepted. It makes no TLS handshake, which a running member could fail.
-pub fn is_listening(url: &str, dialer: &Dialer, timeout: Duration) -> bool {
-    Endpoint::parse(url).is_ok_and(|mut endpoint| {
-        endpoint.secure = false;
-        connect(&endpoint, dialer, timeout).is_ok()
-    })
+///
+/// # Errors
+/// The name lookup has got no answer, so the member may be running.
+pub fn is_listening(url: &str, dialer: &Dialer, timeout: Duration) -> Result<bool, String> {
+    let Ok(endpoint) = Endpoint::parse(url) else { return Ok(false) };
+    match dialer.addresses(&endpoint) {
+        Ok(addresses) => Ok(connect_plain(&endpoint, addresses, dialer, Instant::now() + timeout).is_ok()),
+        Err(LookupError::NoSuchHost) => Ok(false),
+        Err(error) => Err(error.text(&endpoint.host)),
+    }
 }
 
 /// Fetches the size of a member's database and its quota. Returns `None` if the member does not tell them, like Go etcd.
@@ -168,10 +173,9 @@ fn get_with_body(
     body: &[u8],
     timeout: Duration,
 ) -> Result<ReceivedResponse, String> {
-    let deadline = Instant::now() + timeout;
     let exchange = || -> Result<ReceivedResponse, String> {
         let endpoint = Endpoint::parse(url)?;
-        let mut stream = connect(&endpoint, dialer, timeout)?;
+        let (mut stream, deadline) = connect(&endpoint, dialer, timeout)?;
 
         let mut request = BytesMut::new();
         put_request(
@@ -219,7 +223,7 @@ mod tests {
 
     fn dialer() -> Dialer {
         let connector = tls::Connector::new(tls::Settings::default(), &[]).unwrap();
-        Dialer { from: None, connector: connector.into() }
+        Dialer { from: None, connector: connector.into(), resolve: crate::resolve }
     }
 
     #[test]
@@ -239,6 +243,20 @@ mod tests {
         for thread in [first, second] {
             assert_eq!(thread.join().unwrap(), "GET /members HTTP/1.1");
         }
+    }
+
+    #[test]
+    fn a_slow_lookup_takes_no_time_from_the_request() {
+        const SHORT: Duration = Duration::from_secs(3);
+        let resolve = |_: &str, port| {
+            thread::sleep(SHORT);
+            crate::resolve("127.0.0.1", port)
+        };
+
+        let (url, thread) = serve("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntrue");
+        let url = url.replace("127.0.0.1", "peer.test");
+        assert_eq!(downgrade_enabled(&url, &Dialer { resolve, ..dialer() }, SHORT), Ok(true));
+        thread.join().unwrap();
     }
 
     #[test]

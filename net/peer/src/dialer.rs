@@ -1,5 +1,6 @@
-//! Opens sockets to other members, and holds the source address and TLS configuration for them.
+//! Opens sockets to other members, and holds the resolver, the source address and the TLS configuration for them.
 
+use crate::{LookupError, Resolver, endpoint::Endpoint};
 use link::{Address, Blocking, Stream};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::{
@@ -14,9 +15,20 @@ pub struct Dialer {
     /// The source address. With `None`, the system chooses it.
     pub from: Option<IpAddr>,
     pub connector: Arc<tls::Connector>,
+    pub resolve: Resolver,
 }
 
 impl Dialer {
+    /// Returns the addresses of an endpoint. Blocks if its host is a name.
+    pub(crate) fn addresses(&self, endpoint: &Endpoint) -> Result<Vec<Address>, LookupError> {
+        match endpoint.address() {
+            Some(address) => Ok(vec![address]),
+            None => {
+                Ok((self.resolve)(&endpoint.host, endpoint.port)?.into_iter().map(Address::Tcp).collect())
+            }
+        }
+    }
+
     fn socket(&self, to: &Address) -> io::Result<(Socket, SockAddr)> {
         match to {
             Address::Tcp(to) => {
@@ -66,7 +78,7 @@ mod tests {
         let local = listener.local_addr().unwrap();
         let to = Address::Tcp(local);
         for from in [None, Some(Ipv4Addr::new(127, 0, 0, 7).into())] {
-            let dialer = Dialer { from, connector: connector.clone() };
+            let dialer = Dialer { from, connector: connector.clone(), resolve: crate::resolve };
             let expected = from.unwrap_or(local.ip());
             let blocking = dialer.connect(&to, Duration::from_secs(10)).unwrap();
             assert_eq!(listener.accept().unwrap().1.ip(), expected);

@@ -212,6 +212,7 @@ mod tests {
             queued_bytes_max: usize::MAX,
             non_member_connections_max: 1,
             dialer: crate::Dialer {
+                resolve: crate::resolve,
                 from: None,
                 connector: tls::Connector::new(tls::Settings::default(), &[]).unwrap().into(),
             },

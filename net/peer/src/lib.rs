@@ -22,6 +22,7 @@ mod endpoint;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod identity;
+mod lookup;
 mod mailbox;
 mod node;
 mod post_error;
@@ -39,6 +40,7 @@ pub use call::{
 };
 pub use dialer::Dialer;
 pub use link::Listener as Socket;
+pub use lookup::{LookupError, Resolver, resolve};
 pub use totals::{DialFault, PeerTotals, Totals};
 pub use transport::Transport;
 

@@ -5,7 +5,8 @@
 //! the flag deletes the marker.
 //!
 //! Managers of two hosts give the flag at each loss of the other host. So it acts again if there is one other voter, and
-//! that one is not there. With more voters, a power cut would make each of them a cluster of its own.
+//! that one is not there. With more voters, a power cut would make each of them a cluster of its own. A name
+//! lookup without an answer does not show that the voter is gone, so the flag is then ignored.
 //!
 //! The marker is durable before any member can be added. If the process crashes earlier, the flag acts again, but has
 //! no members to drop.
@@ -20,7 +21,13 @@ use proto::{
     raftpb::{ConfChange, EntryType},
 };
 use state::member::Change;
-use std::{collections::BTreeMap, io, path::PathBuf, thread, time::Instant};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::PathBuf,
+    thread,
+    time::{Duration, Instant},
+};
 
 fn marker(config: &Config) -> PathBuf {
     config.member.member_dir().join(markers::FORCE_USED)
@@ -58,15 +65,41 @@ fn lost_partner(config: &Config, dialer: &Dialer, disk: &dyn Disk) -> Option<Str
     let others = preview::other_voters(disk, &settings::layout(config)).ok()?;
     let [other] = &others[..] else { return None };
 
-    let end = Instant::now() + config.timing.request_timeout();
-    let pause = config.timing.election_timeout();
-    while Instant::now() < end {
-        if other.peer_urls.iter().any(|url| bootstrap::is_listening(url, dialer, pause)) {
-            return None;
+    let is_absent = is_absent(
+        &other.peer_urls,
+        dialer,
+        config.timing.request_timeout(),
+        config.timing.election_timeout(),
+    );
+    let is_absent = is_absent.inspect_err(|error| {
+        log::warn!(
+            member = other.name_or_id(), error:%, see = "docs/errors.md";
+            "--force-new-cluster: cannot tell whether the only other voter is running, so it stays a member"
+        );
+    });
+    (is_absent == Ok(true)).then(|| other.name_or_id())
+}
+
+/// Dials `urls` again and again for `period`, and returns true if none accepts. Fails if a name lookup gets no answer.
+fn is_absent(
+    urls: &[String],
+    dialer: &Dialer,
+    period: Duration,
+    dial_timeout: Duration,
+) -> Result<bool, String> {
+    let end = Instant::now() + period;
+    loop {
+        for url in urls {
+            if bootstrap::is_listening(url, dialer, dial_timeout)? {
+                return Ok(false);
+            }
         }
-        thread::sleep(pause / 4);
+
+        if Instant::now() >= end {
+            return Ok(true);
+        }
+        thread::sleep(dial_timeout / 4);
     }
-    Some(other.name_or_id())
 }
 
 /// Durably creates the marker if the flag is in effect. Call this after the data directory is opened.
@@ -126,5 +159,31 @@ impl DroppedMembers {
             }
         };
         log::warn!(action, see = "docs/restore.md"; "--force-new-cluster: going on alone at revision {revision}; {outcome}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use peer::{LookupError, Resolver};
+    use std::net::TcpListener;
+
+    #[test]
+    fn only_an_answered_lookup_lets_a_voter_count_as_absent() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let urls = [format!("http://peer.test:{}", listener.local_addr().unwrap().port())];
+        let is_absent_with = |resolve: Resolver| {
+            let connector = tls::Connector::new(tls::Settings::default(), &[]).unwrap().into();
+            is_absent(
+                &urls,
+                &Dialer { from: None, connector, resolve },
+                Duration::ZERO,
+                Duration::from_secs(60),
+            )
+        };
+
+        assert_eq!(is_absent_with(|_, port| peer::resolve("127.0.0.1", port)), Ok(false));
+        assert_eq!(is_absent_with(|_, _| Err(LookupError::NoSuchHost)), Ok(true));
+        assert!(is_absent_with(|_, _| Err(LookupError::Failed(io::ErrorKind::TimedOut.into()))).is_err());
     }
 }

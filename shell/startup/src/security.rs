@@ -58,7 +58,11 @@ pub fn for_peers(config: &Config) -> Result<Members, Error> {
         None
     };
     let connector = Connector::new(settings, &[]).map_err(Error::Tls)?;
-    let dialer = Dialer { from: config.advertise.local_address, connector: Arc::new(connector) };
+    let dialer = Dialer {
+        from: config.advertise.local_address,
+        connector: Arc::new(connector),
+        resolve: peer::resolve,
+    };
     Ok(Members { acceptor: acceptor.map(Arc::new), dialer })
 }
 

@@ -94,11 +94,12 @@ impl Dials {
 
         let mailbox = cx.mailbox.clone();
         let name = host.clone();
+        let resolve = cx.config.dialer.resolve;
         let spawned = thread::Builder::new()
             .name("peer-resolve".into())
             .spawn(move || {
                 // The attempts that share this lookup each set their own port.
-                let result = blocking::resolve(&name, 0);
+                let result = resolve(&name, 0).map_err(|error| error.text(&name));
                 mailbox.post(Command::Resolved { host: name, result });
             })
             .map_err(notation::os_context("start thread peer-resolve"));

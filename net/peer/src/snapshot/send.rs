@@ -94,7 +94,8 @@ impl Sender {
     fn post(&mut self, envelope: &[u8]) -> Result<(), PostError> {
         let url = format!("{}{PATH}", self.endpoint.url);
         let failed = |error: String| PostError::Failed(format!("Post {url:?}: {error}"));
-        let stream = blocking::connect(&self.endpoint, &self.dialer, self.dial_timeout).map_err(failed)?;
+        let (stream, _) =
+            blocking::connect(&self.endpoint, &self.dialer, self.dial_timeout).map_err(failed)?;
         let mut socket = CancellableSocket::new(stream, self.stop.clone()).map_err(failed)?;
 
         let timeout = RESPONSE_TIMEOUT + Duration::from_secs(self.image.bytes / VERIFIED_BYTES_PER_SECOND);

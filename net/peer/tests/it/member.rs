@@ -70,6 +70,7 @@ impl Member {
             queued_bytes_max: usize::MAX,
             non_member_connections_max: NON_MEMBERS_MAX,
             dialer: Dialer {
+                resolve: peer::resolve,
                 from: None,
                 connector: Arc::new(Connector::new(settings.unwrap_or_default(), &[]).unwrap()),
             },

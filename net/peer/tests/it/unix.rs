@@ -58,7 +58,7 @@ fn exchange_everything(directory: &Path, settings: Option<Settings>) {
 
     let connector = Arc::new(Connector::new(settings.unwrap_or_default(), &[]).unwrap());
     let url = second.url();
-    let dialer = Dialer { from: None, connector };
+    let dialer = Dialer { from: None, connector, resolve: peer::resolve };
     let fetch = thread::spawn(move || bootstrap::version(&url, &dialer, TIMEOUT));
     assert_eq!(respond(&second, 200, b"{\"etcdserver\":\"3.7.1\"}".to_vec()).path, "/version");
     assert_eq!(fetch.join().unwrap().unwrap().server, "3.7.1");
