@@ -54,6 +54,9 @@ pub struct ListenOptions {
     pub reuse_port: bool,
     /// Accept connections without waiting for [`crate::Server::accept`].
     pub accept_early: bool,
+    /// This listener still accepts until the server has this many connections more than
+    /// [`crate::Limits::connections_max`].
+    pub reserved_connections: usize,
     /// Chosen by the caller, and reported with every plain HTTP request that arrives on this listener.
     pub listener_tag: u8,
 }
@@ -74,6 +77,8 @@ pub(crate) struct Listener {
     protocols: Protocols,
     pub(crate) security: Security,
     listener_tag: u8,
+    /// See [`ListenOptions::reserved_connections`].
+    pub(crate) reserved_connections: usize,
     /// The socket is registered with the poll.
     pub(crate) registered: bool,
     /// A connection may be waiting.
@@ -90,6 +95,7 @@ impl Listener {
             protocols: options.protocols,
             security: options.security,
             listener_tag: options.listener_tag,
+            reserved_connections: options.reserved_connections,
             registered: false,
             ready: false,
             paused_until: None,

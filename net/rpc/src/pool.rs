@@ -265,14 +265,15 @@ impl WorkerThread {
     fn serve(&mut self) -> io::Result<()> {
         let mut paused = false;
         loop {
-            let full = !self.worker.service.has_room();
+            let open = self.worker.service.open();
+            let was_full = !self.worker.service.has_room(0);
             let timeout = if self.commands.sleep(Commands::is_empty) { None } else { Some(Duration::ZERO) };
             let now = self.worker.poll(timeout, !paused, |_| {})?;
 
             // Send the events first, so that the main loop handles them while this thread writes.
             paused = self.send_events(paused);
-            if full && self.worker.service.has_room() {
-                // Wake the main loop, which can accept again.
+            if was_full && self.worker.service.open() < open {
+                // Wake the main loop, which may be able to accept again.
                 self.event_queue.put(|_| ());
             }
 

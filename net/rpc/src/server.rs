@@ -196,7 +196,7 @@ impl Server {
     }
 
     fn timeout(&self, wanted: Option<Duration>) -> Option<Duration> {
-        if self.service.has_room() && self.listeners.iter().any(Listener::acceptable) {
+        if self.listeners.iter().any(|listener| listener.acceptable() && self.has_room(listener)) {
             return Some(Duration::ZERO);
         }
         let Some(due) = self.listeners.iter().filter_map(Listener::resumes).min() else { return wanted };
@@ -204,15 +204,18 @@ impl Server {
         Some(wanted.map_or(until, |wanted| wanted.min(until)))
     }
 
+    fn has_room(&self, listener: &Listener) -> bool {
+        self.service.has_room(listener.reserved_connections)
+    }
+
     fn accept_ready(&mut self, now: Instant) {
-        if !self.service.has_room() && self.listeners.iter().any(Listener::acceptable) {
+        if self.listeners.iter().any(|listener| listener.acceptable() && !self.has_room(listener)) {
             self.admission.make_room();
-            return;
         }
 
         for listener in &mut self.listeners {
             for _ in 0..ACCEPTS_PER_TURN {
-                if !listener.ready || !self.service.has_room() {
+                if !listener.ready || !self.service.has_room(listener.reserved_connections) {
                     break;
                 }
                 let Some(accepted) = listener.accept(now) else { break };

@@ -56,8 +56,9 @@ impl Service {
         self.open.load(Relaxed)
     }
 
-    pub(crate) fn has_room(&self) -> bool {
-        self.open() < self.limits.connections_max
+    /// True if a listener with this many reserved connections may accept another.
+    pub(crate) fn has_room(&self, reserved: usize) -> bool {
+        self.open() < self.limits.connections_max.saturating_add(reserved)
     }
 
     pub(crate) fn opened(&self) {

@@ -26,8 +26,8 @@ pub fn port(listener_tag: u8) -> Port {
     if listener_tag == METRICS_LISTENER_TAG { Port::Metrics } else { Port::Client }
 }
 
-/// Opens the listeners of `--listen-metrics-urls`. They serve at once, even before clients are accepted and without a
-/// leader.
+/// Opens the listeners of `--listen-metrics-urls`. They serve at once, even before clients are accepted, without a
+/// leader, and while clients hold all their descriptors.
 pub fn listen_for_metrics(
     server: &mut Server,
     listen: &Listen,
@@ -39,6 +39,7 @@ pub fn listen_for_metrics(
             security: listener.security(acceptor),
             reuse_port: listen.reuse_port,
             accept_early: true,
+            reserved_connections: crate::os::descriptors::METRICS_CONNECTIONS,
             listener_tag: METRICS_LISTENER_TAG,
         };
         startup::bind(server, listener, options)?;

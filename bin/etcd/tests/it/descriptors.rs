@@ -5,7 +5,7 @@ use crate::{ETCD, Start, diagnostics::runtime, etcd, flags, free_ports, url};
 use client::{Client, Config, method};
 use kit::Member;
 use proto::etcdserverpb::{DefragmentRequest, PutRequest};
-use std::{fs, time::Duration};
+use std::{fs, io::Write, time::Duration};
 
 #[test]
 fn idle_connections_leave_descriptors_for_the_data() {
@@ -30,6 +30,28 @@ fn idle_connections_leave_descriptors_for_the_data() {
     assert!((150..250).contains(&open), "{open} of 300 descriptors are in use");
     drop(idle);
     assert_eq!(connect().request("GET /health").unwrap().status, 200);
+}
+
+#[test]
+fn at_the_limit_the_metrics_port_answers_and_the_log_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    let client = kit::ports::free_range(3);
+    let mut member = Member::on_loopback(ETCD.as_ref(), "a", &dir.path().join("d"), client);
+    member.descriptors = Some(750);
+    member.flags.push(format!("--listen-metrics-urls={}", url(client + 2)));
+    member.start().unwrap();
+    member.wait_healthy().unwrap();
+
+    let leak = |_| {
+        let mut connection = std::net::TcpStream::connect(("127.0.0.1", client)).unwrap();
+        connection.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
+        connection
+    };
+    let _leaked: Vec<_> = (0..620).map(leak).collect();
+    member.wait_for_log("80% of file descriptors are used").unwrap();
+    for path in ["/livez", "/metrics"] {
+        assert_eq!(crate::get(client + 2, path).status, 200);
+    }
 }
 
 /// The file must be closed even though no further commit happens.

@@ -1,5 +1,5 @@
 //! Threads for blocking disk work, called stages: `wal` writes the log, `purge` deletes
-//! old files and measures space, and `commit` writes the database.
+//! old files, measures space and counts descriptors, and `commit` writes the database.
 //!
 //! Only `wal` accesses the open segment, and only `commit` the write transaction. Each thread has a job channel. All
 //! results return through one channel and wake the main loop once per batch. A disk fault ends the process at once,
@@ -12,7 +12,7 @@ mod commit;
 
 pub use commit::Backend;
 
-use crate::damage;
+use crate::{damage, os::descriptors::UsageWarning};
 use api::auth::secret::SecretResult;
 use backend::{Abandoned, Batch, ReadTx};
 use call::{CallId, HttpResponse};
@@ -220,7 +220,9 @@ impl Stages {
 }
 
 fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJob>, to_main: &ResultSender) {
+    let mut descriptors = UsageWarning::default();
     while let Ok(file_job) = queue.recv() {
+        descriptors.check();
         match file_job {
             FileJob::MeasureDisks => to_main.send(Done::DiskSpace {
                 space: upkeep::DiskSpace::measure(disk, layout),
