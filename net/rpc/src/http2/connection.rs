@@ -130,6 +130,8 @@ struct PeerSettings {
     received: bool,
     initial_window: u32,
     frame_bytes_max: usize,
+    /// The peer has announced an HPACK table below the default size, and no header block has answered that yet.
+    awaits_table_size: bool,
 }
 
 /// The streams that have queued payload, and the order in which they send it.
@@ -207,6 +209,7 @@ impl<T> Connection<T> {
                 received: false,
                 initial_window: WINDOW_DEFAULT,
                 frame_bytes_max: PAYLOAD_BYTES_MAX,
+                awaits_table_size: false,
             },
             backlog: Backlog::new(settings.queued_bytes_max),
             output_bytes_max: settings.output_bytes_max,

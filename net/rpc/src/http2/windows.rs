@@ -294,3 +294,17 @@ proptest! {
         prop_assert!(all == 0 || !stuck, "a stream has room and is not served");
     }
 }
+
+#[test]
+fn the_first_header_block_confirms_a_small_table() {
+    for (table_bytes, first) in [(4096, &[0x88][..]), (4095, &[0x20, 0x88]), (0, &[0x20, 0x88])] {
+        let mut peer = Peer::new();
+        peer.feed(|out| frame::put_settings(out, &[(setting::HEADER_TABLE_SIZE, table_bytes)])).unwrap();
+        for expected in [first, &[0x88]] {
+            let key = peer.open();
+            peer.out.clear();
+            peer.connection.headers(key, &[0x88], &mut peer.out);
+            assert_eq!(&peer.out[HEADER_BYTES..], expected, "{table_bytes}");
+        }
+    }
+}

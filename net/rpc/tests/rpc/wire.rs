@@ -285,6 +285,8 @@ fn print_fields(mut block: &[u8]) -> String {
                 fields.push("200".into());
                 continue;
             }
+            // A table size update to 0 bytes.
+            0x20 => continue,
             0x08 => String::new(),
             0x0f => {
                 assert_eq!(block[0], 16);

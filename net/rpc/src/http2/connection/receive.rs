@@ -15,6 +15,8 @@ use std::time::Instant;
 const BLOCK_BYTES_MAX: usize = 256 << 10;
 /// CONTINUATION frames allowed per block.
 const CONTINUATIONS_MAX: usize = 64;
+/// The size of the peer's HPACK table until its settings change that, in bytes.
+const TABLE_BYTES_DEFAULT: u32 = 4096;
 
 /// `backlog.ready` may contain the IDs of closed streams. They are removed once its length exceeds
 /// `2 * open streams + WAITING_SLACK`.
@@ -407,6 +409,10 @@ impl<T> Connection<T> {
             }
             setting::INITIAL_WINDOW_SIZE => {
                 self.peer.initial_window = value;
+                Ok(())
+            }
+            setting::HEADER_TABLE_SIZE if value < TABLE_BYTES_DEFAULT => {
+                self.peer.awaits_table_size = true;
                 Ok(())
             }
             // Ignore all other settings. The server never pushes, and its encoder does not use the dynamic table.

@@ -30,6 +30,9 @@ const MOVED_BYTES_MIN: usize = 64 << 10;
 /// value often needs two frames. Larger payload is queued, so that its stream takes turns with the others.
 const SPLIT_BYTES_MAX: usize = 64 << 10;
 
+/// HPACK's dynamic table size update to 0 bytes.
+const EMPTY_TABLE: &[u8] = &[0x20];
+
 /// Turns the end of `out`, which is room for a header at `start` and then payload, into DATA frames. Returns their lengths.
 fn split_into_frames(
     out: &mut BytesMut,
@@ -356,6 +359,11 @@ impl<T> Connection<T> {
     }
 
     fn put_block(&mut self, stream: u32, mut flags: u8, block: &[u8], out: &mut BytesMut) {
+        // Even an encoder that never uses the table must confirm a smaller one (RFC 9113, section 4.3.1).
+        if std::mem::take(&mut self.peer.awaits_table_size) {
+            return self.put_block(stream, flags, &[EMPTY_TABLE, block].concat(), out);
+        }
+
         self.pings.reset_strikes();
         if block.len() <= self.peer.frame_bytes_max {
             frame::put(out, kind::HEADERS, flags | flag::END_HEADERS, stream, block);
