@@ -319,13 +319,14 @@ impl<T> Connection<T> {
         self.pings.alive(now);
     }
 
-    /// Runs the timers for keepalive and for the second GOAWAY.
+    /// Runs the timers for keepalive, the flood limits and the second GOAWAY.
     pub(crate) fn tick(&mut self, now: Instant, out: &mut BytesMut) -> Keepalive {
         if matches!(self.draining, Draining::Announced(since) if now.saturating_duration_since(since) >= DRAIN_WAIT)
         {
             self.finish_draining(out);
         }
 
+        self.flood.tick(self.last_stream, now);
         let keepalive = self.pings.check(now);
         if keepalive == Keepalive::Ping {
             frame::put(out, kind::PING, 0, 0, &KEEPALIVE_PING);

@@ -3,6 +3,9 @@
 //! Frames that carry a request cost no token. A peer reacts to the server's DATA frames with control frames such as
 //! WINDOW_UPDATE, so each sent DATA frame adds tokens. A well-behaved peer therefore never runs out of tokens, even
 //! during a very long response.
+//!
+//! Cancelling a stream that was answered, or has been open for a while, costs no token either. A connection may have
+//! many more of those than a burst allows, and the limit on open streams already bounds their rate.
 
 use std::time::{Duration, Instant};
 
@@ -15,17 +18,42 @@ const CONTROL_BURST: u64 = 20_000;
 pub(super) const CONTROL_PER_DATA: u64 = 3;
 /// Tokens that each bucket regains per second.
 const REFILL_PER_SECOND: u64 = 1_000;
+/// A stream that has been open this long was not opened only to be reset.
+const ESTABLISHED_AFTER: Duration = Duration::from_secs(1);
 
 /// The rate limits of one connection.
 #[derive(Debug)]
 pub(super) struct FloodLimits {
     pub(super) resets: Budget,
     pub(super) control: Budget,
+    /// The streams up to this ID were opened at least [`ESTABLISHED_AFTER`] ago.
+    established_stream: u32,
+    /// The ID of the newest stream at the time `noted_at`.
+    noted_stream: u32,
+    noted_at: Instant,
 }
 
 impl FloodLimits {
     pub(super) fn new(now: Instant) -> FloodLimits {
-        FloodLimits { resets: Budget::new(RESETS_BURST, now), control: Budget::new(CONTROL_BURST, now) }
+        FloodLimits {
+            resets: Budget::new(RESETS_BURST, now),
+            control: Budget::new(CONTROL_BURST, now),
+            established_stream: 0,
+            noted_stream: 0,
+            noted_at: now,
+        }
+    }
+
+    /// Ages the streams. `last_stream` is the ID of the newest.
+    pub(super) fn tick(&mut self, last_stream: u32, now: Instant) {
+        if now.saturating_duration_since(self.noted_at) >= ESTABLISHED_AFTER {
+            self.established_stream = std::mem::replace(&mut self.noted_stream, last_stream);
+            self.noted_at = now;
+        }
+    }
+
+    pub(super) fn is_established(&self, stream: u32) -> bool {
+        stream <= self.established_stream
     }
 }
 

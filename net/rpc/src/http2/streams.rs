@@ -20,6 +20,8 @@ pub(super) struct Stream<T> {
     pub(super) state: Option<T>,
     /// The peer has sent END_STREAM.
     pub(super) remote_closed: bool,
+    /// The response headers were sent.
+    pub(super) is_answered: bool,
     pub(super) inbound: Inbound,
     pub(super) outbound: Outbound,
     /// The stream is in the backlog's ready queue. Any other stream with queued payload is in the blocked set.

@@ -308,3 +308,25 @@ fn the_first_header_block_confirms_a_small_table() {
         }
     }
 }
+
+#[test]
+fn cancelling_answered_or_old_streams_is_not_a_flood() {
+    for (is_answered, age_s, is_flood) in [(true, 0, false), (false, 2, false), (false, 0, true)] {
+        let mut peer = Peer::new();
+        for _ in 0..25_000 {
+            let key = peer.open();
+            if is_answered {
+                peer.connection.headers(key, &[0x88], &mut peer.out);
+            }
+        }
+        for _ in 0..age_s {
+            peer.now += Duration::from_secs(1);
+            peer.connection.tick(peer.now, &mut peer.out);
+        }
+
+        let mut streams = (1..peer.next).step_by(2);
+        let is_refused =
+            |stream| peer.feed(|out| frame::put_reset(out, stream, frame::Code::NoError)).is_err();
+        assert_eq!(streams.any(is_refused), is_flood, "{is_answered} {age_s}");
+    }
+}

@@ -201,6 +201,7 @@ impl<T> Connection<T> {
             id: stream,
             state: Some(state),
             remote_closed: end,
+            is_answered: false,
             inbound: Inbound::new(STREAM_WINDOW),
             outbound: Outbound::default(),
             waiting: false,
@@ -291,7 +292,9 @@ impl<T> Connection<T> {
         let Some(key) = self.streams.find(header.stream) else {
             return self.spend_control(now).map(|()| None);
         };
-        self.spend_reset(now)?;
+        if !self.streams.get(key).is_answered && !self.flood.is_established(header.stream) {
+            self.spend_reset(now)?;
+        }
         Ok(self.forget(key))
     }
 

@@ -73,8 +73,10 @@ impl<T> Connection<T> {
 
     /// Sends the response headers.
     pub(crate) fn headers(&mut self, key: Key, block: &[u8], out: &mut BytesMut) {
-        let stream = self.streams.get(key).id;
-        self.put_block(stream, 0, block, out);
+        let stream = self.streams.get_mut(key);
+        stream.is_answered = true;
+        let id = stream.id;
+        self.put_block(id, 0, block, out);
     }
 
     /// Sends the payload that `encode` appends to the buffer. The payload is queued instead if it does not fit in the
