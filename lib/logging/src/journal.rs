@@ -50,11 +50,7 @@ impl Journal {
 
     /// Sends an entry that is too long for a datagram as a memfd, sealed so that the journal can trust it.
     fn send_file(&self, entry: &[u8]) -> io::Result<()> {
-        let file = memfd_create(c"journal", MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING)?;
-        let mut file = File::from(file);
-        file.write_all(entry)?;
-        fcntl(&file, FcntlArg::F_ADD_SEALS(SealFlag::all()))?;
-
+        let file = sealed_file(entry)?;
         let descriptors = [file.as_raw_fd()];
         sendmsg(
             self.socket.as_raw_fd(),
@@ -65,6 +61,18 @@ impl Journal {
         )?;
         Ok(())
     }
+}
+
+/// Returns a memfd with exactly the four seals that older releases of journald demand. Linux before 5.1 knows no other.
+fn sealed_file(content: &[u8]) -> io::Result<File> {
+    let file = memfd_create(c"journal", MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING)?;
+    let mut file = File::from(file);
+    file.write_all(content)?;
+
+    let seals =
+        SealFlag::F_SEAL_SEAL | SealFlag::F_SEAL_SHRINK | SealFlag::F_SEAL_GROW | SealFlag::F_SEAL_WRITE;
+    fcntl(&file, FcntlArg::F_ADD_SEALS(seals))?;
+    Ok(file)
 }
 
 /// Encodes a journal entry. The message ends with a newline, so it needs the length-prefixed encoding.
@@ -97,5 +105,13 @@ mod tests {
             entry(&line, "etcd"),
             b"PRIORITY=4\nMESSAGE\n\x03\0\0\0\0\0\0\0{}\n\nPACKAGE=src\nSYSLOG_IDENTIFIER=etcd\n"
         );
+    }
+
+    #[test]
+    fn a_long_line_has_only_the_seals_that_journald_knows() {
+        // `vm.memfd_noexec` makes the kernel add `F_SEAL_EXEC`.
+        const SEAL_EXEC: i32 = 0x20;
+        let seals = fcntl(sealed_file(b"line").unwrap(), FcntlArg::F_GET_SEALS).unwrap();
+        assert_eq!(seals & !SEAL_EXEC, 0xf);
     }
 }
