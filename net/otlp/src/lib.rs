@@ -4,6 +4,7 @@
 //! as the batch leaves. Any other failed batch is logged and dropped.
 
 pub mod messages;
+mod target;
 
 use http::uri::PathAndQuery;
 use messages::{ExportRequest, ExportResponse, KeyValue, Resource, ResourceSpans, ScopeSpans};
@@ -42,7 +43,7 @@ impl Collector {
         if !instance_id.is_empty() {
             attributes.push(KeyValue::new("service.instance.id", instance_id));
         }
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
+        let endpoint = Endpoint::from_shared(target::uri(address)).map_err(io::Error::other)?;
 
         let (batches, queue) = channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
