@@ -14,6 +14,6 @@ mod stream;
 
 pub use blocking::Blocking;
 pub use handshakes::{Failure, Handshake, HandshakeCallback, Handshakes, Side};
-pub use listener::{Address, Listener, bind_port, remote_text};
+pub use listener::{Address, Listener, bind_host_port, bind_port, remote_text};
 pub use mailbox::Mailbox;
 pub use stream::Stream;

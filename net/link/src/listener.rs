@@ -5,7 +5,7 @@ use mio::{Interest, Registry, Token, event::Source};
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use std::{
     fmt, fs, io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs},
     os::unix::fs::FileTypeExt,
     path::{Path, PathBuf},
     time::Duration,
@@ -131,12 +131,23 @@ impl Drop for Listener {
     }
 }
 
+/// Like [`bind_port`], for `host:port` as Go's `net.Listen` takes it. An empty host is a wildcard. If a name has several
+/// addresses, IPv4 is preferred.
+pub fn bind_host_port(address: &str) -> io::Result<TcpListener> {
+    let (host, port) = address.rsplit_once(':').ok_or_else(|| io::Error::other("missing port in address"))?;
+    let port: u16 = port.parse().map_err(|_| io::Error::other("invalid port"))?;
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+
+    let found = (if host.is_empty() { "::" } else { host }, port).to_socket_addrs()?;
+    bind_port(found.min_by_key(SocketAddr::is_ipv6).ok_or(io::ErrorKind::AddrNotAvailable)?, false)
+}
+
 /// Binds a non-blocking TCP listener. As in Go, `0.0.0.0` and `::` both mean all IPv4 and IPv6 addresses, or all IPv4
 /// addresses if IPv6 is disabled.
 pub fn bind_port(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
     let open =
         |address: SocketAddr| Ok((Socket::new(Domain::for_address(address), Type::STREAM, None)?, address));
-    let wildcard = address.ip().is_unspecified();
+    let wildcard = address.ip().to_canonical().is_unspecified();
     let opened: io::Result<_> = match wildcard {
         true => open((Ipv6Addr::UNSPECIFIED, address.port()).into())
             .or_else(|_| open((Ipv4Addr::UNSPECIFIED, address.port()).into())),
@@ -188,5 +199,14 @@ mod tests {
                 assert_eq!(remote.unwrap().ip(), ip);
             }
         }
+    }
+
+    #[test]
+    fn every_spelling_of_a_wildcard_binds_the_same_address() {
+        let bound = |address| bind_host_port(address).unwrap().local_addr().unwrap().ip();
+        for wildcard in [":0", "0.0.0.0:0", "[::ffff:0.0.0.0]:0"] {
+            assert_eq!(bound(wildcard), bound("[::]:0"), "{wildcard}");
+        }
+        assert_eq!(bound("localhost:0"), Ipv4Addr::LOCALHOST);
     }
 }

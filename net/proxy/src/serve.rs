@@ -13,14 +13,8 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
-use notation::{os_error, split_host_port};
-use std::{
-    convert::Infallible,
-    io,
-    net::{SocketAddr, ToSocketAddrs},
-    sync::Arc,
-    time::Duration,
-};
+use notation::os_error;
+use std::{convert::Infallible, io, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -60,17 +54,11 @@ pub struct ConnectionOptions {
     pub ping_timeout: Duration,
 }
 
-/// Binds `host:port` as Go does. An empty host means every address. If a name has several addresses, IPv4 is preferred.
+/// Binds `host:port` as Go does.
 pub fn listen(address: &str) -> Result<TcpListener, Failure> {
-    let bind = || {
-        let (host, port) =
-            split_host_port(address).ok_or_else(|| io::Error::other("missing port in address"))?;
-        let port: u16 = port.parse().map_err(|_| io::Error::other("invalid port"))?;
-        let found = (if host.is_empty() { "::" } else { host }, port).to_socket_addrs()?;
-        let chosen = found.min_by_key(SocketAddr::is_ipv6).ok_or(io::ErrorKind::AddrNotAvailable)?;
-        TcpListener::from_std(link::bind_port(chosen, false)?)
-    };
-    bind().map_err(|error| Failure::error(format!("listen tcp {address}: bind: {}", os_error(&error))))
+    link::bind_host_port(address)
+        .and_then(TcpListener::from_std)
+        .map_err(|error| Failure::error(format!("listen tcp {address}: bind: {}", os_error(&error))))
 }
 
 /// Accepts the next connection, retrying after errors.

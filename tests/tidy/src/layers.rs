@@ -212,8 +212,8 @@ const LAYERS: &[Layer] = &[
         "backup",
         "tools/backup",
         &[
-            "units", "follow", "ctl", "member", "client", "tls", "cobra", "terminal", "proto", "notation",
-            "platform",
+            "units", "follow", "ctl", "member", "client", "link", "tls", "cobra", "terminal", "proto",
+            "notation", "platform",
         ],
     ),
     layer(

@@ -6,7 +6,7 @@ use call::{HttpRequest, http::plain};
 use link::http1::{Body, ResponseMode, put_response, request_head};
 use std::{
     io::{self, Read, Write},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     thread,
 };
 
@@ -14,7 +14,9 @@ use std::{
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 pub fn start(address: &str) -> io::Result<()> {
-    let listener = TcpListener::bind(address)?;
+    let listener = link::bind_host_port(address)?;
+    listener.set_nonblocking(false)?;
+
     let accept = move || {
         for socket in listener.incoming().flatten() {
             // A thread per connection is enough: a test opens one or two.

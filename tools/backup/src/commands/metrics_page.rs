@@ -22,10 +22,7 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves on the event loop of [`follow::run_blocking`] until the process ends.
 pub fn serve(address: &str, reports: Arc<Reports>, started: Instant) -> io::Result<()> {
-    let address = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
-    let listener = std::net::TcpListener::bind(address)?;
-    listener.set_nonblocking(true)?;
-    let listener = TcpListener::from_std(listener)?;
+    let listener = TcpListener::from_std(link::bind_host_port(address)?)?;
 
     tokio::spawn(async move {
         let mut connections = JoinSet::new();
