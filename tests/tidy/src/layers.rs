@@ -253,7 +253,7 @@ const LAYERS: &[Layer] = &[
         "console",
         "tools/console",
         &[
-            "units", "doctor", "top", "keys", "kube", "backup", "follow", "ctl", "client", "cobra",
+            "units", "doctor", "top", "keys", "kube", "backup", "follow", "ctl", "client", "link", "cobra",
             "terminal", "proto", "notation",
         ],
     ),

@@ -114,7 +114,7 @@ impl Port {
         let address = address(flags)?;
         let unbound =
             |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
-        let listener = TcpListener::bind(address).await.map_err(unbound)?;
+        let listener = link::bind_port(address, false).and_then(TcpListener::from_std).map_err(unbound)?;
 
         if !address.ip().is_loopback() {
             complain!(
