@@ -94,6 +94,8 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
             options.read.work_dir.check()?;
             cluster.check_endpoints()?;
             cluster.show_losses(&own)?;
+            // SMB cannot move the old data aside while it is open.
+            drop(own);
 
             let urls = name(host.peer_urls.join(","));
             write_line(&format!(
