@@ -134,7 +134,7 @@ pub const ROWS: &[Row] = &[
     row("quorate-scrub-interval", Kind::Duration, "24h", Quorate, "How often the checksums of all database pages are verified on the disk; 0 for never.").unit("duration"),
     row("quorate-avoid-leading", Kind::Bool, "false", Quorate, "Lead only while no other member can, for example because this member is far from the clients."),
     row("quorate-handover", Kind::Bool, "true", Quorate, "Hand over the leadership if this member's disk is slow or nearly full, or if its network is slow."),
-    row("quorate-defrag", Kind::Bool, "true", Quorate, "Defragment the database in the background if much of it is free, or if its pages lack checksums. If false, only a member that starts or catches up with a nearly full file does so."),
+    row("quorate-defrag", Kind::Bool, "true", Quorate, "Defragment the database in the background if much of it is free, or if its pages lack checksums. If false, only a follower or a new leader with a nearly full file does so."),
     row("quorate-disarm", Kind::Bool, "true", Quorate, "End this member's NOSPACE alarm when its database has been below 90 % of the quota for a minute."),
     row("quorate-reclaim", Kind::Duration, "0s", Quorate, "Compact history older than this when the database nears its quota; 0 for never.").unit("duration"),
     row("quorate-secret-file", Kind::Text, "", Quorate, "Use mutual TLS on both ports, with certificates from the secret in this file; `quorate secret new` makes one.").unit("path"),
