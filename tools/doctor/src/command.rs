@@ -47,7 +47,7 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 pub static COMMAND: Command<()> = Command {
     usage: "doctor [HOST:PORT...] [options] [-- MEMBER'S FLAGS]",
     short: "Finds what is wrong with a cluster, and prints how to fix it",
-    long: "Asks all members, and prints each finding with its figure and its fix, the worst first. It changes nothing,\n\
+    long: "Asks all members, and prints each finding with its figure and its fix, the worst first. It changes no key,\n\
            and also works without a leader, and with Go etcd 3.4 or newer. With authentication, the hashes need the role root.\n\
            The exit code is 0 without a finding, 1 with warnings, and 2 with a critical finding or without an answer.\n\
            If a machine renews short-lived certificates, --accept certificate-expiry reports them only in their last quarter.\n",
