@@ -95,7 +95,8 @@ fn create(output: &str) -> Outcome {
     let secrets = Keyring::open(path).map_err(exit::with(exit::ERROR))?.secrets();
     write_line(&format!(
         "Wrote a secret with the fingerprint {} to {shown}. It grants root's access, so keep it private.\n\
-         Copy it to every member's host, and start each member with --quorate-secret-file {shown}",
+         For a new cluster, copy it to every member's host, and start each member with --quorate-secret-file {shown}\n\
+         To rotate the secret of a running cluster, follow docs/secret.md instead.",
         secrets.signer().fingerprint
     ))
 }
