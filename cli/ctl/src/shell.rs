@@ -95,15 +95,14 @@ impl Shell {
 
 /// The flags that log in as the same user, without a copy of the password.
 fn user_flags(user: &str, password: &str, variables: &BTreeSet<String>) -> String {
-    let Some((name, rest)) = user.split_once(':') else { return format!(" --user {}", argument(user)) };
+    let Some((name, _)) = user.split_once(':') else { return format!(" --user {}", argument(user)) };
     if password.is_empty() {
         return format!(" --user {}", argument(name));
     }
 
-    // The colon belongs to the name, and does so only beside a password.
-    let name = if rest == password { "\"$USER_NAME\"".to_owned() } else { argument(user) };
+    // The colon belongs to the name, and does so only beside a password. But the operator may have meant a second password.
     let password = if variables.contains(&variable("password")) { "" } else { " --password \"$PASSWORD\"" };
-    format!(" --user {name}{password}")
+    format!(" --user \"$USER_NAME\"{password}")
 }
 
 #[cfg(test)]
@@ -130,11 +129,10 @@ mod tests {
     }
 
     #[test]
-    fn a_name_with_a_colon_stays_whole() {
+    fn a_name_with_a_colon_is_neither_cut_nor_shown() {
         for (password, variables, end) in [
-            ("secret", &[][..], r#" --user a:b --password "$PASSWORD""#),
-            ("secret", &["ETCDCTL_PASSWORD"], " --user a:b"),
-            ("b", &[], r#" --user "$USER_NAME" --password "$PASSWORD""#),
+            ("secret", &[][..], r#" --user "$USER_NAME" --password "$PASSWORD""#),
+            ("secret", &["ETCDCTL_PASSWORD"], r#" --user "$USER_NAME""#),
         ] {
             let line = line(&[("user", "a:b"), ("password", password)], variables);
             assert!(line.ends_with(end), "{line}");
