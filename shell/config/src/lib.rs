@@ -35,7 +35,7 @@ pub use root_password::{RootPassword, check_password_path};
 pub use secret::{PlainPeer, Secret};
 pub use security::{Security, TlsConfig};
 pub use source::{Inspection, Whereabouts, configure, inspect, whereabouts};
-pub use summary::log_summary;
+pub use summary::{log_own_settings, log_summary};
 pub use unusable::Unusable;
 
 use crate::flags::{Flags, gates::Gates};

@@ -10,8 +10,12 @@ use notation::GoDuration;
 pub fn log_summary(config: &Config, initialized: bool) -> Result<(), Unusable> {
     let initial = if initialized { None } else { Some(config.cluster.initial_members()?) };
     log_line("starting an etcd server", &fields(config, initial.as_ref())?);
-    log_line("using Quorate's settings", &own_fields(config));
     Ok(())
+}
+
+/// Logs Quorate's own settings. They say how a host waits for its cluster, so this comes before that wait.
+pub fn log_own_settings(config: &Config) {
+    log_line("using Quorate's settings", &own_fields(config));
 }
 
 fn log_line(message: &str, fields: &Fields) {

@@ -53,6 +53,7 @@ pub(super) fn start(
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
 
+    config::log_own_settings(&config);
     credentials::refuse_unprotected(&config)?;
     let keyring = credentials::apply_secret(&mut config)?;
     let root_password = credentials::root_password(&config)?;
