@@ -14,6 +14,18 @@ pub async fn is_listening(endpoint: &str) -> bool {
     open(endpoint.address.clone(), endpoint.host().to_owned(), None, Protocol::Http1).await.is_ok()
 }
 
+/// Waits until `endpoint` refuses or ends a connection on which nothing was sent. A member keeps such a connection open, and a
+/// balancer without members does not.
+pub async fn until_closed(endpoint: &str) {
+    let endpoint = Endpoint::parse(endpoint);
+    if let Ok(mut stream) =
+        open(endpoint.address.clone(), endpoint.host().to_owned(), None, Protocol::Http1).await
+    {
+        // An error ends the connection too.
+        let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
+    }
+}
+
 /// Returns true if the client is configured without TLS, but `endpoint` answers a TLS handshake. The probe does not
 /// verify the server's certificate, which is safe because it sends nothing after the handshake.
 pub async fn lacks_tls(client: &Client, endpoint: &str) -> bool {

@@ -91,12 +91,12 @@ pub struct Silence {
 /// The behaviour of a client port at which no member has answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PortState {
-    /// It is closed or out of reach, or was not tried.
+    /// It is closed or out of reach, ends each connection at once, or was not tried.
     #[default]
     Unreached,
     /// It accepts a connection, and then says nothing.
     Hanging,
-    /// It accepts a connection, and then ends it or refuses the request. A healthy member does that after wrong TLS flags.
+    /// It waits for a request, and then ends the connection or refuses it. A healthy member does that after wrong TLS flags.
     Rejecting,
 }
 

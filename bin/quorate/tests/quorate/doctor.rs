@@ -47,6 +47,17 @@ fn wrong_tls_flags_are_no_reason_for_a_restore() {
 }
 
 #[test]
+fn a_balancer_without_members_is_not_taken_for_a_healthy_member() {
+    let site = Site::stopped(0);
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = listener.local_addr().expect("its address").to_string();
+    std::thread::spawn(move || listener.incoming().take(10_000).for_each(drop));
+
+    let text = until(&site, &endpoint, 2, "quorate restore");
+    assert!(text.contains("start them") && !text.contains("a healthy member"), "{text}");
+}
+
+#[test]
 fn the_printed_command_removes_a_learner_that_never_started() {
     let site = Site::new(1, SMALL);
     site.until("member add m2 --learner --peer-urls unix://localhost:22 @1", 0, "added");

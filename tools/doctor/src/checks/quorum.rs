@@ -61,23 +61,24 @@ fn no_answer(survey: &Survey) -> Finding {
     let message = format!("no member answers ({})", reasons.join("; "));
     let finding = Finding::new("no-answer", Severity::Critical, message).about(all());
 
-    let rejecting = labels(all().filter(|it| it.port() == Some(PortState::Rejecting)));
-    if !rejecting.is_empty() {
-        return finding.fix([Step::note(format!(
-            "A process listens at {}, and may be a healthy member. Check --endpoints and the TLS flags.",
-            rejecting.join(", ")
-        ))]);
-    }
-
     let advice = if all().any(Member::is_hanging) {
         "A member that starts without a quorum accepts connections but does not answer: start the other members. \
          If a host is only slow, raise --command-timeout."
     } else {
         "If the members are down, start them in any order. Otherwise check --endpoints and the TLS flags."
     };
+    let rejecting = labels(all().filter(|it| it.port() == Some(PortState::Rejecting)));
+    if !rejecting.is_empty() {
+        let doubt = format!(
+            "A process listens at {}, and may be a healthy member. If it is a balancer, name the members' own URLs.",
+            rejecting.join(", ")
+        );
+        return finding.fix([Step::note(doubt), Step::note(advice)]);
+    }
+
     let unasked = survey.members.is_empty().then(|| {
         Step::note(
-            "Only these endpoints were asked, and other members may be healthy. Name all in --endpoints.",
+            "Only these endpoints were asked, and other members may be healthy. If there are more, add them to --endpoints.",
         )
     });
     finding

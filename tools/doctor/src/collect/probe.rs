@@ -158,6 +158,10 @@ pub async fn accepts(url: &str) -> Option<bool> {
     tokio::time::timeout(ACCEPT_TIMEOUT, is_listening(url)).await.ok()
 }
 
+async fn stays_open(url: &str) -> bool {
+    tokio::time::timeout(2 * ACCEPT_TIMEOUT, client::probe::until_closed(url)).await.is_err()
+}
+
 impl Probe {
     pub fn meaning(self, member: Option<u64>) -> Probe {
         Probe { member, ..self }
@@ -285,8 +289,8 @@ impl Probe {
             }
             let port = match accepts(&self.endpoint).await {
                 Some(true) if is_late => PortState::Hanging,
-                Some(true) => PortState::Rejecting,
-                Some(false) | None => PortState::Unreached,
+                Some(true) if stays_open(&self.endpoint).await => PortState::Rejecting,
+                _ => PortState::Unreached,
             };
             return Err(Silence { reason, port });
         }
