@@ -441,6 +441,7 @@ impl Ranges {
         self.chunked.release_old_views(env);
         self.fetches.release_old_views(env);
         if self.scans.has_waiting() {
+            self.scans.renew_waiting(env);
             self.chunked.evict_stopped(env);
         }
     }

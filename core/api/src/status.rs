@@ -83,6 +83,13 @@ pub fn response_exceeds_memory(bytes: usize, bytes_max: usize, in_stream: bool) 
     status
 }
 
+pub fn response_waits_for_memory() -> Status {
+    new(
+        RESOURCE_EXHAUSTED,
+        "etcdserver: the transaction's revision was compacted while its response waited for memory",
+    )
+}
+
 pub fn response_crowds_quota() -> Status {
     new(
         RESOURCE_EXHAUSTED,

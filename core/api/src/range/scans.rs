@@ -3,9 +3,9 @@
 //! The keys that scans have found share half of the memory budget. A scan's need is unknown until it ends, so each one
 //! just begins. If it outgrows what the others leave, it drops its keys and waits, to begin again with twice the memory
 //! reserved. A waiting scan holds no keys, so the others can always finish. The largest scans are the first to wait, and
-//! the last to go on.
+//! the last to go on. A waiting scan gives its revision up to a compaction, or history would fill the quota.
 
-use crate::{call_queue::CallQueue, slow::CallTiming};
+use crate::{call_queue::CallQueue, env::Env, slow::CallTiming, status};
 use call::{Budget, CallId, Charge, Purpose};
 use state::{RangeTask, State, kv::RangeStream};
 use std::collections::BTreeMap;
@@ -93,6 +93,24 @@ impl Scans {
         let place = Place { bytes: (2 * bytes).min(budget.limit()), arrival: self.arrivals };
         self.places.insert(id, place);
         self.waiting.insert(place, (id, scan));
+    }
+
+    /// Moves the waiting scans past the last compaction, and fails those that cannot move. A waiting stream pins no revision.
+    pub fn renew_waiting(&mut self, env: &mut Env<'_>) {
+        self.waiting.retain(|place, (id, scan)| {
+            let Task::Unary(task) = &mut scan.task else { return true };
+            let status = match env.member.state_mut().renew_range(task) {
+                Ok(true) => return true,
+                Ok(false) => status::response_waits_for_memory(),
+                Err(reject) => status::of_reject(&reject),
+            };
+
+            assert_eq!(self.places.remove(id), Some(*place));
+            env.timer.current = scan.timing;
+            env.timer.count_failed_read(env.member, env.now);
+            env.fail(*id, &status);
+            false
+        });
     }
 
     /// Lets the smallest waiting scan begin again, if it fits.

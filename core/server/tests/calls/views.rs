@@ -146,6 +146,33 @@ fn a_queued_list_fails_before_its_old_pages_fill_the_quota() {
 }
 
 #[test]
+fn a_scan_that_waits_for_memory_holds_no_compaction_up() {
+    let mut links = start(8 << 20);
+    fill(&mut links, "k", 5000, 1);
+    let past = links.server.member().state().revision();
+    let shortage = links.budget.charge_for(Purpose::Lists, 16 << 20);
+
+    let read = pb::RequestOp { request: Some(pb::request_op::Request::RequestRange(list("k"))) };
+    let current = links.call(WRITER, Rpc::Range, &list("k"));
+    let named = links.call(WRITER, Rpc::Range, &pb::RangeRequest { revision: past, ..list("k") });
+    let txn = links.call(WRITER, Rpc::Txn, &pb::TxnRequest { success: vec![read], ..Default::default() });
+    for revision in [past, past + 1] {
+        links.run(500);
+        assert!([current, named, txn].iter().all(|call| links.outputs[call].end.is_none()));
+        fill(&mut links, "k/new", 1, 1);
+        let compaction =
+            links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision, physical: true });
+        links.finish::<()>(compaction, 1000).unwrap();
+    }
+    assert!(links.finish::<()>(named, 0).unwrap_err().contains("required revision has been compacted"));
+    assert!(links.finish::<()>(txn, 0).unwrap_err().contains("waited for memory"));
+
+    drop(shortage);
+    let listed = &links.finish::<pb::RangeResponse>(current, 1000).unwrap()[0];
+    assert_eq!((listed.kvs.len(), listed.header.unwrap().revision), (5001, past + 2));
+}
+
+#[test]
 fn a_compaction_waits_for_the_job_of_a_list() {
     for has_begun_sending in [false, true] {
         let mut links = crowded();

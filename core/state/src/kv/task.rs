@@ -197,6 +197,19 @@ impl KvStore {
         step
     }
 
+    /// Keeps a rewound task from holding a compaction up. A plain range then begins again as if it had just arrived, and fails if
+    /// it has named its revision. Returns false for a transaction, whose revision is decided.
+    pub fn renew_range(&mut self, task: &mut RangeTask) -> Result<bool, Reject> {
+        if task.pinned.is_none_or(|pinned| pinned >= self.mvcc.compact_revision()) {
+            return Ok(true);
+        }
+
+        self.end_range(task);
+        let Some(request) = task.request.take() else { return Ok(false) };
+        *task = RangeTask::of_range(self, request)?;
+        Ok(true)
+    }
+
     pub fn end_range(&mut self, task: &mut RangeTask) {
         if let Some(pinned) = task.pinned.take() {
             self.mvcc.unpin(pinned);

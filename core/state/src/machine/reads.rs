@@ -38,6 +38,11 @@ impl State {
         self.store.end_range(task);
     }
 
+    /// Call this regularly for a task that waits after [`RangeTask::rewind`]. The task has ended unless this returns true.
+    pub fn renew_range(&mut self, task: &mut RangeTask) -> Result<bool, crate::Reject> {
+        self.store.renew_range(task)
+    }
+
     /// Starts a stream for a request that passed [`crate::kv::check::range_stream`].
     pub fn begin_stream(
         &mut self,
