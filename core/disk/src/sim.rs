@@ -137,6 +137,7 @@ impl SimDisk {
     }
 
     /// Refuses, as an SMB share may, to remove or replace an open file, and to remove or rename a directory with one.
+    /// A file that could not be replaced loses its name all the same.
     pub fn protect_open_files(&self) {
         self.lock().protects_open_files = true;
     }
@@ -304,6 +305,12 @@ impl Disk for SimDisk {
                 (false, true) => return Err(io::ErrorKind::IsADirectory.into()),
                 (true, true) if state.tree.names(replaced).next().is_some() => {
                     return Err(io::ErrorKind::DirectoryNotEmpty.into());
+                }
+                // Linux's SMB client unlinks an open file to make room, and then finds that its name is still taken.
+                (false, false) if state.check_closed(replaced).is_err() => {
+                    state.change(FaultOn::Name)?;
+                    state.tree.remove(target);
+                    return Err(io::ErrorKind::NotFound.into());
                 }
                 (true, true) | (false, false) => state.check_closed(replaced)?,
             }

@@ -115,6 +115,12 @@ impl Store {
             }
         }
     }
+
+    fn path_with(&self, suffix: &str) -> PathBuf {
+        let mut name = self.path.clone().into_os_string();
+        name.push(suffix);
+        name.into()
+    }
 }
 
 impl Defragmentation {
@@ -123,15 +129,15 @@ impl Defragmentation {
     /// With `reserve_space`, the copy is preallocated. That needs free disk space of twice the copy's size; with less,
     /// the first step returns [`Progress::Abandoned`]. Without `reserve_space`, the copy may fill the disk.
     pub fn begin(store: &Store, reserve_space: bool) -> Defragmentation {
-        let mut name = store.path.clone().into_os_string();
-        name.push(TARGET_SUFFIX);
-        let target = PathBuf::from(name);
+        let copy = switch::rehearse(store).and_then(|()| create(store, reserve_space));
+        Defragmentation::of(store, copy)
+    }
 
+    fn of(store: &Store, copy: Result<Store>) -> Defragmentation {
         store.reader().begin_pass();
-        let copy = create(store, &target, reserve_space);
         Defragmentation {
             disk: store.disk.clone(),
-            target,
+            target: store.path_with(TARGET_SUFFIX),
             copy,
             copied: Copied::default(),
             free_bytes_min: 0,
@@ -274,7 +280,8 @@ fn ended() -> Error {
 }
 
 /// Creates the empty copy. Its file lock stays in force after the rename.
-fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
+fn create(store: &Store, reserve_space: bool) -> Result<Store> {
+    let target = &store.path_with(TARGET_SUFFIX);
     let emptied = store.disk.open(target, OpenMode::Truncate)?;
     if !emptied.try_lock(LockKind::Flock)? {
         return Err(Error::Locked(target.display().to_string()));

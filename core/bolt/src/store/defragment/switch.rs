@@ -1,11 +1,31 @@
 //! Puts a complete copy in place of the database.
 //!
-//! An SMB share refuses a rename over an open file. A running member always has readers, so it keeps its old file there.
-//! A stopped member's file can be closed first.
+//! An SMB share cannot rename over an open file, and may delete that file in the attempt. So the rename is first tried on two empty
+//! files. A running member always has readers, so it keeps its old file there. A stopped member's file can be closed first.
 
-use super::{Defragmentation, Progress, ReplacedFile, ended};
+use super::{Defragmentation, Progress, ReplacedFile, TARGET_SUFFIX, create, ended};
 use crate::{Error, Result, Store, store::parent};
+use disk::OpenMode;
 use std::{io, mem};
+
+/// Suffix of the second file of [`rehearse`]. A member's start removes a leftover, as it does a copy.
+const REHEARSAL_SUFFIX: &str = ".tmp";
+
+/// Fails with [`Error::NotReplaced`] if the store's file system cannot rename one open file over another.
+pub(super) fn rehearse(store: &Store) -> Result<()> {
+    let disk = &store.disk;
+    let [from, to] = [REHEARSAL_SUFFIX, TARGET_SUFFIX].map(|suffix| store.path_with(suffix));
+    let rename = || {
+        let _open_files = [disk.open(&from, OpenMode::Truncate)?, disk.open(&to, OpenMode::Truncate)?];
+        disk.rename(&from, &to).map_err(|error| match error.kind() {
+            io::ErrorKind::StorageFull => Error::Io(error),
+            _ => Error::NotReplaced(error),
+        })
+    };
+
+    // Otherwise the file at `to` becomes the copy.
+    rename().inspect_err(|_| [&from, &to].into_iter().for_each(|path| _ = disk.remove_file(path)))
+}
 
 impl Defragmentation {
     /// Renames the copy over the store's file, and lets the store use it.
@@ -35,7 +55,8 @@ impl Defragmentation {
 impl Store {
     /// Defragments a file that has no readers, and returns the store of the new file.
     pub fn into_defragmented(self) -> Result<Store> {
-        let mut defragmentation = Defragmentation::begin(&self, false);
+        let must_close = rehearse(&self).is_err();
+        let mut defragmentation = Defragmentation::of(&self, create(&self, false));
         while let Some(progress) = defragmentation.copy_chunk(&self)? {
             match progress {
                 Progress::InProgress => {}
@@ -50,13 +71,11 @@ impl Store {
         copy.path.clone_from(&self.path);
         copy.options.clone_from(&self.options);
 
-        // The first attempt keeps the lock, so that no member can open the old file meanwhile.
-        let rename = || copy.disk.rename(&defragmentation.target, &copy.path);
-        let renamed = rename().or_else(|_| {
+        // An open file keeps its lock, so that no member can open it meanwhile.
+        if must_close {
             drop(self);
-            rename()
-        });
-        if let Err(error) = renamed {
+        }
+        if let Err(error) = copy.disk.rename(&defragmentation.target, &copy.path) {
             // The copy may be all that is left if the file system has removed the old file first.
             if copy.disk.exists(&copy.path)? {
                 drop(copy);
