@@ -30,7 +30,11 @@ pub fn damage(part: Part) -> Damage {
 
 /// The files of the last of `names`, as its first start creates them.
 pub fn founded(names: &str) -> Files {
-    let files = Files { disk: Arc::new(SimDisk::new()), layout: layout() };
+    founded_on(SimDisk::new(), names)
+}
+
+fn founded_on(disk: SimDisk, names: &str) -> Files {
+    let files = Files { disk: Arc::new(disk), layout: layout() };
     let new = || Ok(Bootstrap::NewCluster(new_cluster(names, names.chars().last().unwrap())));
     repair::open(&files, &options(), new, |_| Err(Obstacle::NoAnswer)).unwrap();
     files
@@ -86,4 +90,16 @@ fn a_forced_start_makes_a_new_cluster_and_removes_the_mark() {
     let forced = StartOptions { forces_new_cluster: true, ..options() };
     assert!(open(&files, &forced).unwrap().0.forced.is_some());
     assert!(!needs_repair(&files));
+}
+
+#[test]
+fn a_sole_member_on_a_share_names_its_lost_database() {
+    let disk = SimDisk::new();
+    disk.protect_open_files();
+    let files = founded_on(disk, "a");
+    files.disk.remove_file(&files.layout.backend()).unwrap();
+    files.record(damage(Part::Database)).unwrap();
+
+    let error = open(&files, &options()).map(drop).unwrap_err();
+    assert!(matches!(error, StartError::Unrepaired { obstacle: Obstacle::Alone, .. }), "{error}");
 }

@@ -236,7 +236,11 @@ fn begin(
     if damage.part == Part::Database {
         let opened = damaged::open_without_database(disk, layout, options.state.clone());
         match opened.and_then(|opened| Ok((damaged::is_sole_voter(&opened)?, opened))).map_err(Fault::from) {
-            Ok((true, _)) => return refuse(files, damage, Obstacle::Alone),
+            Ok((true, opened)) => {
+                // NFS and SMB cannot remove the scratch database's directory while that is open.
+                drop(opened);
+                return refuse(files, damage, Obstacle::Alone);
+            }
             Ok((false, opened)) => {
                 let plan = plan(files, damage, Task::Database(Default::default()), contacts)?;
                 return Ok((opened, Some(plan)));
