@@ -29,6 +29,8 @@ const SHRINK_BYTES: u64 = 16 << 20;
 const ROW_BYTES: usize = 100;
 /// The copy should take this many bytes for each byte that commits add. It then ends before they have doubled the database.
 const PACE_FACTOR: usize = 2;
+/// A copy that is behind takes up to this many chunks as one. Commits wait meanwhile, and each chunk costs a sync.
+const CATCH_UP_CHUNKS_MAX: usize = 16;
 /// A copy beside other writers starts only if it leaves its own size free, or this many bytes: two segments of the log.
 const SPARE_BYTES_MAX: u64 = 128 << 20;
 
@@ -184,10 +186,14 @@ impl Defragmentation {
     /// Like [`Defragmentation::step`], but returns `None` for a complete copy, and leaves the store's file in place.
     fn copy_chunk(&mut self, store: &Store) -> Result<Option<Progress>> {
         self.give_way();
-        self.owed_bytes -= store.options.defragment_chunk_bytes as i64;
+        let usual_bytes = store.options.defragment_chunk_bytes;
+        let chunk_bytes = usize::try_from(self.owed_bytes)
+            .unwrap_or(0)
+            .clamp(usual_bytes, CATCH_UP_CHUNKS_MAX * usual_bytes);
+        self.owed_bytes -= chunk_bytes as i64;
 
         let is_complete = match &mut self.copy {
-            Ok(copy) => match read_chunk(store, &mut self.copied) {
+            Ok(copy) => match read_chunk(store, &mut self.copied, chunk_bytes) {
                 Ok(chunk) => write_chunk(copy, &chunk, store.options.no_sync)
                     .and_then(|()| if chunk.is_last { check_copy(store, copy) } else { Ok(()) })
                     .map(|()| chunk.is_last),
@@ -316,13 +322,12 @@ struct BucketRows {
 }
 
 /// Reads the next chunk of the store's current contents, and moves `copied` to its end.
-fn read_chunk(store: &Store, copied: &mut Copied) -> Result<Chunk> {
+fn read_chunk(store: &Store, copied: &mut Copied, mut bytes_left: usize) -> Result<Chunk> {
     let names = store.reader().buckets()?;
     if !names.is_sorted() {
         return Err(order_error());
     }
 
-    let mut bytes_left = store.options.defragment_chunk_bytes;
     let mut buckets = Vec::new();
     for name in names {
         if name[..] > copied.bucket[..] {
