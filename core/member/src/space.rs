@@ -24,7 +24,8 @@
 //! | any | its work is done, or its reason is gone | `Idle` |
 //!
 //! Invariants:
-//! - A leader always counts at least its keys and values, committed to the file or not. No election can suspend the quota.
+//! - A leader that applies the writes of its own term counts at least its keys and values, committed to the file or not. No election
+//!   can suspend the quota.
 //! - A follower counts only bytes that the cluster had in use after the check began, so a backlog raises no alarm.
 //! - No phase waits for a compaction that was applied after the phase began, because those may follow one another without a pause.
 
@@ -38,8 +39,8 @@ use defrag::{DefragPolicy, FreeSample};
 use state::space::{NEARLY_FULL_PERCENT, Views, available, reaches};
 use units::Time;
 
-/// The pages of new rows take at most this percentage of the rows' bytes; `bolt` packs leaves more tightly than that.
-const PAGES_PERCENT_MAX: u64 = 125;
+/// The pages in use take up to about this percentage of their rows' bytes. Rows that are just larger than a page take 133.
+const PAGES_PERCENT_MAX: u64 = 135;
 
 /// The sizes of a database, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,7 +59,7 @@ impl Sizes {
         Sizes { file, free: file - buffer.read_tx().size_in_use(), uncommitted: buffer.uncommitted_bytes() }
     }
 
-    /// The bytes that no defragmentation can remove.
+    /// The bytes of all rows, and the unused ends of their pages.
     #[inline]
     fn in_use(self) -> u64 {
         self.file - self.free + self.uncommitted
@@ -239,10 +240,7 @@ impl Space {
             }
 
             Phase::Checking { compact_revision, written_bytes } if finished_revision >= compact_revision => {
-                // The rows that were written since may be another backlog.
-                let newer_bytes = (seen.written_bytes - written_bytes) * PAGES_PERCENT_MAX / 100;
-                self.role =
-                    Role::Follower { confirmed_bytes: seen.sizes.in_use().saturating_sub(newer_bytes) };
+                self.role = Role::Follower { confirmed_bytes: self.confirm(seen, written_bytes) };
                 Some(Phase::Compacting { compact_revision })
             }
 
@@ -262,6 +260,17 @@ impl Space {
 
             _ => None,
         }
+    }
+
+    /// The bytes that were certainly in use when [`Observation::written_bytes`] was `written_bytes`.
+    fn confirm(&self, seen: &Observation, written_bytes: u64) -> u64 {
+        // A compaction leaves gaps in the pages in use, which the coming defragmentation closes.
+        let is_packed = !self.policy.is_urgent(seen, false);
+        let used_bytes =
+            if is_packed { seen.sizes.in_use() } else { seen.sizes.in_use() * 100 / PAGES_PERCENT_MAX };
+
+        // The rows that were written since may be another backlog.
+        used_bytes.saturating_sub((seen.written_bytes - written_bytes) * PAGES_PERCENT_MAX / 100)
     }
 
     /// The phase that follows `Compacting`. A new leader settles here, unless its file needs a defragmentation first.

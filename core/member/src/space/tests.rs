@@ -87,10 +87,22 @@ fn a_follower_counts_what_was_in_use_when_it_had_caught_up_and_compacted() {
     // It has applied another backlog meanwhile, with further compactions.
     let later = Observation { written_bytes: 40 * MB, ..compacting(9, 7, file(160 * MB, 160 * MB, 0)) };
     space.advance(&later);
-    assert_eq!(space.counted_bytes(later.sizes), 110 * MB);
+    assert_eq!(space.counted_bytes(later.sizes), 106 * MB);
 
     space.begin_compaction();
     assert_eq!(space.counted_bytes(later.sizes), 0);
+}
+
+#[test]
+fn a_follower_counts_the_gaps_in_its_pages_only_after_a_defragmentation() {
+    let mut space = follower();
+    let caught_up = |size, used| Observation { has_caught_up: true, ..file(size * MB, used * MB, 0) };
+    assert!(begins(&mut space, caught_up(150, 102)));
+    assert!(space.has_room(MB, caught_up(150, 102).sizes));
+
+    space.end_defrag(PACKED, 0);
+    space.advance(&caught_up(101, 101));
+    assert!(!space.has_room(1, caught_up(101, 101).sizes));
 }
 
 #[test]
