@@ -8,6 +8,7 @@ use crate::{
 use backend::{Abandoned, ReadTx};
 use proto::etcdserverpb::AlarmType;
 use state::space::{NEARLY_FULL_PERCENT, PinnedSpace, reaches};
+use units::MemberId;
 
 impl Member {
     #[inline]
@@ -44,10 +45,12 @@ impl Member {
             self.space.lead();
         }
 
-        // A leader has no one to catch up with. It leaves that phase when it reaches its own term.
-        let round = self.space.awaited_round();
-        let has_caught_up =
-            round.is_some_and(|round| !self.consensus.is_leader() && !self.awaits_catch_up(round));
+        // A round needs another member to lead. A leader leaves that phase when it reaches its own term.
+        let follows = || ![MemberId::NONE, self.settings.member_id].contains(&self.consensus.status().leader);
+        let has_caught_up = match self.space.awaited_round() {
+            Some(round) if follows() => !self.awaits_catch_up(round),
+            _ => false,
+        };
 
         let seen = Observation {
             now: self.now,
