@@ -12,7 +12,7 @@ const ROOM_PER_ROW: u64 = 256 << 10;
 const STEP_ROWS_MIN: u64 = 64;
 /// A client that has read nothing for this many milliseconds counts as frozen.
 const FROZEN_MS: u64 = 1000;
-/// A view that is older than this many milliseconds may not delay a compaction.
+/// A client that has kept a view for this many milliseconds may not delay a compaction any longer.
 const VIEW_AGE_MAX_MS: u64 = 60_000;
 /// Views that move on release their pages within a few commits. Room that is still missing after this many ticks has another
 /// holder, such as a snapshot.
