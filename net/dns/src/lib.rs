@@ -1,6 +1,7 @@
-//! DNS lookups that the C library lacks: SRV records, and all names of an address. Lookups block, with a timeout for
-//! each name server, and are not cached.
+//! DNS lookups that the C library lacks: SRV records, all names of an address, and proof that a host does not exist.
+//! Lookups block, with a timeout for each name server, and are not cached.
 
+pub mod host;
 mod query;
 pub mod reverse;
 pub mod srv;

@@ -33,26 +33,70 @@ pub(crate) fn name_servers(configuration: &str) -> Vec<SocketAddr> {
     if servers.is_empty() { vec![(Ipv4Addr::LOCALHOST, PORT).into()] } else { servers }
 }
 
+/// Returns the names to query, in the order of resolv.conf(5). A name with a trailing dot is queried only as it is. Any
+/// other name is also tried with each search domain appended. The name itself comes first if it has at least `ndots`
+/// dots, and last otherwise.
+pub(crate) fn candidates(name: &str, configuration: &str) -> Vec<String> {
+    if let Some(absolute) = name.strip_suffix('.') {
+        return vec![absolute.to_owned()];
+    }
+
+    let mut names = Vec::new();
+    let mut ndots = 1;
+    for mut words in configuration.lines().map(str::split_whitespace) {
+        match words.next() {
+            // In resolv.conf(5), the last of these lines replaces the earlier ones.
+            Some("search" | "domain") => {
+                let domains =
+                    words.map(|domain| domain.trim_end_matches('.')).filter(|domain| !domain.is_empty());
+                names = domains.map(|domain| format!("{name}.{domain}")).collect();
+            }
+            Some("options") => {
+                ndots = words.find_map(|word| word.strip_prefix("ndots:")?.parse().ok()).unwrap_or(ndots);
+            }
+            _ => {}
+        }
+    }
+
+    let at = if name.matches('.').count() >= ndots { 0 } else { names.len() };
+    names.insert(at, name.to_owned());
+    names
+}
+
 /// Returns at least one record of type `kind`, or an error worded like that of Go's resolver.
 pub(crate) fn records(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<Vec<RData<'static>>, String> {
-    let mut last_error = "no servers".to_owned();
-    for server in (0..ATTEMPTS).flat_map(|_| servers) {
-        let failed = |reason: &str| format!("lookup {name} on {server}: {reason}");
-        match exchange(name, kind, *server) {
-            Ok(Some(records)) if !records.is_empty() => return Ok(records),
-            // This answer is final, so the other servers are not asked.
-            Ok(Some(_)) => return Err(failed("no such host")),
-            Ok(None) => last_error = failed("server misbehaving"),
+    match answer(name, kind, servers) {
+        Ok(Answer { records, .. }) if !records.is_empty() => Ok(records),
+        Ok(Answer { server, .. }) => Err(format!("lookup {name} on {server}: no such host")),
+        Err(cause) => Err(format!("lookup {cause}")),
+    }
+}
+
+/// A name server's final answer.
+pub(crate) struct Answer {
+    pub server: SocketAddr,
+    /// Empty if the name does not exist, or has no record of the type.
+    pub records: Vec<RData<'static>>,
+}
+
+/// Asks the servers in turn until one answers. The error has the form `NAME on SERVER: REASON`.
+pub(crate) fn answer(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<Answer, String> {
+    let mut last_error = format!("{name}: no servers");
+    for &server in (0..ATTEMPTS).flat_map(|_| servers) {
+        let reason = match exchange(name, kind, server) {
+            Ok(Some(records)) => return Ok(Answer { server, records }),
+            Ok(None) => "server misbehaving".to_owned(),
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
-                last_error = failed("i/o timeout");
+                "i/o timeout".to_owned()
             }
-            Err(error) => last_error = failed(&notation::os_error(&error)),
-        }
+            Err(error) => notation::os_error(&error),
+        };
+        last_error = format!("{name} on {server}: {reason}");
     }
     Err(last_error)
 }
 
-/// Returns `None` if the response is malformed, does not match the query, or reports a server failure.
+/// Returns `None` if the response is malformed, does not match the query, reports a server failure, or is a referral.
 fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec<RData<'static>>>> {
     // A random ID makes a response hard to forge.
     let mut request = Packet::new_query(RandomState::new().build_hasher().finish() as u16);
@@ -73,6 +117,13 @@ fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec
         && response.has_flags(PacketFlag::RESPONSE)
         && question.is_some_and(|question| question.qname.to_string().eq_ignore_ascii_case(name));
     if !answers_request || !matches!(response.rcode(), RCODE::NoError | RCODE::NameError) {
+        return Ok(None);
+    }
+
+    // A server that neither owns the name nor recurses says nothing about it with an empty response.
+    let is_informed = response.has_flags(PacketFlag::AUTHORITATIVE_ANSWER)
+        || response.has_flags(PacketFlag::RECURSION_AVAILABLE);
+    if response.rcode() == RCODE::NoError && response.answers.is_empty() && !is_informed {
         return Ok(None);
     }
 

@@ -50,7 +50,7 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     let servers = query::name_servers(&configuration);
 
     let mut failure = String::new();
-    for candidate in candidates(&name, &configuration) {
+    for candidate in query::candidates(&name, &configuration) {
         match query_targets(&candidate, &servers) {
             Ok(targets) => return Ok(targets),
             // Report the error for the name that the user gave, not for a name with a search domain.
@@ -59,36 +59,6 @@ pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
         }
     }
     Err(failure)
-}
-
-/// Returns the names to query, in the order of resolv.conf(5). A name with a trailing dot is queried only as it is. Any
-/// other name is also tried with each search domain appended. The name itself comes first if it has at least `ndots`
-/// dots, and last otherwise.
-fn candidates(name: &str, configuration: &str) -> Vec<String> {
-    if let Some(absolute) = name.strip_suffix('.') {
-        return vec![absolute.to_owned()];
-    }
-
-    let mut names = Vec::new();
-    let mut ndots = 1;
-    for mut words in configuration.lines().map(str::split_whitespace) {
-        match words.next() {
-            // In resolv.conf(5), the last of these lines replaces the earlier ones.
-            Some("search" | "domain") => {
-                let domains =
-                    words.map(|domain| domain.trim_end_matches('.')).filter(|domain| !domain.is_empty());
-                names = domains.map(|domain| format!("{name}.{domain}")).collect();
-            }
-            Some("options") => {
-                ndots = words.find_map(|word| word.strip_prefix("ndots:")?.parse().ok()).unwrap_or(ndots);
-            }
-            _ => {}
-        }
-    }
-
-    let at = if name.matches('.').count() >= ndots { 0 } else { names.len() };
-    names.insert(at, name.to_owned());
-    names
 }
 
 fn query_targets(name: &str, servers: &[SocketAddr]) -> Result<Vec<Target>, String> {
@@ -135,8 +105,8 @@ mod tests {
 
     #[test]
     fn search_domains_complete_a_name() {
-        assert_eq!(candidates("a.b", "domain old\nsearch x y. .\n"), ["a.b", "a.b.x", "a.b.y"]);
-        assert_eq!(candidates("a.b", "search x\noptions rotate ndots:5\n"), ["a.b.x", "a.b"]);
-        assert_eq!(candidates("a.b.", "search x\n"), ["a.b"]);
+        assert_eq!(query::candidates("a.b", "domain old\nsearch x y. .\n"), ["a.b", "a.b.x", "a.b.y"]);
+        assert_eq!(query::candidates("a.b", "search x\noptions rotate ndots:5\n"), ["a.b.x", "a.b"]);
+        assert_eq!(query::candidates("a.b.", "search x\n"), ["a.b"]);
     }
 }

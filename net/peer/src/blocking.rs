@@ -22,7 +22,7 @@ pub(crate) fn connect(
     dialer: &Dialer,
     timeout: Duration,
 ) -> Result<(Blocking, Instant), String> {
-    let addresses = dialer.addresses(endpoint).map_err(|error| error.text(&endpoint.host))?;
+    let addresses = dialer.addresses(endpoint).map_err(|error| lookup_error(&endpoint.host, &error))?;
     let deadline = Instant::now() + timeout;
 
     let stream = connect_plain(endpoint, addresses, dialer, deadline)?;
@@ -38,7 +38,7 @@ pub(crate) fn connect_plain(
     dialer: &Dialer,
     deadline: Instant,
 ) -> Result<Blocking, String> {
-    let mut last_error = LookupError::NoSuchHost.text(&endpoint.host);
+    let mut last_error = lookup_error(&endpoint.host, &LookupError::NoSuchHost);
     for (untried, address) in (1..=addresses.len() as u32).rev().zip(addresses) {
         // Divide the remaining time among the untried addresses, so that an unresponsive address does not use it all.
         let left = deadline.saturating_duration_since(Instant::now()) / untried;
@@ -52,6 +52,11 @@ pub(crate) fn connect_plain(
         }
     }
     Err(last_error)
+}
+
+/// Words the error as Go does for a dial.
+pub(crate) fn lookup_error(host: &str, error: &LookupError) -> String {
+    format!("dial tcp: lookup {host}: {error}")
 }
 
 pub(crate) fn dial_error(address: &Address, error: &io::Error) -> String {

@@ -3,7 +3,7 @@
 
 use crate::{
     Dialer, LookupError, ReceivedResponse,
-    blocking::{connect, connect_plain, error_text, read_response},
+    blocking::{connect, connect_plain, error_text, lookup_error, read_response},
     endpoint::Endpoint,
 };
 use bytes::BytesMut;
@@ -112,7 +112,7 @@ pub fn is_listening(url: &str, dialer: &Dialer, timeout: Duration) -> Result<boo
     match dialer.addresses(&endpoint) {
         Ok(addresses) => Ok(connect_plain(&endpoint, addresses, dialer, Instant::now() + timeout).is_ok()),
         Err(LookupError::NoSuchHost) => Ok(false),
-        Err(error) => Err(error.text(&endpoint.host)),
+        Err(error) => Err(lookup_error(&endpoint.host, &error)),
     }
 }
 

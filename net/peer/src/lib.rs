@@ -22,7 +22,6 @@ mod endpoint;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod identity;
-mod lookup;
 mod mailbox;
 mod node;
 mod post_error;
@@ -39,8 +38,8 @@ pub use call::{
     peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 pub use dialer::Dialer;
+pub use dns::host::{LookupError, Resolver, resolve};
 pub use link::Listener as Socket;
-pub use lookup::{LookupError, Resolver, resolve};
 pub use totals::{DialFault, PeerTotals, Totals};
 pub use transport::Transport;
 

@@ -184,6 +184,6 @@ mod tests {
 
         assert_eq!(is_absent_with(|_, port| peer::resolve("127.0.0.1", port)), Ok(false));
         assert_eq!(is_absent_with(|_, _| Err(LookupError::NoSuchHost)), Ok(true));
-        assert!(is_absent_with(|_, _| Err(LookupError::Failed(io::ErrorKind::TimedOut.into()))).is_err());
+        assert!(is_absent_with(|_, _| Err(LookupError::Failed("i/o timeout".into()))).is_err());
     }
 }

@@ -89,7 +89,7 @@ const LAYERS: &[Layer] = &[
     layer("link", "net/link", &["call", "tls"]),
     layer("rpc", "net/rpc", &["call", "link", "tls", "notation"]),
     layer("gateway", "net/gateway", &["call", "rpc", "proto", "notation"]),
-    layer("peer", "net/peer", &["units", "call", "link", "tls", "proto", "notation", "messages"]),
+    layer("peer", "net/peer", &["units", "call", "dns", "link", "tls", "proto", "notation", "messages"]),
     layer("client", "net/client", &["units", "dns", "tls", "proto", "notation"]),
     layer("zap", "lib/zap", &[]),
     layer("cobra", "lib/cobra", &["notation"]),

@@ -99,7 +99,7 @@ impl Dials {
             .name("peer-resolve".into())
             .spawn(move || {
                 // The attempts that share this lookup each set their own port.
-                let result = resolve(&name, 0).map_err(|error| error.text(&name));
+                let result = resolve(&name, 0).map_err(|error| blocking::lookup_error(&name, &error));
                 mailbox.post(Command::Resolved { host: name, result });
             })
             .map_err(notation::os_context("start thread peer-resolve"));
