@@ -145,6 +145,10 @@ impl Session {
         }
     }
 
+    pub(crate) fn command_timeout(&self) -> Duration {
+        self.command_timeout
+    }
+
     /// Returns call options with a deadline `--command-timeout` from now.
     #[must_use]
     pub fn call(&self) -> CallOptions {

@@ -171,14 +171,26 @@ pub(crate) async fn open(
     tls: Option<Tls>,
     protocol: Protocol,
 ) -> io::Result<Box<dyn Transport>> {
-    let stream: Box<dyn Transport> = match address {
-        Address::Tcp(target) => match HttpProxy::from_environment("HTTPS_PROXY", &target) {
+    open_resolved(address, None, host, tls, protocol).await
+}
+
+/// Like [`open`]. If `resolved` has the host's addresses, it connects to them directly, without a lookup.
+pub(crate) async fn open_resolved(
+    address: Address,
+    resolved: Option<Vec<std::net::SocketAddr>>,
+    host: String,
+    tls: Option<Tls>,
+    protocol: Protocol,
+) -> io::Result<Box<dyn Transport>> {
+    let stream: Box<dyn Transport> = match (resolved, address) {
+        (Some(addresses), _) => Box::new(dial::tcp_to(addresses).await?),
+        (None, Address::Tcp(target)) => match HttpProxy::from_environment("HTTPS_PROXY", &target) {
             Some(proxy) if protocol == Protocol::Http2 || tls.is_some() => {
                 Box::new(proxy.tunnel(&target).await?)
             }
             _ => Box::new(dial::tcp(&target).await?),
         },
-        Address::Unix(path) => Box::new(UnixStream::connect(path).await?),
+        (None, Address::Unix(path)) => Box::new(UnixStream::connect(path).await?),
     };
     let Some(tls) = tls else { return Ok(stream) };
 

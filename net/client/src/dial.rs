@@ -6,13 +6,17 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use dns::host::{LookupError, Resolver};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
 use crate::call::Boxed;
+use crate::endpoint::Address;
 
 /// Delay before the next address is tried concurrently, as in Go.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
+/// Limits a lookup whose resolver hangs. It leaves time to wait for a dead name server in each of several search domains.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Connects to `host:port`. An empty host, `0.0.0.0` and `::` mean this machine. An IPv6 address may have a zone:
 /// `[fe80::1%eth0]:2379`.
@@ -20,11 +24,33 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
 /// # Errors
 /// The lookup fails, or all attempts fail; the first failure is returned.
 pub fn tcp(address: &str) -> Boxed<'_, TcpStream, io::Error> {
-    Box::pin(async move {
-        let stream = race(resolve(address).await?, TcpStream::connect).await?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
-    })
+    Box::pin(async move { tcp_to(resolve(address).await?).await })
+}
+
+/// Connects to the first of a host's addresses that accepts.
+pub(crate) async fn tcp_to(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let stream = race(addresses, TcpStream::connect).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Resolves the host of `address` ahead of a connection. Returns `None` if it has no host to resolve.
+pub(crate) async fn look_up(
+    address: &Address,
+    resolver: Resolver,
+) -> Result<Option<Vec<SocketAddr>>, LookupError> {
+    let Address::Tcp(address) = address else { return Ok(None) };
+    let parts = notation::split_host_port(address).filter(|(host, _)| !is_unspecified_host(host));
+    let Some((host, Ok(port))) = parts.map(|(host, port)| (host.to_owned(), port.parse())) else {
+        return Ok(None);
+    };
+
+    let lookup = tokio::task::spawn_blocking(move || resolver(&host, port));
+    match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
+        Ok(Ok(found)) => Ok(Some(interleave(&found?))),
+        Ok(Err(error)) => Err(LookupError::Failed(error.to_string())),
+        Err(_) => Err(LookupError::Failed(format!("no answer within {} s", LOOKUP_TIMEOUT.as_secs()))),
+    }
 }
 
 pub(crate) fn is_unspecified_host(host: &str) -> bool {
@@ -41,7 +67,11 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     }
 
     let found: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
-    let mut ordered = found.clone();
+    Ok(interleave(&found))
+}
+
+fn interleave(found: &[SocketAddr]) -> Vec<SocketAddr> {
+    let mut ordered = found.to_vec();
     // The key is an address's position within its own family, so the stable sort alternates the families.
     ordered.sort_by_key(|this| {
         found
@@ -50,7 +80,7 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
             .filter(|other| other.is_ipv6() == this.is_ipv6())
             .count()
     });
-    Ok(ordered)
+    ordered
 }
 
 async fn race<T, F>(addresses: Vec<SocketAddr>, connect: impl Fn(SocketAddr) -> F) -> io::Result<T>

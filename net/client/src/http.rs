@@ -1,13 +1,19 @@
 //! Fetches a member's plain HTTP pages, which hold information that the gRPC API lacks.
 
-use std::{io, time::SystemTime};
+use std::{
+    io,
+    net::SocketAddr,
+    time::{Duration, SystemTime},
+};
 
+use dns::host::{self, LookupError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::call::{Boxed, CallOptions};
 use crate::client::Client;
 use crate::config::Tls;
-use crate::connect::{Protocol, open};
+use crate::connect::{Protocol, open_resolved};
+use crate::dial;
 use crate::endpoint::{Address, Endpoint, Security};
 use crate::error::Error;
 use crate::http_proxy::HttpProxy;
@@ -45,8 +51,40 @@ pub async fn request(
         head += &format!("Authorization: {token}\r\n");
     }
 
-    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), &head)).await?;
+    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), None, &head)).await?;
     fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
+}
+
+/// The failure of [`get_after_lookup`].
+#[derive(Debug, thiserror::Error)]
+pub enum PageError {
+    #[error("name lookup: {0}")]
+    Lookup(#[from] LookupError),
+    #[error(transparent)]
+    Request(#[from] Error),
+}
+
+/// Fetches a page without a token. The timeout begins after the name lookup, so that a slow name server does not
+/// make a member look silent.
+///
+/// # Errors
+/// The lookup fails, or no HTTP response arrives in time.
+pub async fn get_after_lookup(
+    client: &Client,
+    endpoint: &str,
+    path: &str,
+    timeout: Duration,
+) -> Result<Page, PageError> {
+    let endpoint = Endpoint::parse(endpoint);
+    // A proxy resolves the name itself.
+    let is_tunneled = tls_for(client, &endpoint).is_some()
+        && matches!(&endpoint.address, Address::Tcp(target) if HttpProxy::from_environment("HTTPS_PROXY", target).is_some());
+    let resolved = if is_tunneled { None } else { dial::look_up(&endpoint.address, host::resolve).await? };
+
+    let head = format!("GET {path} HTTP/1.0\r\n");
+    let call = CallOptions::with_timeout(timeout);
+    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), resolved, &head)).await?;
+    Ok(fetched.map_err(|error| Error::Plain(notation::os_error(&error)))?)
 }
 
 fn unexpected(status_line: &str) -> io::Error {
@@ -79,7 +117,7 @@ pub(crate) async fn get_anonymously(client: &Client, endpoint: Endpoint, path: &
         None => (endpoint.address.clone(), format!("GET {path} HTTP/1.0\r\n")),
     };
 
-    let page = exchange(client, &endpoint, address, &head).await?;
+    let page = exchange(client, &endpoint, address, None, &head).await?;
     if page.status == 200 { Ok(page.body) } else { Err(unexpected(&page.status_line)) }
 }
 
@@ -88,11 +126,18 @@ fn exchange<'a>(
     client: &'a Client,
     endpoint: &'a Endpoint,
     address: Address,
+    resolved: Option<Vec<SocketAddr>>,
     head: &'a str,
 ) -> Boxed<'a, Page, io::Error> {
     Box::pin(async move {
-        let opened =
-            open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
+        let opened = open_resolved(
+            address,
+            resolved,
+            endpoint.host().to_owned(),
+            tls_for(client, endpoint),
+            Protocol::Http1,
+        )
+        .await;
         let mut stream = opened.map_err(tls::with_go_error_text)?;
 
         // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.

@@ -35,7 +35,7 @@ pub mod watch;
 pub use call::{Boxed, CallOptions};
 pub use client::{Client, MAX_ATTEMPTS};
 pub use config::{Config, DEFAULT_LOGGER, Login, Tls};
-pub use dns::srv;
+pub use dns::{host::LookupError, srv};
 pub use error::{Error, EtcdError, code_name};
 pub use proto::method;
 pub use raw::Raw;

@@ -35,7 +35,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: 
     let mut sources = Source::of_host(&host.directory)?;
     if !is_copy && options.has_endpoints {
         for endpoint in &session.config.endpoints {
-            runtime.block_on(running::ask(endpoint, &mut sources, session))?;
+            runtime.block_on(running::ask(endpoint, &mut sources, options.is_forced, session))?;
         }
     }
     sources.extend(stored::read_all(&host, options, interrupt)?);
@@ -48,10 +48,10 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: 
         check_needed_here(&plan, options)?;
         host.identify(&members)?;
     }
-    // A copy need not use the original's secret.
+    // A copy need not use the original's secret, and its network may have no name server.
     host.check_scheme(&members, session, options.is_forced || is_copy)?;
     host.check_writable()?;
-    runtime.block_on(host.check_stopped())?;
+    runtime.block_on(host.check_stopped(options.is_forced || is_copy))?;
 
     write_line(&report::plan(&host, &plan))?;
     if !confirm("Restore?", options.confirmation)? {
@@ -65,7 +65,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: 
         if plan.sources.len() > count {
             return Err(refused("a member has come back. Run this command again."));
         }
-        runtime.block_on(host.check_stopped())?;
+        runtime.block_on(host.check_stopped(options.is_forced || is_copy))?;
     }
 
     let next_steps = report::next_steps(&host, &plan, options.connection);

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use client::{CallOptions, Client, Config, metrics};
+use client::{
+    Client, Config, http,
+    metrics::{self, Metrics},
+};
 use cobra::exit::{self, Failure};
 use notation::Url;
 
@@ -55,10 +58,11 @@ impl<'a> ListedHost<'a> {
         let fetch = async {
             let client =
                 Client::connect(Config { endpoints: vec![url.to_owned()], ..Config::default() }).await?;
-            metrics::fetch(&client, url, CallOptions::with_timeout(REQUEST_TIMEOUT)).await
+            http::get_after_lookup(&client, url, metrics::PATH, REQUEST_TIMEOUT).await
         };
         let metrics = match fetch.await {
-            Ok(metrics) => metrics,
+            Ok(page) if page.status == 200 => Metrics::parse(&page.body),
+            Ok(page) => return HostState::Silent(format!("unexpected HTTP status {}", page.status)),
             Err(error) => return HostState::Silent(error.to_string()),
         };
 

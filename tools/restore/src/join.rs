@@ -87,7 +87,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
         None => {
             let own = Source::of_host(&host.directory)?;
             host.identify(&running::known_members(&own))?;
-            Handle::current().block_on(host.check_stopped())?;
+            Handle::current().block_on(host.check_stopped(options.is_forced))?;
             check_peer_urls_free(&host, &members)?;
             check_urls(&host)?;
             host.check_writable()?;
@@ -240,7 +240,7 @@ impl<'a> Cluster<'a> {
             complain!("The learner {id:x} stays in the cluster. Run this command again to go on.")
         };
         let (snapshot, _copy) = self.snapshot().inspect_err(unfinished)?;
-        Handle::current().block_on(host.check_stopped()).inspect_err(unfinished)?;
+        Handle::current().block_on(host.check_stopped(self.options.is_forced)).inspect_err(unfinished)?;
 
         let mut remains = snapshot.remains.expect("it is a file");
         remains.survivor.cluster_id = cluster_id;

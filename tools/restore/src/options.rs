@@ -142,7 +142,7 @@ pub fn check_mode(flags: &Flags) -> Outcome {
         };
 
     let is_once = flags.changed("once");
-    refuse(is_once, &["join", "copy", "dry-run", "force", "endpoints"], "cannot be combined with --once")?;
+    refuse(is_once, &["join", "copy", "dry-run", "endpoints"], "cannot be combined with --once")?;
     refuse(!is_once, &["on", HOSTS.name, "lost", "survivor"], "needs --once")?;
     refuse(flags.bool("copy"), &["join", "force", "endpoints"], "cannot be combined with --copy")?;
     refuse(

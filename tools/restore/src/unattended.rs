@@ -7,7 +7,7 @@
 //! - Only the host in `--on` restores, so the same command line on all hosts makes one cluster.
 //! - The request is settled once this host has restored, or has seen that the cluster needs no restore. A file records that,
 //!   so a request that stays or comes back does nothing in a later outage.
-//! - A silent host counts as gone only if the operator has named it.
+//! - A silent host counts as gone only if the operator has named it. If its name lookup gets no answer, it also needs `--force`.
 
 mod quorum_check;
 
@@ -46,7 +46,7 @@ pub fn run(
     if [on, record, &host.name].contains(&"") || host.peer_urls.is_empty() {
         return Err(bad_args("--once needs a file, --on, --hosts, --name and --peer-urls"));
     }
-    let quorum_check = QuorumCheck::new(host, request, session)?;
+    let quorum_check = QuorumCheck::new(host, request, options.is_forced, session)?;
     if host.name != on {
         return skip(&format!("only {on:?} restores"));
     }
@@ -76,12 +76,12 @@ fn restore_if_lost(
 ) -> Result<RestoreNeed, Failure> {
     let mut sources = Source::of_host(&host.directory)?;
     // A cluster that needs no restore must not depend on a source that is gone by now.
-    if let need @ RestoreNeed::Nothing(_) = quorum_check.wait_for_hosts(&mut sources) {
+    if let need @ RestoreNeed::Nothing(_) = quorum_check.wait_for_hosts(&mut sources)? {
         return Ok(need);
     }
     sources.extend(stored::read_all(host, options, interrupt)?);
     // A member may have come back during a long download.
-    if let need @ RestoreNeed::Nothing(_) = quorum_check.wait_for_hosts(&mut sources) {
+    if let need @ RestoreNeed::Nothing(_) = quorum_check.wait_for_hosts(&mut sources)? {
         return Ok(need);
     }
 
@@ -108,7 +108,7 @@ fn restore_if_lost(
         && plan.data().is_just_restored()
         && is_at_address;
     if !is_already_restored {
-        Handle::current().block_on(host.check_stopped())?;
+        Handle::current().block_on(host.check_stopped(options.is_forced))?;
         write_line(&report::plan(host, &plan))?;
         first_host::write(host, plan)?;
     }

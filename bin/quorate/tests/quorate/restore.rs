@@ -53,6 +53,31 @@ fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
 }
 
 #[test]
+fn a_failed_name_lookup_needs_force() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save file"]);
+    site.kill(&[1]);
+
+    // No query can carry a label of 64 bytes, so the lookup fails without a name server.
+    let url = format!("http://{}.test:2380", "a".repeat(64));
+    let line = "--data-dir new --name m1 --from file --dry-run";
+    for flags in [format!("--peer-urls {url}"), format!("--peer-urls unix://localhost:21 --endpoints {url}")]
+    {
+        restore(&site, &format!("{line} {flags}"), 1, "the name lookup has failed");
+        restore(&site, &format!("{line} {flags} --force"), 0, "nothing was changed");
+    }
+
+    // The same holds for another member of a source.
+    site.start(1, "");
+    site.until("get key @1", 0, "key");
+    site.prepare(&[&format!("member add m2 --learner --peer-urls {url}"), "snapshot save grown"]);
+    site.kill(&[1]);
+    let line = "--data-dir new --name m1 --peer-urls unix://localhost:21 --from grown --dry-run";
+    restore(&site, line, 1, "the name lookup has failed");
+    restore(&site, &format!("{line} --force"), 0, "nothing was changed");
+}
+
+#[test]
 fn a_salvaged_snapshot_is_a_source() {
     let mut site = Site::new(1, "");
     site.prepare(&["put key precious", "snapshot save file", "put key later"]);

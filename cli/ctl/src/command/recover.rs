@@ -131,7 +131,7 @@ async fn plan(options: &Options<'_>, session: &Session) -> Result<Plan, Failure>
     // The default endpoint may belong to another cluster than the directories.
     if options.directories.is_empty() || options.has_endpoints {
         for endpoint in &session.config.endpoints {
-            running::ask(endpoint, &mut sources, session).await?;
+            running::ask(endpoint, &mut sources, options.is_forced, session).await?;
         }
     }
     if sources.is_empty() {

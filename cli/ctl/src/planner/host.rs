@@ -18,9 +18,8 @@ use messages::log::Peer;
 use notation::os_error;
 use rustix::fs::{Access, FlockOperation, access, flock};
 use terminal::{argument, name};
-use tokio::time::timeout;
 
-use super::{Directory, refused, scheme};
+use super::{Directory, refused, running, scheme};
 use crate::session::Session;
 
 /// Only the owner may enter a new data directory.
@@ -121,9 +120,15 @@ impl Host {
     }
 
     /// Fails if a process listens at a peer URL. The file lock is not enough, since a process without data holds none.
-    pub async fn check_stopped(&self) -> Outcome {
+    /// Unless `is_forced`, it also fails if a name lookup gets no answer.
+    pub async fn check_stopped(&self, is_forced: bool) -> Outcome {
         for url in &self.peer_urls {
-            if timeout(DIAL_TIMEOUT, client::probe::is_listening(url)).await == Ok(true) {
+            let is_in_use = match client::probe::is_listening(url, DIAL_TIMEOUT).await {
+                Ok(is_listening) => is_listening,
+                Err(_) if is_forced => false,
+                Err(cause) => return Err(refused(running::unresolved(url, &cause))),
+            };
+            if is_in_use {
                 return Err(refused(format!(
                     "{} is in use. Stop {} first, or correct --peer-urls.",
                     name(url),

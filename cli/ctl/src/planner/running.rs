@@ -1,10 +1,12 @@
 //! Finds the members that still run. They are sources too, and a restore beside their quorum would make a second cluster.
 //!
 //! No request logs in, because a member without a leader cannot authenticate a user.
+//!
+//! A name lookup without an answer does not show that a member is down. Only `--force` accepts it.
 
 use client::{
-    Client, Config, Login,
-    http::{self, Page},
+    Client, Config, Login, LookupError,
+    http::{self, Page, PageError},
     metrics::{self, Metrics},
     probe,
 };
@@ -33,7 +35,17 @@ fn lacks_tls(session: &Session, url: &str) -> bool {
     session.config.tls.is_none() && url.starts_with(scheme::TLS)
 }
 
-/// A peer URL of member `id` that accepts connections.
+/// Explains that the name in `url` could not be resolved, and what to do.
+pub fn unresolved(url: &str, cause: &str) -> String {
+    format!(
+        "cannot tell whether a member runs at {}, because the name lookup has failed: {}.\n\
+         Repair DNS, and run this command again. If you know that no member runs there, add --force.",
+        name(url),
+        terminal::line(cause)
+    )
+}
+
+/// A peer URL of member `id` that accepts connections, or may do so.
 pub struct Listener {
     pub id: MemberId,
     pub url: String,
@@ -41,21 +53,23 @@ pub struct Listener {
 }
 
 /// The process that listens at a member's peer URL.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub enum Occupant {
     Member,
     /// It belongs to a cluster that does not list the member.
     OtherCluster,
     /// It lists no members, for example because it requires a peer certificate.
     Unidentified,
+    /// There may be one, because the name lookup has got no answer. The text is the cause.
+    Unresolved(String),
 }
 
-pub async fn anonymous_page(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
+pub async fn anonymous_page(session: &Session, url: &str, path: &str) -> Result<Page, PageError> {
     let client = Client::connect(Config { login: Login::Anonymous, ..session.config_for(url) }).await?;
-    http::request(&client, "GET", url, path, session.call()).await
+    http::get_after_lookup(&client, url, path, session.command_timeout()).await
 }
 
-/// Returns the peer URLs of `members` that accept a connection, except those where a host without data waits.
+/// Returns the peer URLs of `members` that accept a connection or may do so, except those where a host without data waits.
 pub async fn listeners(session: &Session, members: &[Peer]) -> Vec<Listener> {
     let urls = members.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url.clone())));
     let probes: JoinSet<_> = urls.map(|(id, url)| listener(session.for_peer_port(), id, url)).collect();
@@ -64,17 +78,22 @@ pub async fn listeners(session: &Session, members: &[Peer]) -> Vec<Listener> {
     found
 }
 
-/// Like [`listeners`], for URLs of unknown members. Returns the first.
-pub async fn find_occupied(session: &Session, peer_urls: Vec<String>) -> Option<String> {
+/// Like [`listeners`], for URLs of unknown members. Returns the first, and prefers one that is known to listen.
+pub async fn find_occupied(session: &Session, peer_urls: Vec<String>) -> Option<Listener> {
     let unknown = Peer { id: MemberId::NONE, name: String::new(), peer_urls, is_voter: false };
-    listeners(session, &[unknown]).await.into_iter().next().map(|it| it.url)
+    listeners(session, &[unknown])
+        .await
+        .into_iter()
+        .min_by_key(|it| matches!(it.occupant, Occupant::Unresolved(_)))
 }
 
 async fn listener(session: Session, id: MemberId, url: String) -> Option<Listener> {
     // A zero timeout would make every member look dead.
     let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
-    if tokio::time::timeout(timeout, probe::is_listening(&url)).await != Ok(true) {
-        return None;
+    match probe::is_listening(&url, timeout).await {
+        Ok(true) => {}
+        Ok(false) => return None,
+        Err(cause) => return Some(Listener { id, url, occupant: Occupant::Unresolved(cause) }),
     }
 
     let page = anonymous_page(&session, &url, "/members").await.ok();
@@ -95,9 +114,12 @@ async fn listener(session: Session, id: MemberId, url: String) -> Option<Listene
 }
 
 /// Adds the member at `endpoint` to the sources, if it reports its last log entry. Fails if it has a leader.
-pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -> Outcome {
+pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, is_forced: bool, session: &Session) -> Outcome {
     let page = match anonymous_page(session, endpoint, log::PATH).await {
         Ok(page) => page.body,
+        Err(PageError::Lookup(LookupError::Failed(cause))) if !is_forced => {
+            return Err(refused(unresolved(endpoint, &cause)));
+        }
         Err(error) => {
             complain!("Warning: {} does not answer: {error}", name(endpoint));
             return Ok(());
@@ -218,10 +240,13 @@ pub async fn find(
     let mut peer_urls = listed_urls.to_vec();
     peer_urls.retain(|url| members.iter().all(|peer| !peer.peer_urls.contains(url)));
     match find_occupied(session, peer_urls).await {
-        Some(url) if lacks_tls(session, &url) => {
+        Some(Listener { url, occupant: Occupant::Unresolved(cause), .. }) => {
+            Err(refused(unresolved(&url, &cause)))
+        }
+        Some(Listener { url, .. }) if lacks_tls(session, &url) => {
             Err(refused(format!("a member may run at {}.\n{ADD_TLS}", name(url))))
         }
-        Some(url) => Err(refused(format!(
+        Some(Listener { url, .. }) => Err(refused(format!(
             "a member that no source knows may run at {}, so the cluster may still have a quorum.\n\
              Name its client URL in --endpoints. If it has nothing to do with this cluster, add --force.\n{COPY}",
             name(url)
@@ -249,29 +274,32 @@ async fn ask_members(
 
         // Another cluster without a leader may be the rest of one that was restored after these sources were made.
         if let Some(endpoint) = client_urls(&url, sources).first()
-            && let Err(refusal) = ask(endpoint, sources, session).await
+            && let Err(refusal) = ask(endpoint, sources, is_forced, session).await
             && occupant != Occupant::OtherCluster
         {
             return Err(refusal);
         }
-        if is_asked(sources) || is_forced && occupant == Occupant::Unidentified {
+        if is_asked(sources)
+            || is_forced && matches!(occupant, Occupant::Unidentified | Occupant::Unresolved(_))
+        {
             continue;
         }
 
         let lacks_tls = lacks_tls(session, &url);
-        let url = name(&url);
+        let shown = name(&url);
         return Err(refused(match occupant {
+            Occupant::Unresolved(cause) => unresolved(&url, &cause),
             Occupant::Member => {
                 format!(
-                    "a member runs at {url}, and does not tell the end of its log.\n{STOP_AND_COMPARE}\n{COPY}"
+                    "a member runs at {shown}, and does not tell the end of its log.\n{STOP_AND_COMPARE}\n{COPY}"
                 )
             }
-            Occupant::Unidentified if lacks_tls => format!("a member may run at {url}.\n{ADD_TLS}"),
+            Occupant::Unidentified if lacks_tls => format!("a member may run at {shown}.\n{ADD_TLS}"),
             Occupant::Unidentified => format!(
-                "a member may run at {url}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
+                "a member may run at {shown}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
             ),
             Occupant::OtherCluster => format!(
-                "another cluster runs at {url}.\nIf that is the restored one, use --join on this host. If its hosts have come back \
+                "another cluster runs at {shown}.\nIf that is the restored one, use --join on this host. If its hosts have come back \
                  empty, stop them. If it has nothing to do with this cluster, add --force.\n{COPY}"
             ),
         }));

@@ -153,9 +153,18 @@ impl Listing {
     }
 }
 
-/// `None` if the host does not respond in time.
-pub async fn accepts(url: &str) -> Option<bool> {
-    tokio::time::timeout(ACCEPT_TIMEOUT, is_listening(url)).await.ok()
+/// `None` if the host or its name lookup does not respond in time.
+async fn accepts(url: &str) -> Option<bool> {
+    tokio::time::timeout(ACCEPT_TIMEOUT, is_listening(url, Duration::MAX)).await.ok()?.ok()
+}
+
+/// Returns whether any of `urls` accepts a connection. `None` if none does, and a name lookup is slow or has failed.
+pub async fn any_accepts(urls: &[String]) -> Option<bool> {
+    let probe = async |url: &String| {
+        tokio::time::timeout(2 * ACCEPT_TIMEOUT, is_listening(url, ACCEPT_TIMEOUT)).await.ok()?.ok()
+    };
+    let verdicts = futures_util::future::join_all(urls.iter().map(probe)).await;
+    verdicts.into_iter().max_by_key(|verdict| (*verdict == Some(true), verdict.is_none())).flatten()
 }
 
 async fn stays_open(url: &str) -> bool {
@@ -442,5 +451,13 @@ mod tests {
 
         let raft = page.raft.unwrap();
         assert_eq!((raft.id.as_str(), raft.commit, raft.progress["b"].matched), ("a", 2, 1));
+    }
+
+    #[tokio::test]
+    async fn a_failed_lookup_does_not_show_a_closed_port() {
+        // No query can carry a label of 64 bytes, so the lookup fails without a name server.
+        let urls = ["unix:///dev/null".to_owned(), format!("http://{}.test:2380", "a".repeat(64))];
+        assert_eq!(any_accepts(&urls[..1]).await, Some(false));
+        assert_eq!(any_accepts(&urls).await, None);
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{
     Options,
-    probe::{Probe, accepts},
+    probe::{Probe, any_accepts},
 };
 use crate::survey::{Member, Survey};
 
@@ -22,8 +22,7 @@ pub async fn gather(survey: &mut Survey, answered: &[(Probe, Instant)], options:
 
     let test = async |member: &mut Member| {
         if !member.peer_urls.is_empty() && needs_ports {
-            member.accepts_peers =
-                Some(join_all(member.peer_urls.iter().map(|url| accepts(url))).await.contains(&Some(true)));
+            member.accepts_peers = any_accepts(&member.peer_urls).await;
         }
 
         let port = |url: &str| url.rsplit(':').next().map(str::to_owned);

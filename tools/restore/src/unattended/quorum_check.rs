@@ -11,7 +11,10 @@ use cobra::{
 };
 use ctl::{
     Session,
-    planner::{Data, Host, Kind, Source, running},
+    planner::{
+        Data, Host, Kind, Source, refused,
+        running::{self, Listener, Occupant},
+    },
 };
 use messages::log::{self, EntryId, Peer, Survivor};
 use notation::Url;
@@ -25,6 +28,16 @@ use crate::{
 
 /// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
 const SILENCE_MIN: Duration = Duration::from_secs(35);
+/// The command fails once name lookups have got no answer for this long. A name server can restart in that time.
+const LOOKUP_FAILURE_MAX: Duration = Duration::from_secs(120);
+
+/// The reason why a host is not accounted for.
+enum Obstacle {
+    /// The host or the operator must act.
+    Host(String),
+    /// The name of a host that is named as lost or stopped cannot be resolved.
+    Lookup(String),
+}
 
 pub enum RestoreNeed {
     Restore,
@@ -40,6 +53,8 @@ pub struct QuorumCheck<'a> {
     stopped: Vec<(&'a str, EntryId)>,
     /// The other hosts use the scheme and the port of this URL too.
     peer_url: Url,
+    /// A name lookup without an answer counts as silence.
+    is_forced: bool,
     session: &'a Session,
     started: Instant,
 }
@@ -48,6 +63,7 @@ impl<'a> QuorumCheck<'a> {
     pub fn new(
         host: &Host,
         request: &UnattendedOptions<'a>,
+        is_forced: bool,
         session: &'a Session,
     ) -> Result<QuorumCheck<'a>, Failure> {
         let mut others = ListedHost::all(request.hosts, request.on)?;
@@ -57,35 +73,47 @@ impl<'a> QuorumCheck<'a> {
             lost: request.lost,
             stopped: running::parse_survivors(request.survivors)?,
             peer_url: Url::parse(&host.peer_urls[0]).map_err(bad_args)?,
+            is_forced,
             session,
             started: Instant::now(),
         })
     }
 
     /// Polls the hosts until a majority is found, or every host is accounted for. Adds the running members to
-    /// `sources`.
-    pub fn wait_for_hosts(&self, sources: &mut Vec<Source>) -> RestoreNeed {
+    /// `sources`. Fails if name lookups keep failing.
+    pub fn wait_for_hosts(&self, sources: &mut Vec<Source>) -> Result<RestoreNeed, Failure> {
+        let mut last_resolved = Instant::now();
         let mut reported = Vec::new();
         loop {
             sources.retain(|source| source.kind != Kind::Running);
             let members = running::known_members(sources);
             let mut pending = Vec::new();
+            let mut failed_lookup = None;
             for host in &self.others {
                 match Handle::current().block_on(self.ask(host, &members)) {
                     Ok(Some(survivor)) if running::has_leader(&survivor) => {
-                        return RestoreNeed::Nothing("the cluster has a quorum");
+                        return Ok(RestoreNeed::Nothing("the cluster has a quorum"));
                     }
                     Ok(Some(survivor)) => sources.push(Source::running(host.name, survivor)),
                     Ok(None) => {}
-                    Err(reason) => pending.push(format!("{:?}: {reason}", host.name)),
+                    Err(Obstacle::Host(reason)) => pending.push(format!("{:?}: {reason}", host.name)),
+                    Err(Obstacle::Lookup(reason)) => {
+                        pending.push(format!("{:?}: {reason}", host.name));
+                        failed_lookup = Some(reason);
+                    }
                 }
             }
 
             if self.is_majority_in_place(sources) {
-                return RestoreNeed::Nothing("the survivors are a majority");
+                return Ok(RestoreNeed::Nothing("the survivors are a majority"));
             }
             if pending.is_empty() {
-                return RestoreNeed::Restore;
+                return Ok(RestoreNeed::Restore);
+            }
+            match failed_lookup {
+                Some(reason) if last_resolved.elapsed() >= LOOKUP_FAILURE_MAX => return Err(refused(reason)),
+                Some(_) => {}
+                None => last_resolved = Instant::now(),
             }
 
             if pending != reported {
@@ -103,7 +131,7 @@ impl<'a> QuorumCheck<'a> {
 
     /// Returns the report of a running member, or `None` if the host has no data or is given up. The error says why the
     /// restore must wait for it.
-    async fn ask(&self, host: &ListedHost<'_>, members: &[Peer]) -> Result<Option<Survivor>, String> {
+    async fn ask(&self, host: &ListedHost<'_>, members: &[Peer]) -> Result<Option<Survivor>, Obstacle> {
         let is_member =
             |word: &str| members.iter().any(|peer| peer.name == host.name && refers_to(word, peer));
         let mut words =
@@ -113,31 +141,45 @@ impl<'a> QuorumCheck<'a> {
         match host.state().await {
             HostState::Member => {
                 let page = running::anonymous_page(self.session, host.metrics_url.as_str(), log::PATH).await;
-                let body = page.map_err(|error| error.to_string())?.body;
+                let body = page.map_err(|error| Obstacle::Host(error.to_string()))?.body;
                 serde_json::from_str(&body)
                     .map(Some)
-                    .map_err(|_| "it does not tell the end of its log".into())
+                    .map_err(|_| Obstacle::Host("it does not tell the end of its log".into()))
             }
             HostState::Empty => Ok(None),
-            HostState::Unclear(reason) => Err(reason.into()),
+            HostState::Unclear(reason) => Err(Obstacle::Host(reason.into())),
             HostState::Damaged if is_named => Ok(None),
-            HostState::Damaged => Err("it is damaged; to give up its data, name it as lost".into()),
+            HostState::Damaged => {
+                Err(Obstacle::Host("it is damaged; to give up its data, name it as lost".into()))
+            }
             HostState::Silent(_) if is_named => self.check_down(host).await.map(|()| None),
-            HostState::Silent(error) => Err(format!("{error}; if it is gone for good, name it as lost")),
+            HostState::Silent(error) => {
+                Err(Obstacle::Host(format!("{error}; if it is gone for good, name it as lost")))
+            }
         }
     }
 
     /// A member that loads its database listens only on its peer port, and a firewall may leave only that port open.
-    async fn check_down(&self, host: &ListedHost<'_>) -> Result<(), String> {
+    async fn check_down(&self, host: &ListedHost<'_>) -> Result<(), Obstacle> {
         let address = config::bracketed(host.metrics_url.host());
         let url = self.peer_url.with_host(&address, self.peer_url.port()).to_string();
-        if running::find_occupied(self.session, vec![url]).await.is_some() {
-            Err(format!("its peer port is open, but {} does not answer", host.metrics_url))
-        } else if self.started.elapsed() < SILENCE_MIN {
-            Err(format!("it is silent, and counts as down after {} s", SILENCE_MIN.as_secs()))
-        } else {
-            Ok(())
+        match running::find_occupied(self.session, vec![url]).await {
+            None => {}
+            Some(Listener { occupant: Occupant::Unresolved(_), .. }) if self.is_forced => {}
+            Some(Listener { url, occupant: Occupant::Unresolved(cause), .. }) => {
+                return Err(Obstacle::Lookup(running::unresolved(&url, &cause)));
+            }
+            Some(_) => {
+                let reason = format!("its peer port is open, but {} does not answer", host.metrics_url);
+                return Err(Obstacle::Host(reason));
+            }
         }
+
+        if self.started.elapsed() < SILENCE_MIN {
+            let reason = format!("it is silent, and counts as down after {} s", SILENCE_MIN.as_secs());
+            return Err(Obstacle::Host(reason));
+        }
+        Ok(())
     }
 
     fn is_majority_in_place(&self, sources: &[Source]) -> bool {

@@ -137,7 +137,14 @@ impl<'a> Roster<'a> {
                         "If the cluster is recovered already, add this host to it. Otherwise stop that process.",
                     ),
                     (_, Status::Examined(_) | Status::Claimed(_)) => continue,
-                    (Occupant::Unidentified, Status::Lost) if is_forced => continue,
+                    (Occupant::Unidentified | Occupant::Unresolved(_), Status::Lost) if is_forced => continue,
+                    (Occupant::Unresolved(cause), Status::Lost) => {
+                        return Err(refused(running::unresolved(url, cause)));
+                    }
+                    (Occupant::Unresolved(cause), _) => {
+                        let finding = running::unresolved(url, cause);
+                        return Err(refused(format!("{finding} Also name {} in --lost.", name(&row.label))));
+                    }
                     (Occupant::Member, _) => {
                         ("is not lost: it answers", "Give it in --endpoints or --survivor.")
                     }

@@ -65,11 +65,13 @@ fn only_a_voter_proves_that_a_leader_exists() {
 }
 
 #[test]
-fn force_covers_only_an_unidentified_process_at_a_lost_member() {
+fn force_covers_only_an_unidentified_or_unresolved_process_at_a_lost_member() {
     let plan = plan(5, &[(2, 9)], false);
     for (id, occupant, expected) in [
         (2, Occupant::Unidentified, [false, true]),
         (3, Occupant::Unidentified, [false, false]),
+        (2, Occupant::Unresolved(String::new()), [false, true]),
+        (3, Occupant::Unresolved(String::new()), [false, false]),
         (2, Occupant::Member, [false, false]),
         (1, Occupant::OtherCluster, [false, false]),
     ] {
