@@ -1,4 +1,4 @@
-//! What a request costs, and whether it fits the quota. `member::space` decides which size counts against it.
+//! The cost of a request, and its check against the quota. `member::space` decides which size counts against it.
 //!
 //! A request's *cost* is etcd's estimate of the bytes that it adds, and is the same on every member. File sizes differ
 //! between members, so they must not affect the replicated state directly. A member whose file is too large can only

@@ -49,7 +49,7 @@ struct Response {
     paced_bytes: usize,
 }
 
-/// What a response does about its view.
+/// The step that a response takes about its view.
 #[derive(Debug)]
 enum ViewAction {
     Keep,

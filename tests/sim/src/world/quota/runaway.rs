@@ -1,6 +1,6 @@
 //! A writer that adds keys as fast as it can, and never deletes one.
 //!
-//! Whatever elections, compactions, defragmentations and restarts happen, the quota must stop it before a leader holds
+//! Under any elections, compactions, defragmentations and restarts, the quota must stop it before a leader holds
 //! [`HELD_PERCENT_MAX`] of its quota in keys and values, plus the writes in flight. A follower with a smaller quota than its
 //! leader's must stop it too.
 
