@@ -67,7 +67,7 @@ fn a_failed_name_lookup_needs_force() {
         restore(&site, &format!("{line} {flags} --force"), 0, "nothing was changed");
     }
 
-    // The same holds for another member of a source.
+    // The peer URL of another member in a source needs it too.
     site.start(1, "");
     site.until("get key @1", 0, "key");
     site.prepare(&[&format!("member add m2 --learner --peer-urls {url}"), "snapshot save grown"]);
