@@ -124,6 +124,10 @@ impl ResultSender {
 
 /// A job for the thread `wal`.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every job is a write, which a box would cost an allocation"
+)]
 enum LogWork {
     Write(LogJob),
     CheckFile,
