@@ -58,7 +58,7 @@ pub static COMMAND: Command<()> = Command {
         Flag::bool("yes", "do not ask").short('y'),
         Flag::bool(
             "force",
-            "go on beside unknown processes at the old peer URLs; with --join, give up data that the restore has not seen",
+            "go on beside unknown processes at the old peer URLs, or after a failed name lookup; with --join, give up data that the restore has not seen",
         ),
         WORK_DIR,
         // The rest is for the Helm chart; `unattended` has the rules.
