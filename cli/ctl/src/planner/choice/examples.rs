@@ -88,7 +88,7 @@ fn write_history(layout: &Layout, token: &str, history: &str) {
                 member = Member::open(&layout, token);
             }
             "elect" => {
-                member.term = member.term + 1;
+                member.term += 1;
                 member.append(Vec::new(), true);
             }
             _ => {
@@ -162,7 +162,7 @@ impl Member {
     }
 
     fn append(&mut self, data: Vec<u8>, is_committed: bool) {
-        self.last = self.last + 1;
+        self.last += 1;
         let entry = raftpb::Entry::new(raftpb::EntryType::EntryNormal, self.term, self.last, data.into());
         self.files.wal.append_entry(&entry);
 
