@@ -121,6 +121,7 @@ mod tests {
         Empty,
         Referral,
         Failure,
+        Refusal,
         Address,
     }
 
@@ -139,6 +140,7 @@ mod tests {
                     Reply::Empty => packet.set_flags(PacketFlag::RECURSION_AVAILABLE),
                     Reply::Referral => {}
                     Reply::Failure => *packet.rcode_mut() = RCODE::ServerFailure,
+                    Reply::Refusal => *packet.rcode_mut() = RCODE::Refused,
                     Reply::Address => {
                         let data = RData::A(A { address: 7 });
                         packet.answers.push(ResourceRecord::new(question.qname, CLASS::IN, 60, data));
@@ -165,6 +167,14 @@ mod tests {
                 let outcome = ask_servers("m.test", "search one two", vec![serve(name, replies)]);
                 assert_eq!(outcome.is_ok(), is_absent, "{name}: {replies:?}: {outcome:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_refusal_denies_only_a_name_without_a_dot() {
+        for (name, is_absent) in [("m", true), ("m.one", false)] {
+            let outcome = ask_servers("m", "search one", vec![serve(name, [Reply::Refusal; 2])]);
+            assert_eq!(outcome.is_ok(), is_absent, "{name}: {outcome:?}");
         }
     }
 

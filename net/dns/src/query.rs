@@ -116,7 +116,10 @@ fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec
     let answers_request = response.id() == request.id()
         && response.has_flags(PacketFlag::RESPONSE)
         && question.is_some_and(|question| question.qname.to_string().eq_ignore_ascii_case(name));
-    if !answers_request || !matches!(response.rcode(), RCODE::NoError | RCODE::NameError) {
+    // systemd-resolved refuses each name without a dot that it does not know.
+    let is_unknown_label = response.rcode() == RCODE::Refused && !name.contains('.');
+    let is_answer = is_unknown_label || matches!(response.rcode(), RCODE::NoError | RCODE::NameError);
+    if !answers_request || !is_answer {
         return Ok(None);
     }
 
