@@ -105,7 +105,10 @@ const RECOVER_FLAGS: [Flag; 7] = [
     ),
     Flag::new("lost", Kind::Strings, "", "names or IDs of the members whose data will never return"),
     Flag::new("bump-revision", Kind::Int, "1000000000", "amount by which the revision is raised"),
-    Flag::bool("force", "proceed even if an unidentified process listens at a lost member's peer URL"),
+    Flag::bool(
+        "force",
+        "proceed even if an unidentified process listens at a lost member's peer URL, or its name lookup fails",
+    ),
 ];
 
 pub const CLUSTER: Command = Command {
