@@ -7,12 +7,12 @@ use super::{
     outgoing::Target,
     role::{Attempt, CloseReason, Dialling, OpenError, Role},
 };
-use crate::{blocking, endpoint::Endpoint, mailbox::Command};
+use crate::{LookupError, blocking, endpoint::Endpoint, mailbox::Command};
 use link::{Address, Handshake, HandshakeCallback, Handshakes, Side, Stream};
 use std::{
     collections::{HashMap, VecDeque},
     io,
-    net::SocketAddr,
+    net::{SocketAddr, ToSocketAddrs},
     thread,
 };
 use units::MemberId;
@@ -94,12 +94,13 @@ impl Dials {
 
         let mailbox = cx.mailbox.clone();
         let name = host.clone();
-        let resolve = cx.config.dialer.resolve;
         let spawned = thread::Builder::new()
             .name("peer-resolve".into())
             .spawn(move || {
-                // The attempts that share this lookup each set their own port.
-                let result = resolve(&name, 0).map_err(|error| blocking::lookup_error(&name, &error));
+                // The attempts that share this lookup each set their own port. They are repeated after any failure, so
+                // asking the name servers for its cause would only double their load.
+                let found = (name.as_str(), 0).to_socket_addrs().map(Vec::from_iter);
+                let result = found.map_err(|_| blocking::lookup_error(&name, &LookupError::NoSuchHost));
                 mailbox.post(Command::Resolved { host: name, result });
             })
             .map_err(notation::os_context("start thread peer-resolve"));
