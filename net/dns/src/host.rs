@@ -62,7 +62,18 @@ fn confirm_absent(host: &str) -> Result<(), String> {
         &read("/proc/sys/kernel/hostname").unwrap_or_default(),
         env::var("LOCALDOMAIN").ok().as_deref(),
     );
-    ask_servers(host, &configuration, query::name_servers(&configuration))
+    let servers = query::name_servers(&configuration);
+    if lacks_upstream(&servers, &read("/run/systemd/resolve/resolv.conf").unwrap_or_default()) {
+        return Err("systemd-resolved has no name server".into());
+    }
+    ask_servers(host, &configuration, servers)
+}
+
+/// True if systemd-resolved is asked, and its list of `upstream` servers shows that it has none. It then refuses every short name.
+fn lacks_upstream(servers: &[SocketAddr], upstream: &str) -> bool {
+    servers.iter().any(|server| server.ip() == query::RESOLVED_STUB)
+        && !upstream.is_empty()
+        && !upstream.lines().any(|line| line.starts_with("nameserver"))
 }
 
 /// Reads a file of the resolver. A missing file counts as empty.
@@ -127,7 +138,11 @@ mod tests {
 
     /// Starts a server that gives these replies to A and AAAA queries for `name`, and knows no other name.
     fn serve(name: &'static str, replies: [Reply; 2]) -> SocketAddr {
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        serve_at("127.0.0.1:0", name, replies)
+    }
+
+    fn serve_at(address: &str, name: &'static str, replies: [Reply; 2]) -> SocketAddr {
+        let socket = UdpSocket::bind(address).unwrap();
         let server = socket.local_addr().unwrap();
         thread::spawn(move || {
             let mut request = [0; 512];
@@ -171,11 +186,22 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_denies_only_a_name_without_a_dot() {
-        for (name, is_absent) in [("m", true), ("m.one", false)] {
-            let outcome = ask_servers("m", "search one", vec![serve(name, [Reply::Refusal; 2])]);
-            assert_eq!(outcome.is_ok(), is_absent, "{name}: {outcome:?}");
+    fn only_the_stub_of_systemd_denies_a_name_by_refusing_it_and_only_one_without_a_dot() {
+        for (address, name, is_absent) in
+            [("127.0.0.53:0", "m", true), ("127.0.0.53:0", "m.one", false), ("127.0.0.1:0", "m", false)]
+        {
+            let outcome = ask_servers("m", "search one", vec![serve_at(address, name, [Reply::Refusal; 2])]);
+            assert_eq!(outcome.is_ok(), is_absent, "{address}, {name}: {outcome:?}");
         }
+    }
+
+    #[test]
+    fn a_stub_without_an_upstream_server_proves_nothing() {
+        let stub = query::name_servers("nameserver 127.0.0.53");
+        assert!(lacks_upstream(&stub, "# No DNS servers known.\nsearch .\n"));
+        assert!(!lacks_upstream(&stub, "nameserver 192.0.2.1\n"));
+        assert!(!lacks_upstream(&stub, ""), "a container has no such file");
+        assert!(!lacks_upstream(&query::name_servers("nameserver 192.0.2.1"), "search .\n"));
     }
 
     #[test]

@@ -10,6 +10,8 @@ use std::{
 };
 
 const PORT: u16 = 53;
+/// The address of systemd-resolved's stub.
+pub(crate) const RESOLVED_STUB: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 53);
 /// Limit on the name servers that are used, as in resolv.conf(5).
 const SERVERS_MAX: usize = 3;
 /// How long to wait for one name server: the default of resolv.conf(5).
@@ -117,7 +119,8 @@ fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec
         && response.has_flags(PacketFlag::RESPONSE)
         && question.is_some_and(|question| question.qname.to_string().eq_ignore_ascii_case(name));
     // systemd-resolved refuses each name without a dot that it does not know.
-    let is_unknown_label = response.rcode() == RCODE::Refused && !name.contains('.');
+    let is_unknown_label =
+        response.rcode() == RCODE::Refused && !name.contains('.') && server.ip() == RESOLVED_STUB;
     let is_answer = is_unknown_label || matches!(response.rcode(), RCODE::NoError | RCODE::NameError);
     if !answers_request || !is_answer {
         return Ok(None);
