@@ -14,6 +14,7 @@ use tokio::process::Command;
 use tokio::time::Instant;
 
 pub const BEGUN: &str = "this member's data cannot be used";
+pub const LOST: &str = "was deleted, moved or replaced while it was in use";
 const FINISHED: &str = "repaired this member";
 const WAITS: &str = "the repair of this member waits: ";
 

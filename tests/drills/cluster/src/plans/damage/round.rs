@@ -144,6 +144,7 @@ impl Round<'_> {
     }
 
     /// Lets a paused member run on its damaged files. Returns true if it notices the damage, and ends it otherwise.
+    /// A member that has lost an open file exits by itself, and its service manager would start it again.
     async fn resume(
         &self,
         testbed: &mut Testbed,
@@ -154,12 +155,19 @@ impl Round<'_> {
         member.signal(Signal::SIGCONT)?;
         let deadline = Instant::now() + NOTICE_WAIT;
         while Instant::now() < deadline {
-            if !member.process.is_running() || log.read(&member).contains(repair::BEGUN) {
+            if !member.process.is_running() {
+                return Ok(!log.read(&member).contains(repair::LOST));
+            }
+            if log.read(&member).contains(repair::BEGUN) {
                 return Ok(true);
             }
             tokio::time::sleep(POLL).await;
         }
-        if random.below(2) == 0 { member.kill() } else { member.stop().await }.map(|()| false)
+
+        match if random.below(2) == 0 { member.kill() } else { member.stop().await } {
+            Err(failure) if !log.read(&member).contains(repair::LOST) => Err(failure),
+            _ => Ok(false),
+        }
     }
 
     async fn start(&self, testbed: &mut Testbed, id: u64) -> Result<(), Failure> {
