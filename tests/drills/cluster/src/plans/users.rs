@@ -77,7 +77,9 @@ async fn check_permissions(member: usize, token: &str) -> Result<(), Failure> {
         let text = Failure::from(error);
         tries += 1;
         // A lagging member of etcd 3.4 can also propose the put with the auth revision that it had before the login.
-        let is_lagging = text.contains("invalid auth token") || text.contains("auth store is old");
+        let is_lagging = ["invalid auth token", "auth store is old", "revision in header is old"]
+            .iter()
+            .any(|part| text.contains(part));
         if tries == TRIES_MAX || !is_lagging {
             return Err(text);
         }
