@@ -134,7 +134,7 @@ proptest! {
         match run(&disk, &history) {
             // The run succeeded, so the fault either never fired or only aborted a defragmentation.
             Ok(reached) => prop_assert_eq!(&reached.last().unwrap().1, &states.last().unwrap().1),
-            Err(bolt::Error::Io(reason)) => {
+            Err(bolt::Error::Io(reason) | bolt::Error::NotReplaced(reason)) => {
                 prop_assert_eq!(reason.kind(), error);
                 disk.crash(Crash::KeepUnsynced);
                 let found = reopened(&disk);
