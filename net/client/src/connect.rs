@@ -9,15 +9,12 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::UnixStream;
 use tokio::sync::oneshot;
-use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Uri};
 
-use crate::config::{Config, Tls};
-use crate::dial;
+use crate::config::Config;
 use crate::endpoint::{Address, Endpoint};
-use crate::http_proxy::HttpProxy;
+use crate::transport::{Protocol, Transport, open};
 
 /// Bounds one attempt to connect, as gRPC's minimum connect timeout does.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -27,15 +24,6 @@ const STREAM_WINDOW: u32 = 4 << 20;
 /// The HTTP/2 receive window of a whole connection, in bytes. h2 ends a connection once its unread small frames, at up to 256
 /// bytes each, take half of this. Each watch event has its own frame, so this is many times a stream's window.
 const CONNECTION_WINDOW: u32 = 128 << 20;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Protocol {
-    Http1,
-    Http2,
-}
-
-pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// Dials the endpoint and waits for the server's HTTP/2 preface. Until the preface arrives, a TLS 1.3 server may still
 /// refuse the client's certificate. The error messages are grpc-go's.
@@ -163,45 +151,6 @@ impl AsyncWrite for PrefaceReporter {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
-}
-
-pub(crate) async fn open(
-    address: Address,
-    host: String,
-    tls: Option<Tls>,
-    protocol: Protocol,
-) -> io::Result<Box<dyn Transport>> {
-    open_resolved(address, None, host, tls, protocol).await
-}
-
-/// Like [`open`]. If `resolved` has the host's addresses, it connects to them directly, without a lookup.
-pub(crate) async fn open_resolved(
-    address: Address,
-    resolved: Option<Vec<std::net::SocketAddr>>,
-    host: String,
-    tls: Option<Tls>,
-    protocol: Protocol,
-) -> io::Result<Box<dyn Transport>> {
-    let stream: Box<dyn Transport> = match (resolved, address) {
-        (Some(addresses), _) => Box::new(dial::tcp_to(addresses).await?),
-        (None, Address::Tcp(target)) => match HttpProxy::from_environment("HTTPS_PROXY", &target) {
-            Some(proxy) if protocol == Protocol::Http2 || tls.is_some() => {
-                Box::new(proxy.tunnel(&target).await?)
-            }
-            _ => Box::new(dial::tcp(&target).await?),
-        },
-        (None, Address::Unix(path)) => Box::new(UnixStream::connect(path).await?),
-    };
-    let Some(tls) = tls else { return Ok(stream) };
-
-    let name = tls.connector.name_of(&host).map_err(io::Error::other)?;
-    let mut config = tls.connector.config();
-    if protocol == Protocol::Http1 {
-        // The connector offers `h2`, which the server must not select for this connection.
-        Arc::make_mut(&mut config).alpn_protocols.clear();
-    }
-    let connector = TlsConnector::from(config);
-    Ok(Box::new(connector.connect(name, stream).await?))
 }
 
 /// Formats the root cause of a failed connection attempt as grpc-go does:

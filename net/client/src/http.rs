@@ -12,11 +12,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::call::{Boxed, CallOptions};
 use crate::client::Client;
 use crate::config::Tls;
-use crate::connect::{Protocol, open_resolved};
 use crate::dial;
 use crate::endpoint::{Address, Endpoint, Security};
 use crate::error::Error;
 use crate::http_proxy::HttpProxy;
+use crate::transport::{Protocol, open_resolved};
 
 /// Size limit for a response. With `--metrics=extensive` a response is about a megabyte.
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;

@@ -29,6 +29,7 @@ pub mod queue;
 mod raw;
 mod server_stream;
 mod stream;
+mod transport;
 mod unsent;
 pub mod watch;
 

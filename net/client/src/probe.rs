@@ -8,9 +8,9 @@ use tokio_rustls::rustls;
 
 use crate::client::Client;
 use crate::config::Tls;
-use crate::connect::{Protocol, open, open_resolved};
 use crate::dial;
 use crate::endpoint::Endpoint;
+use crate::transport::{Protocol, open, open_resolved};
 
 /// Returns true if `endpoint` accepts a connection within `timeout`, which begins after the name lookup. A host that does not
 /// exist accepts none. The probe sends nothing.
