@@ -202,6 +202,8 @@ struct Decoder {
 
 impl Decoder {
     fn start(command: &str) -> std::io::Result<Decoder> {
+        platform::descriptors::restore_limit();
+
         let mut words = command.split(' ');
         let mut command = Command::new(words.next().unwrap_or_default());
         let mut child = command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;

@@ -1,6 +1,7 @@
-//! Makes a process behave like a Go program on its host: it survives the same signals and filters of system calls, and a
-//! panic prints its stack.
+//! Makes a process behave like a Go program on its host: it survives the same signals and filters of system calls, it may
+//! open as many files, and a panic prints its stack.
 
+pub mod descriptors;
 pub mod filter;
 pub mod signals;
 
@@ -15,6 +16,7 @@ use std::{
 pub fn prepare() {
     signals::discard_harmless();
     filter::enable_probes();
+    descriptors::raise_limit();
 
     panic::set_hook(Box::new(|panic| {
         let _ = io::stderr().write_all(describe_panic(panic).as_bytes());

@@ -189,7 +189,6 @@ fn start(mut config: Config) -> ExitCode {
     config.choose_local_address();
 
     os::priority::probe();
-    os::descriptors::raise_limit();
     if let Err(code) = os::memory::lock(&config) {
         return code;
     }

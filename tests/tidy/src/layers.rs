@@ -113,6 +113,7 @@ const LAYERS: &[Layer] = &[
             "initial_cluster",
             "zap",
             "messages",
+            "platform",
         ],
     ),
     layer(
@@ -151,6 +152,7 @@ const LAYERS: &[Layer] = &[
             "mvcc",
             "notation",
             "peer",
+            "platform",
             "proto",
             "rpc",
             "server",

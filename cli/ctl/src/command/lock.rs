@@ -62,6 +62,7 @@ async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) 
         command.env(name, value);
     }
 
+    platform::descriptors::restore_limit();
     match command.status().await {
         Ok(status) => child_outcome(status),
         Err(error) => Err(Failure::new(exit::ERROR, spawn_text(program, &error))),

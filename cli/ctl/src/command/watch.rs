@@ -141,6 +141,8 @@ fn print(printer: &Printer, notification: &Notification) -> Outcome {
 /// Runs the command once per event, and passes the event in environment variables.
 fn run_command(command: &[Arg], notification: &Notification) -> Outcome {
     let Some((program, args)) = command.split_first() else { return Ok(()) };
+    platform::descriptors::restore_limit();
+
     for event in &notification.events {
         let result = Command::new(OsString::from_vec(program.clone()))
             .args(args.iter().cloned().map(OsString::from_vec))

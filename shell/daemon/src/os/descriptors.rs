@@ -3,7 +3,7 @@
 //!
 //! Failing to open a WAL segment ends the process, so incoming connections must never use up all descriptors.
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::resource::{Resource, getrlimit};
 use std::{
     fs, io,
     time::{Duration, Instant},
@@ -31,23 +31,6 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// A count is followed by a pause of at least this many times its duration, which grows with the number of descriptors.
 const COUNT_REST_FACTOR: u32 = 200;
-
-/// Raises the soft limit to the hard one, as Go does for every program.
-pub fn raise_limit() {
-    let (soft, hard) = match getrlimit(Resource::RLIMIT_NOFILE) {
-        Ok(limits) => limits,
-        Err(error) => {
-            log::debug!(error:% = error; "failed to read the file descriptor limit");
-            return;
-        }
-    };
-
-    if soft < hard
-        && let Err(error) = setrlimit(Resource::RLIMIT_NOFILE, hard, hard)
-    {
-        log::debug!(error:% = error, limit = soft; "failed to raise the file descriptor limit");
-    }
-}
 
 /// Returns the limit on client connections; further ones wait in the listen queue. Logs a fatal error and returns
 /// `None` if no descriptors are left for clients.

@@ -48,7 +48,12 @@ pub fn wait_for_end() {
     platform::signals::block_before_exec();
 
     let mut arguments = env::args_os();
-    let error = Command::new(PROGRAM).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
+    let mut command = Command::new(PROGRAM);
+    command.arg0(arguments.next().unwrap_or_default()).args(arguments);
+
+    // The new program must learn the original limit. This comes last, because the other threads may still open files.
+    platform::descriptors::restore_limit();
+    let error = command.exec();
     fault::die(&format!("exec {PROGRAM}: {error}; start the member again"))
 }
 

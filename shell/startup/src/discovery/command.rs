@@ -59,8 +59,14 @@ pub(super) fn run<T>(
 }
 
 fn shell(line: &str, group: i32) -> Command {
+    // The shell restores the limit on descriptors, because the member cannot do without its own for a moment.
+    let line = match platform::descriptors::original_limit() {
+        Some(limit) => format!("ulimit -S -n {limit}; {line}"),
+        None => line.to_owned(),
+    };
+
     let mut command = Command::new(SHELL);
-    command.args(["-c", line]).process_group(group).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.args(["-c", &line]).process_group(group).stdout(Stdio::piped()).stderr(Stdio::piped());
     // Only the member may report its state to systemd.
     command.env_remove("NOTIFY_SOCKET");
     command
