@@ -22,6 +22,7 @@ mod prompt;
 mod scan;
 mod session;
 mod shell;
+mod signals;
 
 pub use advertised::check_advertised;
 pub use cli::table::{GLOBAL, PROGRAM, membership::quorate};
@@ -30,6 +31,7 @@ pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
 pub use session::{Session, refuse_secrets, variable};
 pub use shell::Shell;
+pub use signals::Signals;
 
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {

@@ -15,6 +15,7 @@ use std::{
 /// Every program calls this first, before it starts a thread. It does not return in the child process of a [`filter`] probe.
 pub fn prepare() {
     signals::discard_harmless();
+    signals::exit_on_stopping_as_pid_1();
     filter::enable_probes();
     descriptors::raise_limit();
 

@@ -1,6 +1,10 @@
-//! Discards the signals that end a process by default, but that Go's runtime survives (`runtime/sigtab_linux_generic.go`).
+//! Gives signals the effects that they have under Go's runtime (`runtime/sigtab_linux_generic.go`).
 //!
-//! Each gets a handler without an effect. A child process would inherit an ignored or blocked signal, but inherits no handler.
+//! A signal that ends a process by default, but that Go survives, gets a handler without an effect. A child process would
+//! inherit an ignored or blocked signal, but inherits no handler.
+//!
+//! The kernel drops each signal for which PID 1 has no handler, and a container's program is PID 1. So there, and only
+//! there, the [`STOPPING`] signals get a handler that exits.
 
 use nix::{
     libc,
@@ -11,11 +15,40 @@ use nix::{
         },
     },
 };
-use std::sync::Arc;
+use std::{
+    process,
+    sync::{
+        Arc, LazyLock,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+/// The signals that ask a process to stop.
+pub const STOPPING: [i32; 2] = [libc::SIGTERM, libc::SIGINT];
+/// The exit code of PID 1 after a stopping signal that it does not handle, as in `dieFromSignal` of Go's runtime.
+const EXIT_STOPPED: i32 = 2;
 
 /// The real-time signals are harmless too. A write that causes SIGPIPE or SIGXFSZ returns an error.
 const HARMLESS: [Signal; 10] =
     [SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM, SIGXCPU, SIGXFSZ, SIGVTALRM, SIGPROF, SIGIO, SIGPWR];
+
+/// True until the program handles the stopping signals itself.
+static EXITS_AT_ONCE: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(AtomicBool::new(true)));
+
+pub(crate) fn exit_on_stopping_as_pid_1() {
+    if process::id() == 1 {
+        for signal in STOPPING {
+            // Registering fails only for a signal that cannot be caught.
+            let _ =
+                signal_hook::flag::register_conditional_shutdown(signal, EXIT_STOPPED, EXITS_AT_ONCE.clone());
+        }
+    }
+}
+
+/// Keeps the [`STOPPING`] signals from ending PID 1. A program calls this after it has installed its own handlers for both.
+pub fn leave_stopping_to_caller() {
+    EXITS_AT_ONCE.store(false, Ordering::SeqCst);
+}
 
 pub(crate) fn discard_harmless() {
     let named = HARMLESS.map(|signal| signal as i32);

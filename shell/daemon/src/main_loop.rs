@@ -10,7 +10,7 @@ mod shell;
 mod start;
 
 use self::shell::Shell;
-use crate::{damage, os::signals::Signals, start_error::StartError};
+use crate::{damage, start_error::StartError};
 use config::Config;
 use logging::fault;
 use server::Server;
@@ -30,8 +30,7 @@ pub fn run(config: Config, connections_max: usize) -> ExitCode {
 
 fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartError> {
     fault::set_data_dir(&config.member.data_dir);
-    let signals = Signals::with_default_handlers()?;
-    let (mut server, mut shell): (Server, Shell) = start::start(config, connections_max, signals)?;
+    let (mut server, mut shell): (Server, Shell) = start::start(config, connections_max)?;
 
     loop {
         let waited =

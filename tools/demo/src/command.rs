@@ -52,8 +52,7 @@ const QUIT: &str = "quit";
 pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(LocalSet::new().run_until(async {
         let listen = |kind| signal(kind).map_err(cannot("handle signals"));
-        let mut interrupt = listen(SignalKind::interrupt())?;
-        let mut terminate = listen(SignalKind::terminate())?;
+        let mut stop = ctl::Signals::catch().map_err(cannot("handle signals"))?;
         let mut hangup = listen(SignalKind::hangup())?;
         let mut quit = listen(SignalKind::quit())?;
         if run.flags.bool(children::GUARD.name) {
@@ -65,8 +64,7 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         // Dropping the future ends the hosts.
         tokio::select! {
             outcome = serve(port) => outcome,
-            _ = interrupt.recv() => Ok(()),
-            _ = terminate.recv() => Ok(()),
+            () = stop.next() => Ok(()),
             _ = hangup.recv() => Ok(()),
             _ = quit.recv() => Ok(()),
         }

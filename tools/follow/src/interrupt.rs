@@ -9,7 +9,7 @@ use std::{
 };
 
 use cobra::exit::{self, Failure, Outcome};
-use tokio::signal::unix::{SignalKind, signal};
+use ctl::Signals;
 
 use crate::{Error, event_loop::event_loop};
 
@@ -34,10 +34,7 @@ impl Interrupt {
 /// signal ends the wait.
 pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + Send + 'static) -> Outcome {
     ctl::block_on(async {
-        let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
-        let mut sigint = listen(SignalKind::interrupt())?;
-        let mut sigterm = listen(SignalKind::terminate())?;
-        let mut signalled = async || tokio::select! { _ = sigint.recv() => (), _ = sigterm.recv() => () };
+        let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
 
         let interrupt = Interrupt::default();
         let runtime = event_loop().map_err(exit::with(exit::ERROR))?;
@@ -53,14 +50,14 @@ pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + S
         let panicked = |_| Err(Failure::silent(exit::ERROR));
         tokio::select! {
             outcome = &mut outcome => return outcome.unwrap_or_else(panicked),
-            () = signalled() => interrupt.0.store(true, Ordering::Relaxed),
+            () = signals.next() => interrupt.0.store(true, Ordering::Relaxed),
         }
 
         let raised = Instant::now();
         let repeated = async {
-            signalled().await;
+            signals.next().await;
             while raised.elapsed() < ECHO {
-                signalled().await;
+                signals.next().await;
             }
         };
         tokio::select! {

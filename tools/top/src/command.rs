@@ -14,7 +14,6 @@ use terminal::{
     Palette, json, line, name,
     screen::{self, SingleKeys},
 };
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{load::Load, survey::survey, text::draw};
 
@@ -142,14 +141,12 @@ fn draw_fitting(mut load: Load, limit: usize) -> String {
 
 /// Waits for the key q or for a signal, which must not end the process before the terminal is restored.
 async fn quit() -> Outcome {
-    let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
-    let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut terminate = listen(SignalKind::terminate())?;
+    let mut signals = ctl::Signals::catch().map_err(exit::with(exit::ERROR))?;
 
     let key = tokio::task::spawn_blocking(|| {
         std::io::stdin().lock().bytes().map_while(Result::ok).any(|key| key == b'q')
     });
-    tokio::select! { Ok(true) = key => (), _ = interrupt.recv() => (), _ = terminate.recv() => () }
+    tokio::select! { Ok(true) = key => (), () = signals.next() => () }
     Ok(())
 }
 

@@ -1,12 +1,13 @@
-//! Support for `lock` and `elect`: a lease that is renewed in the background, signal handling, and queueing.
+//! Support for `lock` and `elect`: a lease that is renewed in the background, and queueing.
 
 use client::lease::KeepAlive;
 use client::queue::{Head, Ticket};
 use client::{CallOptions, Client, Error, method};
 use cobra::exit::{self, Failure};
 use proto::etcdserverpb as pb;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
+
+use crate::signals::Signals;
 
 /// A lease that is renewed in the background until this value is dropped.
 pub struct SessionLease {
@@ -38,29 +39,6 @@ impl SessionLease {
 impl Drop for SessionLease {
     fn drop(&mut self) {
         self.renewal_task.abort();
-    }
-}
-
-/// Handlers for SIGINT and SIGTERM. Once they are installed, these signals no longer terminate the process.
-pub struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
-impl Signals {
-    pub fn catch() -> std::io::Result<Signals> {
-        Ok(Signals {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        })
-    }
-
-    /// Waits for either signal.
-    pub async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
     }
 }
 

@@ -3,9 +3,10 @@
 use client::queue::{Observer, Ticket};
 use client::{Client, Error};
 
-use super::concurrency::{SessionLease, Signals, acquire};
+use super::concurrency::{SessionLease, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
+use crate::signals::Signals;
 use cobra::exit::{self, Failure, Outcome, bad_args};
 
 /// The TTL of the candidate's lease, in seconds. If this process is killed, it stays the leader for at most this long.

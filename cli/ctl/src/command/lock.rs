@@ -7,9 +7,10 @@ use std::process::{ExitStatus, Stdio};
 use client::queue::Ticket;
 
 use super::child::{signal_text, spawn_text};
-use super::concurrency::{SessionLease, Signals, acquire};
+use super::concurrency::{SessionLease, acquire};
 use crate::cli::Invocation;
 use crate::session::Session;
+use crate::signals::Signals;
 use cobra::exit::{self, Failure, Outcome, bad_args};
 use cobra::parse::Arg;
 

@@ -45,11 +45,7 @@ use std::{
 use telemetry::metrics::Metrics;
 use upkeep::repair::{Files, Findings};
 
-pub(super) fn start(
-    mut config: Config,
-    connections_max: usize,
-    signals: Signals,
-) -> Result<(Server, Shell), StartError> {
+pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
 
@@ -119,7 +115,7 @@ pub(super) fn start(
         timer: TurnTimer::new(extensive.then(|| metrics.rounds.with(["state"]))),
         metrics,
         init: Init::from_environment(),
-        signals,
+        signals: Signals::default(),
         dropped_members,
         clock,
         config,

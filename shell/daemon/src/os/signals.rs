@@ -5,12 +5,8 @@
 //! the shutdown the first signal is raised again with its default action, so that the exit status shows it.
 
 use mio::Waker;
-use signal_hook::{
-    consts::{SIGINT, SIGTERM},
-    flag,
-    iterator::Signals as Iterator,
-    low_level,
-};
+use platform::signals::{STOPPING, leave_stopping_to_caller};
+use signal_hook::{consts::SIGINT, iterator::Signals as Iterator, low_level};
 use std::{
     io, process,
     sync::{
@@ -20,38 +16,19 @@ use std::{
     thread,
 };
 
-const STOPPING: [i32; 2] = [SIGTERM, SIGINT];
-
-/// The exit code of a process that is PID 1 (as in a container) and gets a stop signal before it serves clients. A
-/// signal's default action does not end PID 1, so the process exits explicitly. Go's runtime uses the same code.
-const EXIT_BEFORE_SERVING: i32 = 2;
-
-/// The state of the stop signals.
-#[derive(Debug)]
+/// The state of the stop signals. Until [`Signals::take_over`], a stop signal ends the process.
+#[derive(Debug, Default)]
 pub struct Signals {
     /// The number of the first stop signal received, or 0.
     received: Arc<AtomicI32>,
     is_repeated: Arc<AtomicBool>,
-    /// True while the process is PID 1 and does not serve clients yet.
-    exit_at_once: Arc<AtomicBool>,
 }
 
 impl Signals {
-    /// Until [`Signals::take_over`], a stop signal ends the process.
-    pub fn with_default_handlers() -> io::Result<Signals> {
-        let exit_at_once = Arc::new(AtomicBool::new(process::id() == 1));
-        if process::id() == 1 {
-            for signal in STOPPING {
-                flag::register_conditional_shutdown(signal, EXIT_BEFORE_SERVING, exit_at_once.clone())?;
-            }
-        }
-        Ok(Signals { received: Arc::new(AtomicI32::new(0)), is_repeated: Arc::default(), exit_at_once })
-    }
-
     /// From now on, a stop signal is recorded and wakes the main loop.
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
         let mut signals = Iterator::new(STOPPING).map_err(notation::os_context("install signal handlers"))?;
-        self.exit_at_once.store(false, Ordering::SeqCst);
+        leave_stopping_to_caller();
 
         let received = self.received.clone();
         let is_repeated = self.is_repeated.clone();

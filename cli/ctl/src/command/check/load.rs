@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
 
 use super::stats::Stats;
-use crate::command::concurrency::Signals;
+use crate::signals::Signals;
 
 /// Timeout for one put, so that a check ends if the cluster becomes unreachable.
 const PUT_TIMEOUT: Duration = Duration::from_secs(30);
