@@ -33,11 +33,12 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
     let address = endpoint.address.clone();
     let tls = config.tls.clone();
     let host = endpoint.host().to_owned();
+    let protocol = Protocol::Http2 { ping_timeout: config.keepalive().map(|pings| pings.timeout) };
     let (first_read, preface) = oneshot::channel();
     let first_read = Arc::new(Mutex::new(Some(first_read)));
     let connector = tower::service_fn(move |_: Uri| {
         let first_read = first_read.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let stream = open(address.clone(), host.clone(), tls.clone(), Protocol::Http2);
+        let stream = open(address.clone(), host.clone(), tls.clone(), protocol);
         async move {
             // Connect only once. tonic calls this connector again to reconnect by itself, and RPCs would wait for that
             // reconnection even while other endpoints are connected.

@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use dns::host::{LookupError, Resolver};
+pub use link::tcp::Profile;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
@@ -23,14 +24,14 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(90);
 ///
 /// # Errors
 /// The lookup fails, or all attempts fail; the first failure is returned.
-pub fn tcp(address: &str) -> Boxed<'_, TcpStream, io::Error> {
-    Box::pin(async move { tcp_to(resolve(address).await?).await })
+pub fn tcp(address: &str, profile: Profile) -> Boxed<'_, TcpStream, io::Error> {
+    Box::pin(async move { tcp_to(resolve(address).await?, profile).await })
 }
 
 /// Connects to the first of a host's addresses that accepts.
-pub(crate) async fn tcp_to(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+pub(crate) async fn tcp_to(addresses: Vec<SocketAddr>, profile: Profile) -> io::Result<TcpStream> {
     let stream = race(addresses, TcpStream::connect).await?;
-    stream.set_nodelay(true)?;
+    profile.apply(&stream);
     Ok(stream)
 }
 

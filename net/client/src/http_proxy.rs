@@ -11,7 +11,7 @@ use notation::{UrlParts, split_host_port};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::dial;
+use crate::dial::{self, Profile};
 
 /// Size limit for the head of a proxy's response to CONNECT, which is usually a few hundred bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
@@ -53,14 +53,14 @@ impl HttpProxy {
     }
 
     /// Connects to `target` through the proxy, which also resolves the name.
-    pub(crate) async fn tunnel(&self, target: &str) -> io::Result<TcpStream> {
+    pub(crate) async fn tunnel(&self, target: &str, profile: Profile) -> io::Result<TcpStream> {
         let named =
             |error| io::Error::other(format!("proxy {}: {}", self.address, notation::os_error(&error)));
-        self.connect(target).await.map_err(named)
+        self.connect(target, profile).await.map_err(named)
     }
 
-    async fn connect(&self, target: &str) -> io::Result<TcpStream> {
-        let mut stream = dial::tcp(&self.address).await?;
+    async fn connect(&self, target: &str, profile: Profile) -> io::Result<TcpStream> {
+        let mut stream = dial::tcp(&self.address, profile).await?;
         let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
         stream.write_all(request.as_bytes()).await?;
 
@@ -158,9 +158,11 @@ mod tests {
             assert_eq!(request, REQUEST.as_bytes());
             stream.write_all(text.as_bytes()).await.unwrap();
         };
-        let (tunnel, ()) = tokio::join!(proxy.tunnel("m.test:1"), respond("HTTP/1.1 200 OK\r\n\r\nx"));
+        let (tunnel, ()) =
+            tokio::join!(proxy.tunnel("m.test:1", Profile::Go), respond("HTTP/1.1 200 OK\r\n\r\nx"));
         assert_eq!(tunnel.unwrap().read_u8().await.unwrap(), b'x');
-        let (refused, ()) = tokio::join!(proxy.tunnel("m.test:1"), respond("HTTP/1.1 407 No\r\n\r\n"));
+        let (refused, ()) =
+            tokio::join!(proxy.tunnel("m.test:1", Profile::Go), respond("HTTP/1.1 407 No\r\n\r\n"));
         assert!(refused.unwrap_err().to_string().contains("407"));
     }
 }

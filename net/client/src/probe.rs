@@ -56,7 +56,8 @@ pub async fn lacks_tls(client: &Client, endpoint: &str) -> bool {
     };
 
     let endpoint = Endpoint::parse(endpoint);
-    match open(endpoint.address.clone(), endpoint.host().to_owned(), Some(tls), Protocol::Http2).await {
+    let protocol = Protocol::Http2 { ping_timeout: None };
+    match open(endpoint.address.clone(), endpoint.host().to_owned(), Some(tls), protocol).await {
         Ok(_) => true,
         // An alert also proves TLS: in TLS 1.2, a server that requires a client certificate fails the handshake.
         Err(error) => matches!(

@@ -2,20 +2,24 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 
 use crate::config::Tls;
-use crate::dial;
+use crate::dial::{self, Profile};
 use crate::endpoint::Address;
 use crate::http_proxy::HttpProxy;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
     Http1,
-    Http2,
+    Http2 {
+        /// The time that the connection's pings wait for an answer; `None` without pings.
+        ping_timeout: Option<Duration>,
+    },
 }
 
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -38,13 +42,18 @@ pub(crate) async fn open_resolved(
     tls: Option<Tls>,
     protocol: Protocol,
 ) -> io::Result<Box<dyn Transport>> {
+    let profile = match protocol {
+        Protocol::Http1 => Profile::Etcd,
+        Protocol::Http2 { ping_timeout } => Profile::Grpc { ping_timeout },
+    };
+
     let stream: Box<dyn Transport> = match (resolved, address) {
-        (Some(addresses), _) => Box::new(dial::tcp_to(addresses).await?),
+        (Some(addresses), _) => Box::new(dial::tcp_to(addresses, profile).await?),
         (None, Address::Tcp(target)) => match HttpProxy::from_environment("HTTPS_PROXY", &target) {
-            Some(proxy) if protocol == Protocol::Http2 || tls.is_some() => {
-                Box::new(proxy.tunnel(&target).await?)
+            Some(proxy) if protocol != Protocol::Http1 || tls.is_some() => {
+                Box::new(proxy.tunnel(&target, profile).await?)
             }
-            _ => Box::new(dial::tcp(&target).await?),
+            _ => Box::new(dial::tcp(&target, profile).await?),
         },
         (None, Address::Unix(path)) => Box::new(UnixStream::connect(path).await?),
     };

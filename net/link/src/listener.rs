@@ -1,19 +1,17 @@
 //! Non-blocking TCP and Unix listening sockets.
 
-use crate::Stream;
+use crate::{Stream, tcp::Profile};
 use mio::{Interest, Registry, Token, event::Source};
-use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
+use socket2::{Domain, Socket, Type};
 use std::{
     fmt, fs, io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs},
     os::unix::fs::FileTypeExt,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 /// Length of the kernel's accept queue. `net.core.somaxconn` may lower it.
 const BACKLOG: i32 = 4096;
-const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// The address of a listening socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,9 +109,7 @@ impl Listener {
                 // Convert to the plain IPv4 address: a dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`,
                 // which matches no certificate.
                 remote.set_ip(remote.ip().to_canonical());
-                if let Err(error) = configure(&stream) {
-                    log::debug!(error:% = error; "failed to set options of a connection");
-                }
+                Profile::Etcd.apply(&stream);
                 Ok((stream.into(), Some(remote)))
             }
             Listening::Unix(socket) => Ok((socket.accept()?.0.into(), None)),
@@ -174,12 +170,6 @@ fn bind_file(path: &Path) -> io::Result<mio::net::UnixListener> {
         fs::remove_file(path)?;
     }
     mio::net::UnixListener::bind(path)
-}
-
-fn configure(stream: &mio::net::TcpStream) -> io::Result<()> {
-    let socket = SockRef::from(stream);
-    socket.set_tcp_nodelay(true)?;
-    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(TCP_KEEPALIVE).with_interval(TCP_KEEPALIVE))
 }
 
 #[cfg(test)]

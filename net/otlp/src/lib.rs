@@ -7,6 +7,8 @@ pub mod messages;
 mod target;
 
 use http::uri::PathAndQuery;
+use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
+use link::tcp::Profile;
 use messages::{ExportRequest, ExportResponse, KeyValue, Resource, ResourceSpans, ScopeSpans};
 use std::{
     error::Error,
@@ -15,6 +17,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
+    net::TcpStream,
     sync::mpsc::{Receiver, Sender, channel, error::TrySendError},
     time::timeout,
 };
@@ -24,6 +27,7 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 use tonic_prost::ProstCodec;
+use tower::ServiceExt;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 /// Timeout for one batch, including its connections and both attempts.
@@ -43,12 +47,15 @@ impl Collector {
         if !instance_id.is_empty() {
             attributes.push(KeyValue::new("service.instance.id", instance_id));
         }
-        let endpoint = Endpoint::from_shared(target::uri(address)).map_err(io::Error::other)?;
+        let uri = target::uri(address);
+        let is_unix = uri.starts_with("unix:");
+        let endpoint = Endpoint::from_shared(uri).map_err(io::Error::other)?;
+        let open = move || if is_unix { endpoint.connect_lazy() } else { open_tcp(&endpoint) };
 
         let (batches, queue) = channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let thread = thread::Builder::new().name("collector".into()).spawn(move || {
-            runtime.block_on(export(&endpoint, Resource { attributes }, queue));
+            runtime.block_on(export(open, Resource { attributes }, queue));
         })?;
         Ok(Collector { batches, thread })
     }
@@ -74,10 +81,18 @@ impl Collector {
     }
 }
 
+/// Returns a channel that connects at its first use.
+fn open_tcp(endpoint: &Endpoint) -> Channel {
+    endpoint.connect_with_connector_lazy(HttpConnector::new().map_response(|stream: TokioIo<TcpStream>| {
+        Profile::Grpc { ping_timeout: None }.apply(stream.inner());
+        stream
+    }))
+}
+
 /// Exports batches until their sender is dropped. Waiting for a batch must not block the runtime, which meanwhile
 /// answers the collector's pings and notices a closed connection.
-async fn export(endpoint: &Endpoint, resource: Resource, mut batches: Receiver<Vec<ScopeSpans>>) {
-    let connect = || Grpc::new(endpoint.connect_lazy());
+async fn export(open: impl Fn() -> Channel, resource: Resource, mut batches: Receiver<Vec<ScopeSpans>>) {
+    let connect = || Grpc::new(open());
     let mut collector = connect();
 
     while let Some(scope_spans) = batches.recv().await {

@@ -1,7 +1,7 @@
 //! Opens sockets to other members, and holds the resolver, the source address and the TLS configuration for them.
 
 use crate::{LookupError, Resolver, endpoint::Endpoint};
-use link::{Address, Blocking, Stream};
+use link::{Address, Blocking, Stream, tcp::Profile};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::{
     io,
@@ -36,7 +36,7 @@ impl Dialer {
                 if let Some(from) = self.from {
                     socket.bind(&SocketAddr::new(from, 0).into())?;
                 }
-                socket.set_tcp_nodelay(true)?;
+                Profile::Etcd.apply(&socket);
                 Ok((socket, (*to).into()))
             }
             Address::Unix(path) => {
@@ -86,5 +86,13 @@ mod tests {
             assert_eq!(listener.accept().unwrap().1.ip(), expected);
             drop((blocking, non_blocking));
         }
+    }
+
+    #[test]
+    fn a_silent_member_is_probed() {
+        let connector = Arc::new(tls::Connector::new(tls::Settings::default(), &[]).unwrap());
+        let dialer = Dialer { from: None, connector, resolve: crate::resolve };
+        let (socket, _) = dialer.socket(&Address::Tcp((Ipv4Addr::LOCALHOST, 1).into())).unwrap();
+        assert!(socket.keepalive().unwrap());
     }
 }

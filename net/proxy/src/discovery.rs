@@ -88,7 +88,7 @@ impl Discovery {
 
 async fn dial(connector: &Connector, url: &str) -> Result<(), String> {
     let address = Endpoint::parse(url).address.to_string();
-    let stream = client::dial::tcp(&address)
+    let stream = client::dial::tcp(&address, link::tcp::Profile::Etcd)
         .await
         .map_err(|error| format!("dial tcp {address}: connect: {}", notation::os_error(&error)))?;
     // The host can be empty, because `server_name` in the connector's settings overrides it.

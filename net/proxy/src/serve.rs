@@ -13,6 +13,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
+use link::tcp::Profile;
 use notation::os_error;
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 use tokio::{
@@ -62,10 +63,13 @@ pub fn listen(address: &str) -> Result<TcpListener, Failure> {
 }
 
 /// Accepts the next connection, retrying after errors.
-pub async fn accept(listener: &TcpListener) -> TcpStream {
+pub async fn accept(listener: &TcpListener, profile: Profile) -> TcpStream {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => return stream,
+            Ok((stream, _)) => {
+                profile.apply(&stream);
+                return stream;
+            }
             Err(error) => {
                 log::warn!(error = os_error(&error); "failed to accept a connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -78,12 +82,11 @@ pub async fn accept(listener: &TcpListener) -> TcpStream {
 pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: Handler) {
     let options = Arc::new(options);
     loop {
-        let stream = accept(&listener).await;
+        let stream = accept(&listener, Profile::Etcd).await;
         let options = Arc::clone(&options);
         let handler = handler.clone();
 
         task::spawn(async move {
-            let _ = stream.set_nodelay(true);
             match &options.tls {
                 None => serve_connection(Box::new(stream), &options, handler).await,
                 Some(tls) => match timeout(HANDSHAKE_TIMEOUT, secure(stream, tls)).await {

@@ -90,7 +90,7 @@ const LAYERS: &[Layer] = &[
     layer("rpc", "net/rpc", &["call", "link", "tls", "notation"]),
     layer("gateway", "net/gateway", &["call", "rpc", "proto", "notation"]),
     layer("peer", "net/peer", &["units", "call", "dns", "link", "tls", "proto", "notation", "messages"]),
-    layer("client", "net/client", &["units", "dns", "tls", "proto", "notation"]),
+    layer("client", "net/client", &["units", "dns", "link", "tls", "proto", "notation"]),
     layer("zap", "lib/zap", &[]),
     layer("cobra", "lib/cobra", &["notation"]),
     layer("terminal", "lib/terminal", &["notation"]),
@@ -124,7 +124,7 @@ const LAYERS: &[Layer] = &[
             "terminal", "zap", "messages", "platform",
         ],
     ),
-    layer("otlp", "net/otlp", &[]),
+    layer("otlp", "net/otlp", &["link"]),
     layer("logging", "lib/logging", &["notation", "zap", "platform"]),
     layer(
         "config",

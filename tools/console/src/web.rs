@@ -57,7 +57,7 @@ pub async fn serve(listener: TcpListener, guard: Rc<Guard>, console: Rc<Console>
             sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let _as_before = stream.set_nodelay(true);
+        ::link::tcp::Profile::Go.apply(&stream);
 
         strangers.retain(|(task, is_admitted)| !task.is_finished() && !is_admitted.get());
         let excess = strangers.len().saturating_sub(STRANGERS_MAX - 1);

@@ -1,6 +1,7 @@
 //! Forwards each client connection to a member, with one fixed-size buffer per direction.
 
 use super::remotes::Remotes;
+use link::tcp::Profile;
 use std::{io, sync::Arc};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader, copy_buf},
@@ -13,7 +14,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// Accepts and forwards connections until the process ends.
 pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
     loop {
-        let stream = crate::serve::accept(&listener).await;
+        let stream = crate::serve::accept(&listener, Profile::Go).await;
         crate::task::spawn(forward(stream, Arc::clone(&remotes)));
     }
 }
@@ -21,10 +22,6 @@ pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
 /// Copies bytes both ways. As in etcd's gateway, both connections close when either side reaches end of stream.
 async fn forward(client: TcpStream, remotes: Arc<Remotes>) {
     let Some(member) = remotes.connect().await else { return };
-
-    // Disable Nagle's algorithm, so that small messages are not delayed.
-    let _ = client.set_nodelay(true);
-    let _ = member.set_nodelay(true);
 
     let (from_client, to_client) = client.into_split();
     let (from_member, to_member) = member.into_split();

@@ -4,7 +4,8 @@
 //! at random in proportion to their weights; members with weight 0 are picked round-robin.
 
 use crate::random::random_below;
-use client::srv::Target;
+use client::{dial, srv::Target};
+use link::tcp::Profile;
 use notation::{GoDuration, os_error};
 use std::{
     io,
@@ -38,7 +39,7 @@ impl Remote {
     /// # Errors
     /// The connection failed. The message matches Go's.
     async fn connect(&self) -> Result<TcpStream, String> {
-        let connected = match timeout(CONNECT_TIMEOUT, client::dial::tcp(&self.address)).await {
+        let connected = match timeout(CONNECT_TIMEOUT, dial::tcp(&self.address, Profile::Go)).await {
             Ok(connected) => connected.map_err(|error: io::Error| format!("connect: {}", os_error(&error))),
             Err(_) => Err("i/o timeout".to_owned()),
         };

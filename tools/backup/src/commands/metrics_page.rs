@@ -34,6 +34,7 @@ pub fn serve(address: &str, reports: Arc<Reports>, started: Instant) -> io::Resu
                 time::sleep(Duration::from_secs(1)).await;
                 continue;
             };
+            link::tcp::Profile::Go.apply(&stream);
 
             let reports = reports.clone();
             let service = service_fn(move |request| {

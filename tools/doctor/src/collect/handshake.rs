@@ -100,7 +100,13 @@ async fn shake(endpoint: Endpoint, settings: Settings) -> Result<Presented, Hand
     let name = connector.name_of(endpoint.host()).map_err(Unfinished)?;
     let mut session = ClientConnection::new(config, name).map_err(|error| Unfinished(error.to_string()))?;
     let outcome = match &endpoint.address {
-        Address::Tcp(address) => drive(&mut session, client::dial::tcp(address).await.map_err(broken)?).await,
+        Address::Tcp(address) => {
+            drive(
+                &mut session,
+                client::dial::tcp(address, client::dial::Profile::Etcd).await.map_err(broken)?,
+            )
+            .await
+        }
         Address::Unix(path) => {
             drive(&mut session, tokio::net::UnixStream::connect(path).await.map_err(broken)?).await
         }
