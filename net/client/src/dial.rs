@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dns::host::{LookupError, Resolver};
 pub use link::tcp::Profile;
+use rustix::io::Errno;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
@@ -23,7 +24,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(90);
 /// `[fe80::1%eth0]:2379`.
 ///
 /// # Errors
-/// The lookup fails, or all attempts fail; the first failure is returned.
+/// The lookup fails, or all attempts fail. The error is a [shortage](is_shortage) if an attempt met one, and otherwise the
+/// first failure.
 pub fn tcp(address: &str, profile: Profile) -> Boxed<'_, TcpStream, io::Error> {
     Box::pin(async move { tcp_to(resolve(address).await?, profile).await })
 }
@@ -52,6 +54,11 @@ pub(crate) async fn look_up(
         Ok(Err(error)) => Err(LookupError::Failed(error.to_string())),
         Err(_) => Err(LookupError::Failed(format!("no answer within {} s", LOOKUP_TIMEOUT.as_secs()))),
     }
+}
+
+/// Returns true if this host has run out of descriptors or memory. Such an error says nothing about the other side.
+pub fn is_shortage(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS))
 }
 
 pub(crate) fn is_unspecified_host(host: &str) -> bool {
@@ -101,6 +108,7 @@ where
         match tokio::time::timeout(ATTEMPT_DELAY, attempts.join_next()).await {
             Ok(Some(attempt)) => match attempt? {
                 Ok(connection) => return Ok(connection),
+                Err(error) if is_shortage(&error) => failure = Some(error),
                 Err(error) => failure = failure.or(Some(error)),
             },
             Ok(None) => return Err(failure.unwrap_or_else(|| io::Error::other("no such host"))),
@@ -129,6 +137,15 @@ mod tests {
             race(addresses(&[2, 2]), connect).await.unwrap_err().kind(),
             io::ErrorKind::ConnectionRefused
         );
+    }
+
+    #[tokio::test]
+    async fn a_refusal_does_not_hide_a_shortage() {
+        let connect = |address: SocketAddr| async move {
+            Err::<(), _>(if address.port() == 2 { Errno::MFILE } else { Errno::CONNREFUSED }.into())
+        };
+        let addresses = [1, 2, 3].map(|port| (Ipv4Addr::LOCALHOST, port).into()).to_vec();
+        assert!(is_shortage(&race(addresses, connect).await.unwrap_err()));
     }
 
     #[tokio::test]

@@ -20,6 +20,19 @@ use tokio::{net::TcpStream, time::timeout};
 /// How long a member may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// A failed attempt to connect to a member.
+struct DialError {
+    /// Go's message.
+    text: String,
+    /// The cause is on the gateway's own host, so the member may be reachable.
+    is_local: bool,
+}
+
+/// Returns true if the gateway lacks descriptors, memory or a free source port.
+fn is_local(error: &io::Error) -> bool {
+    dial::is_shortage(error) || error.kind() == io::ErrorKind::AddrNotAvailable
+}
+
 #[derive(Debug)]
 pub struct Remote {
     target: Target,
@@ -36,14 +49,13 @@ impl Remote {
         Remote { target, address, inactive: AtomicBool::new(false) }
     }
 
-    /// # Errors
-    /// The connection failed. The message matches Go's.
-    async fn connect(&self) -> Result<TcpStream, String> {
-        let connected = match timeout(CONNECT_TIMEOUT, dial::tcp(&self.address, Profile::Go)).await {
-            Ok(connected) => connected.map_err(|error: io::Error| format!("connect: {}", os_error(&error))),
-            Err(_) => Err("i/o timeout".to_owned()),
+    async fn connect(&self) -> Result<TcpStream, DialError> {
+        let (reason, is_local) = match timeout(CONNECT_TIMEOUT, dial::tcp(&self.address, Profile::Go)).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => (format!("connect: {}", os_error(&error)), is_local(&error)),
+            Err(_) => ("i/o timeout".to_owned(), false),
         };
-        connected.map_err(|reason| format!("dial tcp {}: {reason}", self.address))
+        Err(DialError { text: format!("dial tcp {}: {reason}", self.address), is_local })
     }
 
     fn is_active(&self) -> bool {
@@ -58,7 +70,7 @@ impl Remote {
                 log::info!(address; "activated");
             }
             Err(error) => {
-                log::warn!(address, interval:% = interval, error = error;
+                log::warn!(address, interval:% = interval, error = error.text;
                     "failed to activate endpoint (stay inactive for another interval)");
             }
         }
@@ -82,18 +94,23 @@ impl Remotes {
         self.all.iter().map(|remote| remote.address.as_str()).collect()
     }
 
-    /// Picks members until one accepts a connection, and marks each that fails as inactive. Returns `None` if no active
-    /// member is left.
+    /// Picks members until one accepts a connection, and marks each that is unreachable as inactive. Returns `None` once
+    /// every active member has been tried.
     pub async fn connect(&self) -> Option<TcpStream> {
-        while let Some(remote) = self.pick(random_below) {
+        let mut tried = Vec::new();
+        while let Some(remote) = self.pick(&tried, random_below) {
+            let address = remote.address.as_str();
             match remote.connect().await {
                 Ok(stream) => return Some(stream),
-                Err(error) => {
+                Err(DialError { text, is_local: true }) => {
+                    log::warn!(address, error = text; "failed to open a connection on this host; the endpoint stays active");
+                }
+                Err(DialError { text, is_local: false }) => {
                     remote.inactive.store(true, Ordering::Relaxed);
-                    log::warn!(address = remote.address.as_str(), interval:% = self.retry_delay, error = error;
-                        "deactivated endpoint");
+                    log::warn!(address, interval:% = self.retry_delay, error = text; "deactivated endpoint");
                 }
             }
+            tried.push(address);
         }
         None
     }
@@ -109,9 +126,10 @@ impl Remotes {
         }
     }
 
-    /// Picks an active member. `random_below(n)` must return a number below `n`.
-    fn pick(&self, random_below: impl Fn(usize) -> usize) -> Option<&Remote> {
-        let active = || self.all.iter().filter(|remote| remote.is_active());
+    /// Picks an active member whose address is not in `tried`. `random_below(n)` must return a number below `n`.
+    fn pick(&self, tried: &[&str], random_below: impl Fn(usize) -> usize) -> Option<&Remote> {
+        let active =
+            || self.all.iter().filter(|remote| remote.is_active() && !tried.contains(&&*remote.address));
         let best = active().map(|remote| remote.target.priority).min()?;
         let (weighted, unweighted): (Vec<&Remote>, Vec<&Remote>) = active()
             .filter(|remote| remote.target.priority == best)
@@ -150,7 +168,7 @@ mod tests {
     }
 
     fn picked(remotes: &Remotes, draws: &[usize]) -> Vec<u16> {
-        draws.iter().filter_map(|drawn| Some(remotes.pick(|_| *drawn)?.target.port)).collect()
+        draws.iter().filter_map(|drawn| Some(remotes.pick(&[], |_| *drawn)?.target.port)).collect()
     }
 
     #[test]
@@ -175,6 +193,6 @@ mod tests {
         remotes.all[0].inactive.store(true, Ordering::Relaxed);
         assert_eq!(picked(&remotes, &[0]), [1]);
         remotes.all[1].inactive.store(true, Ordering::Relaxed);
-        assert!(remotes.pick(|_| 0).is_none());
+        assert!(remotes.pick(&[], |_| 0).is_none());
     }
 }
