@@ -1,14 +1,19 @@
-//! Forwards each client connection to a member, with one fixed-size buffer per direction.
+//! Forwards each client connection to a member.
+//!
+//! Most connections are idle, so a direction takes its buffer only when data has arrived, and frees it after the write.
 
 use super::remotes::Remotes;
 use link::tcp::Profile;
 use std::{io, sync::Arc};
 use tokio::{
-    io::{AsyncRead, AsyncWrite, BufReader, copy_buf},
-    net::{TcpListener, TcpStream},
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{
+        TcpListener, TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
 };
 
-/// The buffer size for each direction.
+/// The most bytes that one direction holds while its receiver is slow.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Accepts and forwards connections until the process ends.
@@ -31,6 +36,13 @@ async fn forward(client: TcpStream, remotes: Arc<Remotes>) {
     }
 }
 
-async fn copy(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<u64> {
-    copy_buf(&mut BufReader::with_capacity(BUFFER_BYTES, from), &mut to).await
+async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> io::Result<()> {
+    loop {
+        from.readable().await?;
+        let mut buffer = Vec::with_capacity(BUFFER_BYTES);
+        if from.read_buf(&mut buffer).await? == 0 {
+            return Ok(());
+        }
+        to.write_all(&buffer).await?;
+    }
 }
