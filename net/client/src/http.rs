@@ -7,7 +7,10 @@ use std::{
 };
 
 use dns::host::{self, LookupError};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use http::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH, DATE, HOST};
+use http::{Request, Response, request::Builder};
+use http_body_util::{BodyExt as _, Empty, LengthLimitError, Limited};
+use hyper::body::Incoming;
 
 use crate::call::{Boxed, CallOptions};
 use crate::client::Client;
@@ -16,10 +19,16 @@ use crate::dial;
 use crate::endpoint::{Address, Endpoint, Security};
 use crate::error::Error;
 use crate::http_proxy::HttpProxy;
+use crate::http1;
 use crate::transport::{Protocol, open_resolved};
 
-/// Size limit for a response. With `--metrics=extensive` a response is about a megabyte.
-const RESPONSE_BYTES_MAX: u64 = 32 << 20;
+/// Size limit for the body of a response. With `--metrics=extensive` a response is about a megabyte.
+const BODY_BYTES_MAX: usize = 32 << 20;
+/// Size limit for the head of a response, which is usually a few hundred bytes. It is the limit of Go's servers for a request.
+const HEAD_BYTES_MAX: usize = 1 << 20;
+
+const NO_RESPONSE: &str =
+    "the port gives no HTTP response; it may speak TLS, or the member has --listen-client-http-urls";
 
 /// An HTTP response.
 #[derive(Debug)]
@@ -44,14 +53,12 @@ pub async fn request(
     call: CallOptions,
 ) -> Result<Page, Error> {
     let endpoint = Endpoint::parse(endpoint);
-    let mut head = format!("{method} {path} HTTP/1.0\r\nContent-Length: 0\r\n");
-    if let Some(token) = client.token()
-        && let Ok(token) = token.to_str()
-    {
-        head += &format!("Authorization: {token}\r\n");
+    let mut request = Request::builder().method(method).uri(path).header(CONTENT_LENGTH, 0);
+    if let Some(token) = client.token() {
+        request = request.header(AUTHORIZATION, token.as_encoded_bytes());
     }
 
-    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), None, &head)).await?;
+    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), None, request)).await?;
     fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
 }
 
@@ -81,20 +88,11 @@ pub async fn get_after_lookup(
         && matches!(&endpoint.address, Address::Tcp(target) if HttpProxy::from_environment("HTTPS_PROXY", target).is_some());
     let resolved = if is_tunneled { None } else { dial::look_up(&endpoint.address, host::resolve).await? };
 
-    let head = format!("GET {path} HTTP/1.0\r\n");
+    let request = Request::get(path);
     let call = CallOptions::with_timeout(timeout);
-    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), resolved, &head)).await?;
+    let fetched =
+        call.bound(exchange(client, &endpoint, endpoint.address.clone(), resolved, request)).await?;
     Ok(fetched.map_err(|error| Error::Plain(notation::os_error(&error)))?)
-}
-
-fn unexpected(status_line: &str) -> io::Error {
-    const SILENT: &str =
-        "the port gives no HTTP response; it may speak TLS, or the member has --listen-client-http-urls";
-    io::Error::other(if status_line.is_empty() {
-        SILENT.into()
-    } else {
-        format!("unexpected response {status_line:?}")
-    })
 }
 
 fn tls_for(client: &Client, endpoint: &Endpoint) -> Option<Tls> {
@@ -108,62 +106,114 @@ pub(crate) async fn get_anonymously(client: &Client, endpoint: Endpoint, path: &
         _ => None,
     };
 
-    let host = &endpoint.server_name;
-    let (address, head) = match proxy {
-        // A request to a proxy names the whole URL.
-        Some(HttpProxy { address, authorization }) => {
-            (Address::Tcp(address), format!("GET http://{host}{path} HTTP/1.0\r\n{authorization}"))
+    let (address, request) = match proxy {
+        Some(proxy) => {
+            // A request to a proxy names the whole URL.
+            let request = proxy.authorize(Request::get(format!("http://{}{path}", endpoint.server_name)));
+            (Address::Tcp(proxy.address), request)
         }
-        None => (endpoint.address.clone(), format!("GET {path} HTTP/1.0\r\n")),
+        None => (endpoint.address.clone(), Request::get(path)),
     };
 
-    let page = exchange(client, &endpoint, address, None, &head).await?;
-    if page.status == 200 { Ok(page.body) } else { Err(unexpected(&page.status_line)) }
+    match exchange(client, &endpoint, address, None, request).await? {
+        Page { status: 200, body, .. } => Ok(body),
+        Page { status_line, .. } => Err(io::Error::other(format!("unexpected response {status_line:?}"))),
+    }
 }
 
-/// Sends `head`, a request line and headers, to `address`: the endpoint itself or a proxy. Reads the whole response.
+/// Sends `request` on a new connection to `address`: the endpoint itself or a proxy. Reads the whole response.
 fn exchange<'a>(
     client: &'a Client,
     endpoint: &'a Endpoint,
     address: Address,
     resolved: Option<Vec<SocketAddr>>,
-    head: &'a str,
+    request: Builder,
 ) -> Boxed<'a, Page, io::Error> {
     Box::pin(async move {
-        let opened = open_resolved(
-            address,
-            resolved,
-            endpoint.host().to_owned(),
-            tls_for(client, endpoint),
-            Protocol::Http1,
-        )
-        .await;
-        let mut stream = opened.map_err(tls::with_go_error_text)?;
+        let request = request.header(HOST, &endpoint.server_name).header(CONNECTION, "close");
+        let request = request.body(Empty::new()).map_err(io::Error::other)?;
 
-        // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
-        let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
-        stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
-        stream.flush().await?;
+        let host = endpoint.host().to_owned();
+        let opened = open_resolved(address, resolved, host, tls_for(client, endpoint), Protocol::Http1).await;
+        let stream = opened.map_err(tls::with_go_error_text)?;
 
-        let mut response = String::new();
-        stream
-            .take(RESPONSE_BYTES_MAX)
-            .read_to_string(&mut response)
-            .await
-            .map_err(tls::with_go_error_text)?;
-        let status_line = response.lines().next().unwrap_or_default().to_owned();
-        let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
-        match (status, response.split_once("\r\n\r\n")) {
-            (Some(status), Some((head, body))) => {
-                Ok(Page { status, status_line, date: date(head), body: body.to_owned() })
-            }
-            _ => Err(unexpected(&status_line)),
+        match http1::send(stream, request, HEAD_BYTES_MAX).await {
+            Ok(response) => read_page(response).await,
+            Err(error) => Err(http1::io_cause(&error).unwrap_or_else(|| io::Error::other(NO_RESPONSE))),
         }
     })
 }
 
-fn date(head: &str) -> Option<SystemTime> {
-    let mut headers = head.lines().filter_map(|line| line.split_once(':'));
-    let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case("date"))?;
-    httpdate::parse_http_date(value).ok()
+async fn read_page(response: Response<Incoming>) -> io::Result<Page> {
+    let status = response.status().as_u16();
+    let status_line = http1::status_line(&response);
+    let date =
+        response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
+
+    let body =
+        Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await.map_err(|error| {
+            match error.is::<LengthLimitError>() {
+                true => io::Error::other(format!("the response is larger than {} MiB", BODY_BYTES_MAX >> 20)),
+                false => http1::io_cause(&*error).unwrap_or_else(|| io::Error::other(error)),
+            }
+        })?;
+    let body = String::from_utf8(body.to_bytes().into()).map_err(io::Error::other)?;
+    Ok(Page { status, status_line, date, body })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    /// Returns the head of a POST request, and the result of this response. The server closes the connection only if `closes`.
+    async fn post(response: &str, closes: bool) -> (String, Result<Page, String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = listener.local_addr().unwrap().to_string();
+        let config = Config { endpoints: vec!["127.0.0.1:1".to_owned()], ..Config::default() };
+        let client = Client::connect(config).await.unwrap();
+
+        let respond = async {
+            let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+            let mut head = String::new();
+            while !head.ends_with("\r\n\r\n") {
+                assert_ne!(stream.read_line(&mut head).await.unwrap(), 0);
+            }
+            let _refused = stream.write_all(response.as_bytes()).await;
+            (head, (!closes).then_some(stream))
+        };
+        let ((head, _open), page) =
+            tokio::join!(respond, request(&client, "POST", &endpoint, "/a?b", CallOptions::default()));
+        (head.replace(&endpoint, "HOST"), page.map_err(|error| error.to_string()))
+    }
+
+    #[tokio::test]
+    async fn a_chunked_response_ends_without_its_connection() {
+        let response = "HTTP/1.1 409 Conflict\r\ndate: Thu, 01 Jan 1970 00:00:07 GMT\r\nTransfer-Encoding: chunked\r\n\r\n\
+                        2\r\nab\r\n1\r\nc\r\n0\r\n\r\n";
+        let (head, page) = post(response, false).await;
+        assert_eq!(
+            head,
+            "POST /a?b HTTP/1.1\r\nContent-Length: 0\r\nHost: HOST\r\nConnection: close\r\n\r\n"
+        );
+
+        let page = page.unwrap();
+        assert_eq!((page.status, &*page.status_line, &*page.body), (409, "HTTP/1.1 409 Conflict", "abc"));
+        assert_eq!(page.date, Some(SystemTime::UNIX_EPOCH + Duration::from_secs(7)));
+    }
+
+    #[tokio::test]
+    async fn only_a_whole_response_is_a_page() {
+        let large = format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(BODY_BYTES_MAX + 1));
+        for (response, error) in [
+            ("", NO_RESPONSE),
+            ("\x15\x03\x01\x00\x02\x02\x16", NO_RESPONSE),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc", "end of file before message length reached"),
+            (&large, "the response is larger than 32 MiB"),
+        ] {
+            assert_eq!(post(response, true).await.1.map(drop), Err(error.to_owned()));
+        }
+    }
 }

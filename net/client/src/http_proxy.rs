@@ -7,20 +7,26 @@ use std::io;
 use std::net::IpAddr;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use http::header::{HOST, PROXY_AUTHORIZATION};
+use http::{Request, StatusCode, request::Builder};
+use http_body_util::Empty;
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
 use notation::{UrlParts, split_host_port};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use crate::dial::{self, Profile};
+use crate::http1;
 
 /// Size limit for the head of a proxy's response to CONNECT, which is usually a few hundred bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
+type Tunnel = TokioIo<Upgraded>;
+
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HttpProxy {
     pub(crate) address: String,
-    /// The `Proxy-Authorization` header line with its CRLF; empty without credentials.
-    pub(crate) authorization: String,
+    /// The value of the header `Proxy-Authorization`.
+    authorization: Option<String>,
 }
 
 impl HttpProxy {
@@ -44,39 +50,43 @@ impl HttpProxy {
             address += if scheme == "https" { ":443" } else { ":80" };
         }
 
-        let authorization = rest.rsplit_once('@').map_or_else(String::new, |(user, _)| {
+        let authorization = rest.rsplit_once('@').map(|(user, _)| {
             let user = if user.contains(':') { user.to_owned() } else { format!("{user}:") };
             let user: Vec<u8> = percent_encoding::percent_decode_str(&user).collect();
-            format!("Proxy-Authorization: Basic {}\r\n", STANDARD.encode(user))
+            format!("Basic {}", STANDARD.encode(user))
         });
         Some(HttpProxy { address, authorization })
     }
 
     /// Connects to `target` through the proxy, which also resolves the name.
-    pub(crate) async fn tunnel(&self, target: &str, profile: Profile) -> io::Result<TcpStream> {
+    pub(crate) async fn tunnel(&self, target: &str, profile: Profile) -> io::Result<Tunnel> {
         let named =
             |error| io::Error::other(format!("proxy {}: {}", self.address, notation::os_error(&error)));
         self.connect(target, profile).await.map_err(named)
     }
 
-    async fn connect(&self, target: &str, profile: Profile) -> io::Result<TcpStream> {
-        let mut stream = dial::tcp(&self.address, profile).await?;
-        let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
-        stream.write_all(request.as_bytes()).await?;
+    async fn connect(&self, target: &str, profile: Profile) -> io::Result<Tunnel> {
+        let request = self.authorize(Request::connect(target).header(HOST, target));
+        let request = request.body(Empty::new()).map_err(io::Error::other)?;
+        let failed = |error: hyper::Error| match error.is_parse_too_large() {
+            true => io::Error::other("the response to CONNECT is too long"),
+            false => http1::io_cause(&error).unwrap_or_else(|| io::Error::other(error)),
+        };
 
-        // Read byte by byte, so as not to consume the server's data that may follow the head.
-        let mut head = String::new();
-        while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
-            if head.len() >= HEAD_BYTES_MAX {
-                return Err(io::Error::other("the response to CONNECT is too long"));
-            }
-            head.push(stream.read_u8().await?.into());
+        let stream = dial::tcp(&self.address, profile).await?;
+        let response = http1::send(stream, request, HEAD_BYTES_MAX).await.map_err(failed)?;
+        if response.status() != StatusCode::OK {
+            let line = http1::status_line(&response);
+            return Err(io::Error::other(format!("failed to do connect handshake, response: {line:?}")));
         }
+        hyper::upgrade::on(response).await.map(TokioIo::new).map_err(failed)
+    }
 
-        let line = head.lines().next().unwrap_or_default();
-        match line.split(' ').nth(1) {
-            Some("200") => Ok(stream),
-            _ => Err(io::Error::other(format!("failed to do connect handshake, response: {line:?}"))),
+    /// Adds the credentials, if there are any, to a request for the proxy.
+    pub(crate) fn authorize(&self, request: Builder) -> Builder {
+        match &self.authorization {
+            Some(credentials) => request.header(PROXY_AUTHORIZATION, credentials),
+            None => request,
         }
     }
 }
@@ -120,6 +130,7 @@ fn is_in_network(ip: IpAddr, network: IpAddr, prefix_bits: u32) -> Option<bool> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     #[test]
     fn no_proxy_rules() {
@@ -163,6 +174,6 @@ mod tests {
         assert_eq!(tunnel.unwrap().read_u8().await.unwrap(), b'x');
         let (refused, ()) =
             tokio::join!(proxy.tunnel("m.test:1", Profile::Go), respond("HTTP/1.1 407 No\r\n\r\n"));
-        assert!(refused.unwrap_err().to_string().contains("407"));
+        assert!(refused.unwrap_err().to_string().ends_with("response: \"HTTP/1.1 407 No\""));
     }
 }

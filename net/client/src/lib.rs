@@ -21,6 +21,7 @@ pub mod dial;
 pub mod endpoint;
 mod error;
 pub mod http;
+mod http1;
 mod http_proxy;
 pub mod lease;
 pub mod metrics;
