@@ -8,6 +8,7 @@ mod console;
 mod doctor;
 mod keys;
 mod load;
+mod mirror;
 mod quota;
 mod recover;
 mod reference;

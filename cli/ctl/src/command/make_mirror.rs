@@ -8,6 +8,7 @@ use client::{CallOptions, Client, Config, Error, Login, method, prefix_range_end
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
 use proto::mvccpb::event::EventType;
+use tokio::sync::mpsc;
 
 use super::text;
 use crate::cli::Invocation;
@@ -18,8 +19,13 @@ use cobra::flag::Flags;
 
 /// Keys per range request during the initial copy.
 const PAGE_KEYS: i64 = 1000;
+/// The most pages that wait in memory for the destination, as in `SyncBase` of Go's `mirror`. Puts are far slower than reads,
+/// and a compaction of the source would otherwise end a long copy.
+const PAGES_AHEAD_MAX: usize = 1024;
 /// How often the number of copied changes is printed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+type Page = Result<pb::RangeResponse, Error>;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let [destination] = run.args.as_slice() else {
@@ -62,6 +68,22 @@ async fn report(copied: &Cell<u64>) -> Outcome {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
         write_line(&copied.get().to_string())?;
+    }
+}
+
+/// Sends the pages of a range, up to the last one or the first error.
+async fn read_pages(from: Client, mut request: pb::RangeRequest, pages: mpsc::Sender<Page>) {
+    while let Ok(slot) = pages.reserve().await {
+        let page = from.call(&method::RANGE, CallOptions::default(), request.clone()).await;
+        // The next page begins at the smallest key after the last one.
+        let next = match &page {
+            Ok(page) if page.more => page.kvs.last().map(|last| [last.key.as_ref(), b"\0"].concat()),
+            _ => None,
+        };
+        slot.send(page);
+
+        let Some(next) = next else { return };
+        request.key = next.into();
     }
 }
 
@@ -139,25 +161,29 @@ impl Mirror {
 
     /// Copies all keys at the current revision, and returns that revision.
     async fn copy_keys(&self) -> Result<i64, Error> {
-        let (mut key, end) = self.range();
+        let (key, end) = self.range();
         // This read only fetches the current revision. Its key is within the mirrored range, because the user may lack
         // permission for other keys.
         let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
         let response = self.from.call(&method::RANGE, CallOptions::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;
 
-        loop {
-            let request = pb::RangeRequest {
-                key: key.into(),
-                range_end: end.clone().into(),
-                limit: PAGE_KEYS,
-                revision,
-                ..pb::RangeRequest::default()
-            };
-            let page = self.from.call(&method::RANGE, CallOptions::default(), request).await?;
+        let first = pb::RangeRequest {
+            key: key.into(),
+            range_end: end.into(),
+            limit: PAGE_KEYS,
+            revision,
+            ..pb::RangeRequest::default()
+        };
+        let (sender, pages) = mpsc::channel(PAGES_AHEAD_MAX);
+        tokio::spawn(read_pages(self.from.clone(), first, sender));
+        self.put_pages(pages).await?;
+        Ok(revision)
+    }
 
-            let last = page.kvs.last().map(|kv| kv.key.clone());
-            for kv in page.kvs {
+    async fn put_pages(&self, mut pages: mpsc::Receiver<Page>) -> Result<(), Error> {
+        while let Some(page) = pages.recv().await {
+            for kv in page?.kvs {
                 let request = pb::PutRequest {
                     key: self.renamed(&kv.key).into(),
                     value: kv.value,
@@ -166,13 +192,8 @@ impl Mirror {
                 self.to.call(&method::PUT, CallOptions::default(), request).await?;
                 self.copied.set(self.copied.get() + 1);
             }
-
-            match last {
-                // The next page begins at the smallest key after `last`.
-                Some(last) if page.more => key = [last.as_ref(), b"\0"].concat(),
-                _ => return Ok(revision),
-            }
         }
+        Ok(())
     }
 
     /// Applies the changes of each revision in one transaction, or in several if they exceed `--max-txn-ops`.
