@@ -9,6 +9,7 @@ mod doctor;
 mod keys;
 mod load;
 mod mirror;
+mod process;
 mod quota;
 mod recover;
 mod reference;
