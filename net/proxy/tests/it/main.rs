@@ -4,6 +4,7 @@
 mod fake;
 mod gateway;
 mod grpc_proxy;
+mod sockets;
 
 use std::{
     net::{SocketAddr, TcpStream},
