@@ -3,8 +3,11 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use h2::Reason;
 use tokio::time::Instant;
+use tonic::{Code, Status};
 
+use crate::channel::Failure;
 use crate::error::Error;
 
 /// A boxed future, whose code is compiled once, in the crate that boxes it. The future of an `async fn` would be compiled
@@ -43,8 +46,11 @@ impl CallOptions {
         }
     }
 
-    /// True if the deadline has passed or is at most [`DEADLINE_SLACK`] away.
-    pub(crate) fn deadline_reached(self) -> bool {
-        self.deadline.is_some_and(|deadline| Instant::now() + DEADLINE_SLACK >= deadline)
+    /// Converts the status that has ended the call.
+    pub(crate) fn error(self, status: &Status) -> Error {
+        let is_cut_off = matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled)
+            || Failure::behind(status) == Some(Failure::Reset(Reason::CANCEL));
+        let is_due = || self.deadline.is_some_and(|deadline| Instant::now() + DEADLINE_SLACK >= deadline);
+        if is_cut_off && is_due() { Error::DeadlineExceeded } else { Error::from_status(status) }
     }
 }

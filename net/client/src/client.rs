@@ -1,14 +1,11 @@
 //! Makes calls with failover, retries and authentication.
 //!
-//! A request of a non-retryable method, such as a put, must not be applied twice. Once a connection has started to send
-//! it, it is sent again only if a member refused it. If a connection breaks before it starts to send a request of any
-//! method, the request goes to the next endpoint.
+//! A write must not be applied twice. So at first a request is only sent again if no server can have processed it: its
+//! connection broke before taking it, or the server refused the stream, or ended the connection below it. This holds for
+//! every kind of call, and cannot be switched off.
 //!
-//! A unary call makes up to [`MAX_ATTEMPTS`] attempts, each on the next connected endpoint, and sleeps for
-//! [`RETRY_PAUSE`] whenever it has tried a quorum of endpoints. It retries:
-//! - a retryable method after `Unavailable`;
-//! - any call that a learner refused, if there are other endpoints;
-//! - any call whose token has expired, after logging in again.
+//! Beyond that, [`retry`] decides. A call makes up to [`MAX_ATTEMPTS`] attempts, each on the next connected endpoint, and
+//! sleeps for [`RETRY_PAUSE`] whenever it has tried a quorum of endpoints.
 //!
 //! The deadline of the [`CallOptions`] covers all attempts, including the wait for a connection.
 
@@ -19,25 +16,25 @@ use http::uri::PathAndQuery;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use tls::Settings;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::client::Grpc;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
-use crate::attempt::Attempt;
-use crate::balancer::{Balancer, lock};
+use crate::balancer::{Balancer, Picked, lock};
 use crate::call::{Boxed, CallOptions};
+use crate::channel::{Channel, Failure};
 use crate::config::{Config, Login, Tls};
 use crate::endpoint::{Endpoint, Security};
 use crate::error::{Error, EtcdError};
-use crate::method::{self, Bidirectional, ServerStreaming, Unary};
+use crate::method::{self, Bidirectional, Rpc, ServerStreaming, Unary};
 use crate::raw::Raw;
-use crate::stream::{Receiver, STREAM_QUEUE, Sender};
+use crate::retry::{self, Retry};
+use crate::stream::{Receiver, Sender};
 use crate::unsent::Unsent;
 
 /// The maximum number of attempts for one unary call.
@@ -77,7 +74,7 @@ impl Client {
                 (Security::Required | Security::IfConfigured, tls) => tls,
             };
 
-            let balancer = Arc::new(Balancer::new(&config));
+            let balancer = Balancer::new(&config);
             let call = if config.dial_timeout.is_zero() {
                 CallOptions::default()
             } else {
@@ -101,6 +98,18 @@ impl Client {
     #[must_use]
     pub fn endpoints(&self) -> &[String] {
         &self.inner.config.endpoints
+    }
+
+    /// The endpoints in use, which [`Client::set_endpoints`] changes.
+    #[must_use]
+    pub fn current_endpoints(&self) -> Vec<String> {
+        self.inner.balancer.endpoints()
+    }
+
+    /// Changes the endpoints of this client and its clones, but not their TLS. Calls at a removed endpoint can finish. Its
+    /// bidirectional streams fail with `Unavailable`, so that watches and renewals move.
+    pub fn set_endpoints(&self, endpoints: &[String]) {
+        self.inner.balancer.set_endpoints(endpoints);
     }
 
     /// The token that calls through this client carry.
@@ -132,35 +141,52 @@ impl Client {
         Req: Message + Clone + Default + 'static,
         Resp: Message + Default + 'static,
     {
-        decode(self.call_encoded(method.path, method.retryable, call, Raw::of(&request)).await?)
+        decode(self.call_encoded(method.path, call, Raw::of(&request)).await?)
     }
 
-    fn call_encoded(
-        &self,
-        path: &'static str,
-        retryable: bool,
-        call: CallOptions,
-        request: Raw,
-    ) -> Boxed<'_, Raw> {
+    fn call_encoded(&self, path: &'static str, call: CallOptions, request: Raw) -> Boxed<'_, Raw> {
         if self.inner.config.disable_retries {
             return self.attempt(path, call, request);
         }
 
         Box::pin(async move {
-            let mut attempt = 0;
+            let mut failures = 0;
             loop {
                 let error = match self.attempt(path, call, request.clone()).await {
                     Ok(response) => return Ok(response),
                     Err(error) => error,
                 };
 
-                self.log_failure(path, attempt, &error);
-                attempt += 1;
-                if attempt == MAX_ATTEMPTS || !self.should_retry(retryable, call, &error).await? {
-                    return Err(error);
-                }
-                self.pause_before(attempt, call).await?;
+                self.log_failure(path, failures, &error);
+                failures += 1;
+                self.prepare_retry(path, call, failures, error).await?;
             }
+        })
+    }
+
+    /// Waits until the next attempt of a call is due, or returns the last `error` if the call is not retried.
+    pub(crate) fn prepare_retry(
+        &self,
+        path: &str,
+        call: CallOptions,
+        failures: u32,
+        error: Error,
+    ) -> Boxed<'_, ()> {
+        let Config { disable_retries, login, .. } = &self.inner.config;
+        let retry = match Rpc::with_path(path) {
+            Some(rpc) if !disable_retries && failures < MAX_ATTEMPTS => {
+                retry::decide(rpc, &error, login, self.current_endpoints().len())
+            }
+            _ => Retry::No,
+        };
+
+        Box::pin(async move {
+            match retry {
+                Retry::No => return Err(error),
+                Retry::Yes => {}
+                Retry::AfterLogin => self.log_in(call).await?,
+            }
+            self.pause_after(failures, call).await
         })
     }
 
@@ -176,19 +202,19 @@ impl Client {
         first: Req,
     ) -> Result<(Sender<Req>, Receiver<Resp>), Error>
     where
-        Req: Message + Default + 'static,
+        Req: Message + Clone + Default + 'static,
         Resp: Message + Default + 'static,
     {
         self.log_in(call).await?;
 
         let open = |mut grpc: Grpc<Channel>, first: Unsent<Req>| async move {
-            let (queue, requests) = mpsc::channel(STREAM_QUEUE);
-            let request = self.request(call, first.chain(ReceiverStream::new(requests)));
+            let (queue, requests) = mpsc::unbounded_channel();
+            let request = self.request(call, first.chain(UnboundedReceiverStream::new(requests)));
             Ok((queue, grpc.streaming(request, path(method.path), ProstCodec::<Req, Resp>::default()).await?))
         };
 
-        let (current, (queue, response)) = self.send(call, first, open).await?;
-        Ok((Sender::new(queue), Receiver::new(current, response.into_inner())))
+        let (is_removed, (queue, response)) = self.send(call, first, open).await?;
+        Ok((Sender(queue), Receiver::new(call, response.into_inner()).until(is_removed)))
     }
 
     /// Opens a stream of responses.
@@ -199,21 +225,21 @@ impl Client {
         request: Req,
     ) -> Result<Receiver<Resp>, Error>
     where
-        Req: Message + Default + 'static,
+        Req: Message + Clone + Default + 'static,
         Resp: Message + Default + 'static,
     {
         let open = |mut grpc: Grpc<Channel>, request| async move {
             grpc.streaming(self.request(call, request), path(method.path), ProstCodec::<Req, Resp>::default())
                 .await
         };
-        let (current, response) = self.send(call, request, open).await?;
-        Ok(Receiver::new(current, response.into_inner()))
+        let (_, response) = self.send(call, request, open).await?;
+        Ok(Receiver::new(call, response.into_inner()))
     }
 
-    /// Sleeps for [`RETRY_PAUSE`] if a round of retries has just ended. `attempt` is the number of attempts so far.
-    pub(crate) async fn pause_before(&self, attempt: u32, call: CallOptions) -> Result<(), Error> {
-        let quorum = units::quorum(self.endpoints().len());
-        if (attempt as usize).is_multiple_of(quorum) {
+    /// Sleeps for [`RETRY_PAUSE`] if a round of retries has just ended.
+    async fn pause_after(&self, failures: u32, call: CallOptions) -> Result<(), Error> {
+        let quorum = units::quorum(self.current_endpoints().len());
+        if (failures as usize).is_multiple_of(quorum) {
             call.bound(tokio::time::sleep(RETRY_PAUSE)).await?;
         }
         Ok(())
@@ -236,49 +262,39 @@ impl Client {
         })
     }
 
-    /// Starts a call with `start`. If the connection breaks before it has begun to send `message`, tries the next
-    /// connection, up to [`MAX_ATTEMPTS`] attempts in all.
-    async fn send<Req, T, F>(
+    /// Starts a call with `start`, and tries the next connection while no server can have processed `message`. Also
+    /// returns [`Picked::is_removed`] of the endpoint that has taken the call.
+    async fn send<Req: Clone, T, F>(
         &self,
         call: CallOptions,
-        mut message: Req,
+        message: Req,
         start: impl Fn(Grpc<Channel>, Unsent<Req>) -> F,
-    ) -> Result<(Attempt, T), Error>
+    ) -> Result<(watch::Receiver<bool>, T), Error>
     where
         F: Future<Output = Result<T, Status>>,
     {
-        for attempt in 1..=MAX_ATTEMPTS {
-            let (current, grpc) = self.ready(call).await?;
-            let unsent = Unsent::new(message);
-            let error = match call.bound(start(grpc, unsent.share())).await? {
-                Ok(started) => return Ok((current, started)),
-                Err(status) => current.error(&status),
+        let mut failures = 0;
+        loop {
+            let Picked { channel, is_removed } = call.bound(self.inner.balancer.pick()).await?;
+            let grpc = channel.into_grpc().max_decoding_message_size(self.inner.config.recv_limit());
+            let unsent = Unsent::new(message.clone());
+            let status = match call.bound(start(grpc, unsent.share())).await? {
+                Ok(started) => return Ok((is_removed, started)),
+                Err(status) => status,
             };
 
             // Withdraw the message after any error, so that the connection cannot send it later.
-            message = match unsent.withdraw() {
-                Some(message) if error == Error::connection_lost() => message,
-                _ => return Err(error),
-            };
-            self.pause_before(attempt, call).await?;
-        }
-        Err(Error::connection_lost())
-    }
+            let was_withdrawn = unsent.withdraw().is_some();
+            let is_unprocessed = Failure::behind(&status)
+                .is_some_and(|failure| was_withdrawn || failure == Failure::Unprocessed);
+            failures += 1;
+            if !is_unprocessed || failures == MAX_ATTEMPTS {
+                return Err(call.error(&status));
+            }
 
-    /// Returns a connection that is ready for a request, skipping those that turn out to be broken.
-    async fn ready(&self, call: CallOptions) -> Result<(Attempt, Grpc<Channel>), Error> {
-        loop {
-            let picked = call.bound(self.inner.balancer.pick()).await?;
-            let mut grpc = Grpc::new(picked.channel.clone())
-                .max_decoding_message_size(self.inner.config.recv_limit())
-                .max_encoding_message_size(usize::MAX);
-
-            match call.bound(grpc.ready()).await? {
-                Ok(()) => {
-                    let balancer = Arc::clone(&self.inner.balancer);
-                    return Ok((Attempt { balancer, picked, call }, grpc));
-                }
-                Err(error) => self.inner.balancer.report_broken(&picked, &error),
+            // A balancer ends its connections routinely, and a call may meet the old one twice before it is seen closed.
+            if failures > 2 {
+                self.pause_after(failures, call).await?;
             }
         }
     }
@@ -315,30 +331,6 @@ impl Client {
         Ok(())
     }
 
-    async fn should_retry(&self, retryable: bool, call: CallOptions, error: &Error) -> Result<bool, Error> {
-        if self.should_log_in_again(error) {
-            self.log_in(call).await?;
-            return Ok(true);
-        }
-        if error.is(EtcdError::NotForLearner) && self.endpoints().len() > 1 {
-            return Ok(true);
-        }
-        Ok(retryable && error.code() == Some(Code::Unavailable))
-    }
-
-    fn should_log_in_again(&self, error: &Error) -> bool {
-        match self.inner.config.login {
-            Login::Token(_) => false,
-            Login::Password { .. } => {
-                error.is(EtcdError::UserEmpty)
-                    || error.is(EtcdError::InvalidToken)
-                    || error.is(EtcdError::OldAuthRevision)
-            }
-            // Retry without a new login: the user may be authenticated by a certificate, which needs no token.
-            Login::Anonymous => error.is(EtcdError::InvalidToken) || error.is(EtcdError::OldAuthRevision),
-        }
-    }
-
     /// Obtains the token of the configured login.
     pub(crate) fn log_in(&self, call: CallOptions) -> Boxed<'_, ()> {
         Box::pin(async move {
@@ -348,21 +340,11 @@ impl Client {
                 Login::Password { user, password } if user.is_empty() || password.is_empty() => return Ok(()),
                 Login::Password { user, password } => {
                     let request = pb::AuthenticateRequest { name: user.clone(), password: password.clone() };
-                    let at = method::AUTHENTICATE.path;
-                    match self
-                        .attempt(at, call, Raw::of(&request))
-                        .await
-                        .and_then(decode::<pb::AuthenticateResponse>)
-                    {
+                    match self.call(&method::AUTHENTICATE, call, request).await {
                         Ok(response) => response.token,
-                        Err(error) => {
-                            self.log_failure(at, 0, &error);
-                            if !error.is(EtcdError::AuthNotEnabled) {
-                                return Err(error);
-                            }
-                            // A cluster without authentication needs no token.
-                            String::new()
-                        }
+                        // A cluster without authentication needs no token.
+                        Err(error) if error.is(EtcdError::AuthNotEnabled) => String::new(),
+                        Err(error) => return Err(error),
                     }
                 }
             };

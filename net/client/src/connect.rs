@@ -3,15 +3,16 @@
 use std::error::Error;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use hyper_util::rt::TokioIo;
+use http::Uri;
+use hyper::client::conn::http2::Builder;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
-use tonic::transport::{Channel, Uri};
 
+use crate::channel::Channel;
 use crate::config::Config;
 use crate::endpoint::{Address, Endpoint};
 use crate::transport::{Protocol, Transport, open};
@@ -19,40 +20,41 @@ use crate::transport::{Protocol, Transport, open};
 /// Bounds one attempt to connect, as gRPC's minimum connect timeout does.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The HTTP/2 receive window of each stream, in bytes: large enough that ranges and snapshots do not stop for window
-/// updates.
+/// updates. grpc-go grows its windows from 64 KiB to 16 MiB.
 const STREAM_WINDOW: u32 = 4 << 20;
-/// The HTTP/2 receive window of a whole connection, in bytes. h2 ends a connection once its unread small frames, at up to 256
-/// bytes each, take half of this. Each watch event has its own frame, so this is many times a stream's window.
-const CONNECTION_WINDOW: u32 = 128 << 20;
+/// The receive window of a whole connection is the largest that HTTP/2 allows. So streams that nobody reads do not block
+/// the others, as in grpc-go. h2 also ends a connection once its unread small frames take half of this window.
+const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
+/// Limit on the headers or trailers of a response, as in grpc-go. An error's message can quote a key.
+const HEADER_BYTES_MAX: u32 = 16 << 20;
+/// How many cancelled calls are remembered, so that their frames in flight are ignored. h2 answers each frame of a
+/// forgotten call with another reset, which a server counts as a flood.
+const RESETS_REMEMBERED: usize = 10_000;
+/// How long a cancelled call is remembered.
+const RESET_MEMORY: Duration = Duration::from_secs(30);
 
 /// Dials the endpoint and waits for the server's HTTP/2 preface. Until the preface arrives, a TLS 1.3 server may still
 /// refuse the client's certificate. The error messages are grpc-go's.
 pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Channel, String> {
-    let builder = builder(endpoint, config)?;
-
-    let address = endpoint.address.clone();
-    let tls = config.tls.clone();
-    let host = endpoint.host().to_owned();
-    let protocol = Protocol::Http2 { ping_timeout: config.keepalive().map(|pings| pings.timeout) };
-    let (first_read, preface) = oneshot::channel();
-    let first_read = Arc::new(Mutex::new(Some(first_read)));
-    let connector = tower::service_fn(move |_: Uri| {
-        let first_read = first_read.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let stream = open(address.clone(), host.clone(), tls.clone(), protocol);
-        async move {
-            // Connect only once. tonic calls this connector again to reconnect by itself, and RPCs would wait for that
-            // reconnection even while other endpoints are connected.
-            let first_read = Some(first_read.ok_or(io::ErrorKind::NotConnected)?);
-            Ok::<_, io::Error>(TokioIo::new(PrefaceReporter { stream: stream.await?, first_read }))
-        }
-    });
+    let name = if endpoint.server_name.is_empty() { "localhost" } else { &endpoint.server_name };
+    let scheme = if config.tls.is_some() { "https" } else { "http" };
+    let origin = Uri::try_from(format!("{scheme}://{name}"))
+        .map_err(|error| format!("invalid target address {name}, {error}"))?;
 
     let attempt = async {
-        let channel = builder.connect_with_connector(connector).await;
-        let channel = channel.map_err(|error| dial_text(&endpoint.address, &error))?;
+        let protocol = Protocol::Http2 { ping_timeout: config.keepalive().map(|pings| pings.timeout) };
+        let stream = open(endpoint.address.clone(), endpoint.host().to_owned(), config.tls.clone(), protocol);
+        let stream = stream.await.map_err(|error| dial_text(&endpoint.address, &error))?;
+
+        let (first_read, preface) = oneshot::channel();
+        let stream = TokioIo::new(PrefaceReporter { stream, first_read: Some(first_read) });
+        let handshake = builder(config).handshake(stream).await;
+        let (sender, connection) = handshake.map_err(|error| dial_text(&endpoint.address, &error))?;
+        tokio::spawn(connection);
+
         let result = preface.await.unwrap_or_else(|_| Err("EOF".to_owned()));
         result.map_err(|text| format!("error reading server preface: {text}"))?;
-        Ok(channel)
+        Ok(Channel { sender, origin })
     };
     match tokio::time::timeout(CONNECT_TIMEOUT, attempt).await {
         Ok(connected) => connected,
@@ -60,20 +62,30 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
     }
 }
 
-fn builder(endpoint: &Endpoint, config: &Config) -> Result<tonic::transport::Endpoint, String> {
-    let name = if endpoint.server_name.is_empty() { "localhost" } else { &endpoint.server_name };
-    let mut builder = tonic::transport::Endpoint::from_shared(format!("http://{name}"))
-        .map_err(|error| format!("invalid target address {name}, {error}"))?
+/// Sets each limit of hyper and h2 whose default does not serve. These defaults do:
+/// - Frames of 16 KiB, a header table of 4 KiB, and 100 streams until the server names its limit. They are grpc-go's.
+/// - The send buffer of 1 MiB for each stream. It only delays the next request of a stream, and limits no message.
+/// - The limits on streams that the server opens, and on their resets. A server cannot open any, because pushing is off.
+/// - At most 100 empty DATA frames that end no stream, which h2 does not let us set. No gRPC server sends any.
+fn builder(config: &Config) -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .timer(TokioTimer::new())
         .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW);
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .max_concurrent_reset_streams(RESETS_REMEMBERED)
+        .reset_stream_duration(RESET_MEMORY)
+        // h2 counts late frames over a connection's whole life, and grpc-go does not count them.
+        .max_local_error_reset_streams(None);
 
     if let Some(pings) = config.keepalive() {
-        builder = builder
-            .http2_keep_alive_interval(pings.interval)
+        builder
+            .keep_alive_interval(pings.interval)
             .keep_alive_timeout(pings.timeout)
             .keep_alive_while_idle(config.keepalive_idle);
     }
-    Ok(builder)
+    builder
 }
 
 /// Wraps a connection and reports the result of its first read, which is the start of the server's preface.
@@ -156,7 +168,7 @@ impl AsyncWrite for PrefaceReporter {
 
 /// Formats the root cause of a failed connection attempt as grpc-go does:
 /// `transport: Error while dialing: dial tcp 127.0.0.1:1: connect: connection refused`.
-fn dial_text(address: &Address, error: &tonic::transport::Error) -> String {
+fn dial_text(address: &Address, error: &(dyn Error + 'static)) -> String {
     if let Some(text) = tls_text(error) {
         return format!("transport: authentication handshake failed: {text}");
     }
@@ -171,7 +183,7 @@ fn dial_text(address: &Address, error: &tonic::transport::Error) -> String {
 }
 
 /// Returns Go's message for the TLS error among the sources of `error`, if there is one.
-pub(crate) fn tls_text(error: &(dyn Error + 'static)) -> Option<String> {
+fn tls_text(error: &(dyn Error + 'static)) -> Option<String> {
     causes(error).into_iter().find_map(|cause| {
         let inner = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let error = inner.and_then(|inner| inner.downcast_ref()).or_else(|| cause.downcast_ref())?;

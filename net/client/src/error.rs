@@ -72,11 +72,6 @@ impl Error {
         Error::etcd(error.code(), error.message())
     }
 
-    /// Returns grpc-go's error for a connection that breaks during a call.
-    pub(crate) fn connection_lost() -> Error {
-        Error::Status { code: Code::Unavailable, message: "error reading from server: EOF".to_owned() }
-    }
-
     /// Converts a gRPC status, recognizing etcd's defined errors.
     #[must_use]
     pub fn from_status(status: &Status) -> Error {

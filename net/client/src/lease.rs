@@ -108,7 +108,7 @@ impl KeepAlive {
             Some(stream) if self.in_flight => stream,
             Some(stream) => {
                 let (sender, _) = &*stream;
-                sender.send(request).await;
+                sender.send(request);
                 stream
             }
             None => {

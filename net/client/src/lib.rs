@@ -6,14 +6,14 @@
 //! cluster results in `context deadline exceeded`.
 //!
 //! Diagnostics go to the [`log`] facade under the target set in [`Config`]. A unary call makes at most [`MAX_ATTEMPTS`]
-//! attempts, and a stream queues at most [`STREAM_QUEUE`] unsent requests.
+//! attempts.
 //!
 //! Start at [`Client::connect`]. Streams are in [`watch`] and [`lease`], locks and elections in [`queue`]. A member's
 //! plain pages are in [`http`], and its metrics in [`metrics`].
 
-mod attempt;
 mod balancer;
 mod call;
+mod channel;
 mod client;
 mod config;
 mod connect;
@@ -28,6 +28,7 @@ pub mod metrics;
 pub mod probe;
 pub mod queue;
 mod raw;
+mod retry;
 mod server_stream;
 mod stream;
 mod transport;
@@ -42,7 +43,7 @@ pub use error::{Error, EtcdError, code_name};
 pub use proto::method;
 pub use raw::Raw;
 pub use server_stream::ServerStream;
-pub use stream::{Receiver, STREAM_QUEUE, Sender};
+pub use stream::{Receiver, Sender};
 pub use tonic::Code;
 
 /// The API version this client announces in the `client-api-version` metadata of every call.

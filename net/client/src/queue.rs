@@ -113,7 +113,7 @@ impl Ticket {
             start_revision: revision,
             ..pb::WatchCreateRequest::default()
         };
-        watcher.create(request).await?;
+        watcher.create(request);
 
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {
@@ -205,7 +205,7 @@ impl Observer {
             start_revision: header.revision + 1,
             ..pb::WatchCreateRequest::default()
         };
-        watcher.create(request).await?;
+        watcher.create(request);
 
         self.head = Some(watcher);
         self.ready.push_back(range_response(header, kv));
@@ -221,7 +221,7 @@ impl Observer {
             start_revision: header.revision,
             ..pb::WatchCreateRequest::default()
         };
-        watcher.create(request).await?;
+        watcher.create(request);
 
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {

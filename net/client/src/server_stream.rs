@@ -5,7 +5,7 @@
 use prost::Message;
 
 use crate::call::CallOptions;
-use crate::client::{Client, MAX_ATTEMPTS};
+use crate::client::Client;
 use crate::error::Error;
 use crate::method::ServerStreaming;
 use crate::stream::Receiver;
@@ -16,10 +16,11 @@ pub struct ServerStream<Req: 'static, Resp: 'static> {
     method: ServerStreaming<Req, Resp>,
     call: CallOptions,
     request: Req,
-    receiver: Receiver<Resp>,
+    /// `None` between a failed attempt and the next one.
+    receiver: Option<Receiver<Resp>>,
     /// True once a response has arrived, after which reopening would duplicate or lose responses.
     has_received: bool,
-    attempts: u32,
+    failures: u32,
 }
 
 impl<Req, Resp> ServerStream<Req, Resp>
@@ -38,17 +39,18 @@ where
         request: Req,
     ) -> Result<Self, Error> {
         client.log_in(call).await?;
-        let receiver = client.open(method, call, request.clone()).await?;
 
-        Ok(ServerStream {
+        let mut stream = ServerStream {
             client: client.clone(),
             method: *method,
             call,
             request,
-            receiver,
+            receiver: None,
             has_received: false,
-            attempts: 1,
-        })
+            failures: 0,
+        };
+        stream.receiver().await?;
+        Ok(stream)
     }
 
     /// Returns the next response, or `None` at the end of the stream.
@@ -57,25 +59,36 @@ where
     /// The server returns an error, the connection is lost, or the deadline expires.
     pub async fn next(&mut self) -> Result<Option<Resp>, Error> {
         loop {
-            match self.receiver.next().await {
+            match self.receiver().await?.next().await {
                 Ok(message) => {
                     self.has_received = true;
                     return Ok(message);
                 }
-                Err(error) if self.may_reopen(&error) => {
-                    self.client.pause_before(self.attempts, self.call).await?;
-                    self.attempts += 1;
-                    self.receiver = self.client.open(&self.method, self.call, self.request.clone()).await?;
-                }
-                Err(error) => return Err(error),
+                Err(error) => self.prepare_retry(error).await?,
             }
         }
     }
 
-    fn may_reopen(&self, error: &Error) -> bool {
-        self.method.retryable
-            && !self.has_received
-            && self.attempts < MAX_ATTEMPTS
-            && error.code() == Some(tonic::Code::Unavailable)
+    async fn receiver(&mut self) -> Result<&mut Receiver<Resp>, Error> {
+        loop {
+            if let Some(ref mut receiver) = self.receiver {
+                return Ok(receiver);
+            }
+            match self.client.open(&self.method, self.call, self.request.clone()).await {
+                Ok(receiver) => self.receiver = Some(receiver),
+                Err(error) => self.prepare_retry(error).await?,
+            }
+        }
+    }
+
+    async fn prepare_retry(&mut self, error: Error) -> Result<(), Error> {
+        if self.has_received || !self.method.retryable {
+            return Err(error);
+        }
+
+        self.failures += 1;
+        self.client.prepare_retry(self.method.path, self.call, self.failures, error).await?;
+        self.receiver = None;
+        Ok(())
     }
 }

@@ -1,51 +1,62 @@
 //! The sending and receiving halves of a stream. Reopening a failed stream is left to the caller.
 
-use tokio::sync::mpsc;
-use tonic::Streaming;
+use std::pin::Pin;
 
-use crate::attempt::Attempt;
+use tokio::sync::{mpsc, watch};
+use tonic::{Code, Streaming};
+
+use crate::call::CallOptions;
 use crate::error::Error;
-
-/// The maximum number of unsent requests on one stream. The sender waits while the queue is full.
-pub const STREAM_QUEUE: usize = 64;
 
 /// The receiving half of a stream.
 pub struct Receiver<Resp> {
-    attempt: Attempt,
+    call: CallOptions,
     inner: Streaming<Resp>,
+    /// Completes when the stream should move to another endpoint.
+    must_move: Pin<Box<dyn Future<Output = ()> + Send + Sync>>,
 }
 
 impl<Resp> Receiver<Resp> {
-    pub(crate) fn new(attempt: Attempt, inner: Streaming<Resp>) -> Self {
-        Receiver { attempt, inner }
+    pub(crate) fn new(call: CallOptions, inner: Streaming<Resp>) -> Self {
+        Receiver { call, inner, must_move: Box::pin(std::future::pending()) }
     }
 
-    /// Returns the next response, or `None` if the server ended the stream with status OK.
+    /// Fails the stream once its endpoint is removed. A member that has missed its own removal would keep it open, and silent.
+    pub(crate) fn until(self, mut is_removed: watch::Receiver<bool>) -> Self {
+        let must_move = async move {
+            // A stream may outlive its client.
+            if is_removed.wait_for(|is_removed| *is_removed).await.is_err() {
+                std::future::pending().await
+            }
+        };
+        Receiver { must_move: Box::pin(must_move), ..self }
+    }
+
+    /// Returns the next response, or `None` if the server ended the stream with status OK. Cancel safe.
     ///
     /// # Errors
     /// The server returns an error, the connection is lost, or the deadline expires.
     pub async fn next(&mut self) -> Result<Option<Resp>, Error> {
-        match self.attempt.call.bound(self.inner.message()).await? {
-            Ok(message) => Ok(message),
-            Err(status) => Err(self.attempt.error(&status)),
+        tokio::select! {
+            biased;
+            message = self.call.bound(self.inner.message()) => message?.map_err(|status| self.call.error(&status)),
+            () = &mut self.must_move => {
+                self.must_move = Box::pin(std::future::ready(()));
+                Err(Error::Status { code: Code::Unavailable, message: "the endpoint was removed".to_owned() })
+            }
         }
     }
 }
 
 /// The sending half of a bidirectional stream. Dropping it ends that direction.
 #[derive(Debug, Clone)]
-pub struct Sender<Req> {
-    queue: mpsc::Sender<Req>,
-}
+pub struct Sender<Req>(pub(crate) mpsc::UnboundedSender<Req>);
 
 impl<Req> Sender<Req> {
-    pub(crate) fn new(queue: mpsc::Sender<Req>) -> Self {
-        Sender { queue }
-    }
-
-    /// Queues a request, waiting while [`STREAM_QUEUE`] requests are unsent. If the stream is closed, the request is
-    /// dropped and the receiving half reports the error.
-    pub async fn send(&self, request: Req) {
-        let _closed = self.queue.send(request).await;
+    /// Queues a request. It never waits, because a server may stop reading until its responses are read. So the caller
+    /// must limit its unanswered requests. If the stream is closed, the request is dropped and the receiving half reports
+    /// the error.
+    pub fn send(&self, request: Req) {
+        let _closed = self.0.send(request);
     }
 }

@@ -4,20 +4,20 @@
 //! Fragmented responses are not used.
 //!
 //! A [`Watcher`] is one gRPC stream with any number of watches. They are created one at a time, in order, because the
-//! server's responses carry no request ID.
+//! server's responses carry no request ID. Only [`Watcher::next`] waits; the other methods just note what is to be sent.
 //!
-//! Invariant: every live watch is in exactly one of `waiting`, whose first element is being created, and `active`,
-//! which is keyed by the server's watch ID.
+//! Invariant: every live watch is in exactly one of `waiting`, `creating` and `active`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use proto::etcdserverpb as pb;
+use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use proto::mvccpb::Event;
 use tokio::sync::mpsc;
 use tonic::Code;
 
 use crate::call::{Boxed, CallOptions};
+use crate::channel::Failure;
 use crate::client::Client;
 use crate::error::{Error, EtcdError};
 use crate::method;
@@ -44,20 +44,32 @@ pub struct Notification {
     /// True if the watch has ended; [`Notification::error`] returns the reason.
     pub canceled: bool,
     pub cancel_reason: String,
-    /// Set if the stream failed permanently, or the server refused to create the watch.
+    /// Set if the stream failed permanently, or the server refused the watch.
     pub close_error: Option<Error>,
+    /// True if the server refused to create or to resume this watch. Its stream goes on.
+    pub is_refused: bool,
 }
 
-/// Identifies a watch within its [`Watcher`]. Watches are numbered from 0 in order of creation.
+/// Identifies a watch within its [`Watcher`].
 pub type WatchNumber = usize;
+
+type Stream = (Sender<pb::WatchRequest>, Receiver<pb::WatchResponse>);
 
 /// One stream of watches.
 pub struct Watcher {
     client: Client,
-    watches: Vec<Watch>,
-    waiting: VecDeque<WatchNumber>,
+    /// The live watches.
+    watches: BTreeMap<WatchNumber, Watch>,
+    /// The number that [`Watcher::create`] gives to the next watch.
+    next_number: WatchNumber,
+    waiting: BTreeSet<WatchNumber>,
+    /// The watch whose create request awaits its response. It stays here even if it is cancelled meanwhile.
+    creating: Option<WatchNumber>,
+    /// The confirmed watches, by the server's watch IDs.
     active: BTreeMap<i64, WatchNumber>,
-    stream: Option<(Sender<pb::WatchRequest>, Receiver<pb::WatchResponse>)>,
+    /// The requests for progress that wait until all watches are confirmed.
+    progress_requests: usize,
+    link: Link,
     /// Notifications that `next` has not returned yet.
     ready: VecDeque<(WatchNumber, Notification)>,
     backoff: Duration,
@@ -65,11 +77,18 @@ pub struct Watcher {
     notify_created: bool,
 }
 
+enum Link {
+    Closed,
+    /// The future is kept, so that the attempt goes on if a call of `next` is cancelled.
+    Opening(Boxed<'static, Stream>),
+    Open(Box<Stream>),
+}
+
 struct Watch {
     /// The request that creates or resumes the watch. Its start revision advances as notifications arrive.
     request: pb::WatchCreateRequest,
-    /// True once the server has confirmed the watch for the first time.
-    created_once: bool,
+    /// The ID that the server has last given to the watch; `None` until the first confirmation.
+    id: Option<i64>,
 }
 
 impl Notification {
@@ -123,46 +142,59 @@ impl Watcher {
     fn with_call(client: &Client, call: CallOptions) -> Watcher {
         Watcher {
             client: client.clone(),
-            watches: Vec::new(),
-            waiting: VecDeque::new(),
+            watches: BTreeMap::new(),
+            next_number: 0,
+            waiting: BTreeSet::new(),
+            creating: None,
             active: BTreeMap::new(),
-            stream: None,
+            progress_requests: 0,
+            link: Link::Closed,
             ready: VecDeque::new(),
-            backoff: BACKOFF_FIRST,
+            backoff: Duration::ZERO,
             call,
             notify_created: false,
         }
     }
 
-    /// Enables a notification when each watch is first created.
+    /// Enables a notification when each watch is first created, and when the server cancels it.
     #[must_use]
     pub fn with_created_notify(self) -> Watcher {
         Watcher { notify_created: true, ..self }
     }
 
-    /// Adds a watch; its notifications come from [`Watcher::next`].
-    ///
-    /// # Errors
-    /// Opening the stream fails with an error that is not transient.
-    pub async fn create(&mut self, request: pb::WatchCreateRequest) -> Result<WatchNumber, Error> {
-        let number = self.watches.len();
-        self.watches.push(Watch { request, created_once: false });
-        self.waiting.push_back(number);
+    /// Adds a watch; its notifications and errors come from [`Watcher::next`]. Watches are numbered from 0.
+    pub fn create(&mut self, request: pb::WatchCreateRequest) -> WatchNumber {
+        let number = self.next_number;
+        self.insert(number, request);
+        number
+    }
 
-        // If other watches wait, this one is created when the server has confirmed them.
-        if self.waiting.len() == 1 {
-            self.create_next().await?;
+    /// Like [`Watcher::create`], with a number that is higher than all earlier ones.
+    pub fn insert(&mut self, number: WatchNumber, request: pb::WatchCreateRequest) {
+        assert!(number >= self.next_number, "the numbers of watches ascend");
+        self.next_number = number + 1;
+        self.watches.insert(number, Watch { request, id: None });
+        self.waiting.insert(number);
+        self.send_next();
+    }
+
+    /// Ends a watch, if it is still live.
+    pub fn cancel(&mut self, number: WatchNumber) {
+        self.waiting.remove(&number);
+        if let Some(Watch { id: Some(id), .. }) = self.watches.remove(&number)
+            && self.active.get(&id) == Some(&number)
+        {
+            self.active.remove(&id);
+            self.send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: id }));
         }
-        Ok(number)
     }
 
     /// Requests a progress notification on all watches.
-    ///
-    /// # Errors
-    /// As [`Watcher::create`].
-    pub async fn request_progress(&mut self) -> Result<(), Error> {
-        let union = pb::watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
-        self.send(pb::WatchRequest { request_union: Some(union) }).await
+    pub fn request_progress(&mut self) {
+        if !self.watches.is_empty() {
+            self.progress_requests += 1;
+            self.send_next();
+        }
     }
 
     /// Returns the next notification of any watch, or `None` when no watch is left. Cancel safe.
@@ -171,19 +203,23 @@ impl Watcher {
             if let Some(ready) = self.ready.pop_front() {
                 return Some(ready);
             }
-            if self.waiting.is_empty() && self.active.is_empty() {
+            if self.watches.is_empty() {
                 return None;
             }
 
-            if self.stream.is_none() {
-                self.reopen().await;
-                continue;
-            }
-            let Some((_, receiver)) = &mut self.stream else { continue };
-            match receiver.next().await {
-                Ok(Some(response)) => self.handle_response(response).await,
-                Ok(None) => self.handle_stream_error(&Error::connection_lost()),
-                Err(error) => self.handle_stream_error(&error),
+            match &mut self.link {
+                Link::Closed => self.open(),
+                Link::Opening(opening) => match opening.await {
+                    Ok(stream) => self.link = Link::Open(Box::new(stream)),
+                    Err(error) => self.handle_stream_error(&error),
+                },
+                Link::Open(stream) => match stream.1.next().await {
+                    Ok(Some(response)) => self.handle_response(response),
+                    Ok(None) => {
+                        self.handle_stream_error(&Error::from_status(&Failure::ConnectionLost.status()))
+                    }
+                    Err(error) => self.handle_stream_error(&error),
+                },
             }
         }
     }
@@ -203,49 +239,39 @@ impl Watcher {
         receiver
     }
 
-    async fn handle_response(&mut self, response: pb::WatchResponse) {
+    fn handle_response(&mut self, response: pb::WatchResponse) {
         self.backoff = BACKOFF_FIRST;
 
         if response.created {
-            self.created(response);
-            if let Err(error) = self.create_next().await {
-                self.handle_stream_error(&error);
+            self.created(&response);
+            self.send_next();
+        } else if response.watch_id == BROADCAST {
+            for number in Vec::from_iter(self.active.values().copied()) {
+                self.deliver(number, response.clone());
+            }
+        } else if let Some(&number) = self.active.get(&response.watch_id) {
+            self.deliver(number, response);
+        }
+    }
+
+    fn created(&mut self, response: &pb::WatchResponse) {
+        let Some(number) = self.creating.take() else { return };
+        let id = response.watch_id;
+        if response.canceled {
+            let error = Error::from_reason(None, &response.cancel_reason);
+            if self.watches.remove(&number).is_some() {
+                self.ready
+                    .push_back((number, Notification { is_refused: true, ..Notification::closed(error) }));
             }
             return;
         }
 
-        let id = response.watch_id;
-        if response.canceled && response.compact_revision == 0 {
-            // A cancellation that is not caused by compaction ends the watch without a notification.
-            self.active.remove(&id);
-            return;
-        }
-
-        let numbers: Vec<WatchNumber> = if id == BROADCAST {
-            self.active.values().copied().collect()
-        } else {
-            self.active.get(&id).copied().into_iter().collect()
+        let Some(watch) = self.watches.get_mut(&number) else {
+            return self.send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: id }));
         };
-        for number in numbers {
-            self.deliver(number, &response);
-        }
-        if response.canceled {
-            self.active.remove(&id);
-        }
-    }
-
-    fn created(&mut self, response: pb::WatchResponse) {
-        let Some(number) = self.waiting.pop_front() else { return };
-        if response.canceled && !response.cancel_reason.is_empty() {
-            let error = Error::from_reason(None, &response.cancel_reason);
-            self.ready.push_back((number, Notification::closed(error)));
-            return;
-        }
-
-        self.active.insert(response.watch_id, number);
-        let watch = &mut self.watches[number];
+        self.active.insert(id, number);
         // A resumed watch keeps its start revision, and is not announced a second time.
-        if std::mem::replace(&mut watch.created_once, true) {
+        if watch.id.replace(id).is_some() {
             return;
         }
 
@@ -260,78 +286,88 @@ impl Watcher {
         }
     }
 
-    fn deliver(&mut self, number: WatchNumber, response: &pb::WatchResponse) {
-        let header = response.header.unwrap_or_default();
-        let next = match response.events.last().and_then(|event| event.kv.as_ref()) {
+    fn deliver(&mut self, number: WatchNumber, response: pb::WatchResponse) {
+        let pb::WatchResponse { header, events, compact_revision, canceled, cancel_reason, .. } = response;
+        let header = header.unwrap_or_default();
+        let request = &mut self.watches.get_mut(&number).expect("an active watch is live").request;
+        request.start_revision = match events.last().and_then(|event| event.kv.as_ref()) {
             Some(kv) => kv.mod_revision + 1,
             // Never move backwards: a watch on a future revision can get progress notifications for earlier revisions.
-            None => self.watches[number].request.start_revision.max(header.revision + 1),
+            None => request.start_revision.max(header.revision + 1),
         };
-        self.watches[number].request.start_revision = next;
 
-        let notification = Notification {
-            header,
-            created: false,
-            events: response.events.clone(),
-            compact_revision: response.compact_revision,
-            canceled: response.canceled,
-            cancel_reason: response.cancel_reason.clone(),
-            close_error: None,
-        };
-        self.ready.push_back((number, notification));
+        if canceled {
+            // A member keeps a compacted watch until its client cancels it.
+            self.cancel(number);
+        }
+        // As in clientv3, any other cancellation ends the watch without a notification.
+        if !canceled || compact_revision != 0 || self.notify_created {
+            let notification = Notification {
+                header,
+                events,
+                compact_revision,
+                canceled,
+                cancel_reason,
+                ..Notification::default()
+            };
+            self.ready.push_back((number, notification));
+        }
     }
 
-    /// Sends the create request of the first waiting watch.
-    fn create_next(&mut self) -> Boxed<'_, ()> {
-        Box::pin(async move {
-            let Some(head) = self.waiting.front() else { return Ok(()) };
-            let create = self.watches[*head].request.clone();
-            let union = pb::watch_request::RequestUnion::CreateRequest(create);
-            self.send(pb::WatchRequest { request_union: Some(union) }).await
-        })
-    }
-
-    async fn send(&mut self, request: pb::WatchRequest) -> Result<(), Error> {
-        if let Some((sender, _)) = &self.stream {
-            sender.send(request).await;
-            return Ok(());
+    /// Sends the next create request, unless one awaits its response. When none is left, sends the requests for progress.
+    fn send_next(&mut self) {
+        if self.creating.is_some() || !matches!(self.link, Link::Open(_)) {
+            return;
         }
 
-        loop {
-            match self.client.duplex(&method::WATCH, self.call, request.clone()).await {
-                Ok(stream) => {
-                    self.stream = Some(stream);
-                    return Ok(());
-                }
-                Err(error) if error.is_halt() || error.is(EtcdError::NoLeader) => return Err(error),
-                Err(_) => self.pause().await,
+        if let Some(create) = self.begin_creation() {
+            return self.send(create);
+        }
+        for _ in 0..std::mem::take(&mut self.progress_requests) {
+            self.send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}));
+        }
+    }
+
+    fn begin_creation(&mut self) -> Option<RequestUnion> {
+        self.creating = self.waiting.pop_first();
+        Some(RequestUnion::CreateRequest(self.watches[&self.creating?].request.clone()))
+    }
+
+    fn send(&self, request: RequestUnion) {
+        if let Link::Open(stream) = &self.link {
+            stream.0.send(pb::WatchRequest { request_union: Some(request) });
+        }
+    }
+
+    /// Begins to open a stream, whose first request creates the first waiting watch.
+    fn open(&mut self) {
+        let first = pb::WatchRequest { request_union: self.begin_creation() };
+        let client = self.client.clone();
+        let Watcher { call, backoff, .. } = *self;
+
+        self.link = Link::Opening(Box::pin(async move {
+            if !backoff.is_zero() {
+                tokio::time::sleep(backoff).await;
             }
-        }
-    }
-
-    async fn reopen(&mut self) {
-        self.pause().await;
-        if let Err(error) = self.create_next().await {
-            self.handle_stream_error(&error);
-        }
-    }
-
-    async fn pause(&mut self) {
-        self.backoff = self.backoff.mul_f64(BACKOFF_FACTOR).min(BACKOFF_MAX);
-        tokio::time::sleep(self.backoff).await;
+            client.duplex(&method::WATCH, call, first).await
+        }));
     }
 
     /// Queues every watch for recreation after a stream failure, or ends them all if the error is not transient.
     fn handle_stream_error(&mut self, error: &Error) {
-        self.stream = None;
-        let active = std::mem::take(&mut self.active);
-        self.waiting.extend(active.into_values());
+        self.link = Link::Closed;
+        self.backoff = self.backoff.mul_f64(BACKOFF_FACTOR).clamp(BACKOFF_FIRST, BACKOFF_MAX);
+        self.creating = None;
+        self.active.clear();
 
-        if error.is_halt() || error.is(EtcdError::NoLeader) {
-            for number in std::mem::take(&mut self.waiting) {
+        // The round robin leads the next stream away from a learner.
+        let can_move = error.is(EtcdError::NotForLearner) && self.client.current_endpoints().len() > 1;
+        if (error.is_halt() && !can_move) || error.is(EtcdError::NoLeader) {
+            for number in std::mem::take(&mut self.watches).into_keys() {
                 self.ready.push_back((number, Notification::closed(error.clone())));
             }
         }
+        self.waiting = self.watches.keys().copied().collect();
     }
 }
 

@@ -83,9 +83,8 @@ impl Events<'_> {
                     return Err(client::Error::DeadlineExceeded.into());
                 }
                 if is_created && self.end != End::Event {
-                    // A full queue already holds enough requests.
                     let progress = request(RequestUnion::ProgressRequest(WatchProgressRequest {}));
-                    let _is_full = timeout(pause, sender.send(progress)).await;
+                    sender.send(progress);
                 }
                 continue;
             };

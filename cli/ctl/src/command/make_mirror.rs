@@ -145,11 +145,12 @@ impl Mirror {
             ..pb::WatchCreateRequest::default()
         };
         let mut watcher = Watcher::without_leader(&self.from);
-        watcher.create(request).await?;
+        watcher.create(request);
 
         let mut notifications = watcher.read_ahead();
         while let Some(notification) = notifications.recv().await {
-            if notification.compact_revision != 0
+            let is_lost = notification.close_error.is_some() && !notification.is_refused;
+            if (notification.compact_revision != 0 || is_lost)
                 && let Some(error) = notification.error()
             {
                 return Err(error);

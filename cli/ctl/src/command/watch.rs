@@ -79,9 +79,7 @@ pub async fn run(run: &mut Invocation, argv: &[Arg]) -> Outcome {
     let request = create_request(&run.flags, &target.keys).map_err(bad_args)?;
 
     let mut watcher = Watcher::new(&client);
-    if let Err(error) = watcher.create(request).await {
-        complain!("watch was canceled ({error})");
-    }
+    watcher.create(request);
 
     consume(watcher.read_ahead(), session.printer, target.command).await?;
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
@@ -266,7 +264,7 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
                     let text = "error reading watch request line: EOF";
                     return Err(Failure::new(exit::INVALID_INPUT, text));
                 };
-                execute_line(&line, defaults, &mut watcher, &mut consumers).await?;
+                execute_line(&line, defaults, &mut watcher, &mut consumers)?;
             }
             // A queue closes only when its consumer fails, which the last branch reports.
             (number, notification) = next(&mut watcher) => drop(consumers.queues[number].send(notification)),
@@ -287,7 +285,7 @@ async fn next(watcher: &mut Watcher) -> (WatchNumber, Notification) {
 ///
 /// Some mistakes, such as an unknown first word, only print a message. An invalid escape in a quoted word or an error
 /// from [`from_line`] is returned as a failure, which ends the process.
-async fn execute_line(
+fn execute_line(
     line: &[u8],
     defaults: &Defaults,
     watcher: &mut Watcher,
@@ -305,14 +303,12 @@ async fn execute_line(
             match create_request(&flags, &target.keys) {
                 Ok(request) => {
                     consumers.add(target.command);
-                    if let Err(error) = watcher.create(request).await {
-                        complain!("watch was canceled ({error})");
-                    }
+                    watcher.create(request);
                 }
                 Err(error) => complain!("Invalid command {shown} ({error})"),
             }
         }
-        Some(b"progress") => watcher.request_progress().await.map_err(exit::with(exit::ERROR))?,
+        Some(b"progress") => watcher.request_progress(),
         Some(_) => complain!("Invalid command {shown} (only support watch)"),
     }
     Ok(())

@@ -1,11 +1,11 @@
 //! A fake gRPC server that passes every call, with its undecoded first message, to one closure.
 
-use std::convert::Infallible;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use h2::Reason;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
@@ -29,6 +29,9 @@ pub struct FakeServer {
 struct State {
     calls: Mutex<Vec<String>>,
     count: watch::Sender<usize>,
+    connections: AtomicUsize,
+    /// The streams that were left open.
+    open: Mutex<Vec<mpsc::Sender<Sent>>>,
     stopped: AtomicBool,
     handler: Box<dyn Fn(&Call) -> Reply + Send + Sync>,
 }
@@ -54,6 +57,10 @@ pub enum Reply {
         end: Option<Status>,
     },
     Fail(Status),
+    /// Resets the stream instead of a response.
+    Reset(Reason),
+    /// Responds with this HTTP status and a page, as a balancer does.
+    Page(u16),
     /// Never responds.
     Hang,
 }
@@ -80,6 +87,8 @@ impl FakeServer {
         let state = Arc::new(State {
             calls: Mutex::default(),
             count: watch::channel(0).0,
+            connections: AtomicUsize::new(0),
+            open: Mutex::default(),
             stopped: AtomicBool::new(false),
             handler: Box::new(handler),
         });
@@ -93,9 +102,24 @@ impl FakeServer {
         self.state.calls.lock().unwrap().clone()
     }
 
+    /// The number of connections so far.
+    pub fn connections(&self) -> usize {
+        self.state.connections.load(Ordering::Relaxed)
+    }
+
+    pub fn reset_streams(&self, reason: Reason) {
+        for stream in self.state.open.lock().unwrap().drain(..) {
+            let _closed = stream.try_send(Err(reason.into()));
+        }
+    }
+
+    pub async fn wait_for_calls(&self, calls: usize) {
+        self.state.count.subscribe().wait_for(|count| *count >= calls).await.unwrap();
+    }
+
     /// Ends all connections once this many calls have arrived.
     pub async fn close_connections_after(&self, calls: usize) {
-        self.state.count.subscribe().wait_for(|count| *count >= calls).await.unwrap();
+        self.wait_for_calls(calls).await;
         self.disconnect.send_modify(|disconnects| *disconnects += 1);
     }
 }
@@ -111,14 +135,17 @@ async fn accept(listener: TcpListener, state: Arc<State>, disconnects: watch::Re
         if state.stopped.load(Ordering::Relaxed) {
             return;
         }
+        state.connections.fetch_add(1, Ordering::Relaxed);
         let service = Service(state.clone());
         let mut disconnects = disconnects.clone();
         disconnects.mark_unchanged();
         tokio::spawn(async move {
-            let connection = hyper::server::conn::http2::Builder::new(TokioExecutor::new()).serve_connection(
-                TokioIo::new(stream),
-                hyper_util::service::TowerToHyperService::new(service),
-            );
+            let connection = hyper::server::conn::http2::Builder::new(TokioExecutor::new())
+                .max_header_list_size(1 << 20)
+                .serve_connection(
+                    TokioIo::new(stream),
+                    hyper_util::service::TowerToHyperService::new(service),
+                );
             tokio::select! {
                 _ = connection => {}
                 _ = disconnects.changed() => {}
@@ -127,28 +154,32 @@ async fn accept(listener: TcpListener, state: Arc<State>, disconnects: watch::Re
     }
 }
 
-type Body = StreamBody<ReceiverStream<Result<Frame<Bytes>, Infallible>>>;
+type Sent = Result<Frame<Bytes>, h2::Error>;
+type Body = StreamBody<ReceiverStream<Sent>>;
 
 #[derive(Clone)]
 struct Service(Arc<State>);
 
 impl tower::Service<Request<hyper::body::Incoming>> for Service {
     type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = std::pin::Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+    type Error = h2::Error;
+    type Future = std::pin::Pin<Box<dyn Future<Output = Result<Self::Response, h2::Error>> + Send>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, request: Request<hyper::body::Incoming>) -> Self::Future {
         let state = self.0.clone();
-        Box::pin(async move { Ok(state.respond(request).await) })
+        Box::pin(async move { state.respond(request).await })
     }
 }
 
 impl State {
-    async fn respond(&self, mut request: Request<hyper::body::Incoming>) -> Response<Body> {
+    async fn respond(
+        &self,
+        mut request: Request<hyper::body::Incoming>,
+    ) -> Result<Response<Body>, h2::Error> {
         let message = first_message(request.body_mut()).await;
         let header = |name: &str| request.headers().get(name).map_or("", |value| value.to_str().unwrap());
         let path = request.uri().path();
@@ -166,6 +197,12 @@ impl State {
         let (messages, end) = match reply {
             Reply::Messages { messages, end } => (messages, end),
             Reply::Fail(status) => (Vec::new(), Some(status)),
+            Reply::Reset(reason) => return Err(reason.into()),
+            Reply::Page(status) => {
+                sender.send(Ok(Frame::data("<html></html>".into()))).await.unwrap();
+                let page = Response::builder().status(status).header("content-type", "text/html");
+                return Ok(page.body(StreamBody::new(ReceiverStream::new(frames))).unwrap());
+            }
             Reply::Hang => std::future::pending().await,
         };
         for message in messages {
@@ -173,11 +210,11 @@ impl State {
         }
         match end {
             Some(status) => sender.send(Ok(Frame::trailers(trailers(&status)))).await.unwrap(),
-            None => drop(tokio::spawn(async move { sender.closed().await })),
+            None => self.open.lock().unwrap().push(sender),
         }
         let mut response = Response::new(StreamBody::new(ReceiverStream::new(frames)));
         response.headers_mut().insert("content-type", HeaderValue::from_static("application/grpc"));
-        response
+        Ok(response)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests the client against a fake server: retries, failover, authentication, streams and error messages.
 
 mod fake;
+mod transport;
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -243,10 +244,7 @@ async fn a_watch_resumes_after_the_last_event_it_delivered() {
     })
     .await;
     let mut watcher = Watcher::new(&client(&server).await);
-    watcher
-        .create(pb::WatchCreateRequest { key: b"k"[..].into(), ..pb::WatchCreateRequest::default() })
-        .await
-        .unwrap();
+    watcher.create(pb::WatchCreateRequest { key: b"k"[..].into(), ..pb::WatchCreateRequest::default() });
     let mut revisions = Vec::new();
     for _ in 0..3 {
         let (number, notification) = watcher.next().await.unwrap();
@@ -269,7 +267,7 @@ async fn progress_does_not_move_a_watch_below_its_start_revision() {
     })
     .await;
     let mut watcher = Watcher::new(&client(&server).await);
-    watcher.create(pb::WatchCreateRequest { start_revision: 100, ..Default::default() }).await.unwrap();
+    watcher.create(pb::WatchCreateRequest { start_revision: 100, ..Default::default() });
     for _stream in 0..2 {
         assert_eq!(watcher.next().await.unwrap().1.header.revision, 90);
     }
@@ -286,7 +284,7 @@ async fn a_refused_watch_ends_with_its_reason() {
     .await;
     let mut watcher = Watcher::new(&client(&server).await);
     for _ in 0..2 {
-        watcher.create(pb::WatchCreateRequest::default()).await.unwrap();
+        watcher.create(pb::WatchCreateRequest::default());
     }
     let (number, notification) = watcher.next().await.unwrap();
     assert_eq!((number, notification.compact_revision), (0, 3));

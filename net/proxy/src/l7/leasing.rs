@@ -243,7 +243,7 @@ impl Leasing {
         self.store.namespace.add_prefix(&mut key, &mut range_end);
         let start_revision = response.header.map_or(0, |header| header.revision) + 1;
         let mut watcher = Watcher::without_leader(&self.store.upstream.client_of(caller));
-        watcher.create(WatchCreateRequest { key, start_revision, ..WatchCreateRequest::default() }).await?;
+        watcher.create(WatchCreateRequest { key, start_revision, ..WatchCreateRequest::default() });
 
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {

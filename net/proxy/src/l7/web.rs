@@ -68,7 +68,8 @@ impl Web {
         let mut watcher = Watcher::without_leader(client).with_created_notify();
         let created = async {
             let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
-            watcher.create(request).await.is_err() || watcher.next().await.is_some()
+            watcher.create(request);
+            watcher.next().await.is_some()
         };
         timeout(WATCH_TIMEOUT, created).await.map(drop).map_err(|_| "WATCH TIMEOUT".to_owned())
     }

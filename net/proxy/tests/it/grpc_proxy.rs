@@ -107,7 +107,7 @@ async fn watchers_of_the_same_keys_share_a_watch() {
         let mut watcher = Watcher::without_leader(&client).with_created_notify();
         let request =
             pb::WatchCreateRequest { key: "k".into(), start_revision, ..pb::WatchCreateRequest::default() };
-        watcher.create(request).await.unwrap();
+        watcher.create(request);
         assert!(watcher.next().await.unwrap().1.created);
         watcher
     };
@@ -166,7 +166,7 @@ async fn a_watch_resumes_without_repeating_events() {
     let mut watcher = Watcher::without_leader(&client(proxy, "").await).with_created_notify();
     let request =
         pb::WatchCreateRequest { key: "k".into(), start_revision: 7, ..pb::WatchCreateRequest::default() };
-    watcher.create(request.clone()).await.unwrap();
+    watcher.create(request.clone());
     assert!(watcher.next().await.unwrap().1.created);
     assert_eq!(watcher.next().await.unwrap().1.events.len(), 1);
     member.close_connections_after(member.calls().len()).await;
@@ -174,7 +174,7 @@ async fn a_watch_resumes_without_repeating_events() {
         tokio::task::yield_now().await;
     }
     // The next response must belong to the new watch, not repeat the old event.
-    watcher.create(pb::WatchCreateRequest { start_revision: 8, ..request }).await.unwrap();
+    watcher.create(pb::WatchCreateRequest { start_revision: 8, ..request });
     let (number, notification) = watcher.next().await.unwrap();
     assert_eq!((number, notification.created), (1, true));
 }

@@ -225,10 +225,9 @@ impl Registry<'_> {
                 start_revision: revision + 1,
                 ..WatchCreateRequest::default()
             };
-            let created = watcher.create(request).await;
+            watcher.create(request);
 
-            while created.is_ok()
-                && initial_members.len() < size
+            while initial_members.len() < size
                 && let Some((_, notification)) = watcher.next().await
                 && !notification.canceled
             {

@@ -148,7 +148,7 @@ impl Feed {
                 sleep_until(period_end).await;
                 period_end = Instant::now() + PERIOD;
                 spent = 0;
-                sender.send(create.clone()).await;
+                sender.send(create.clone());
                 continue;
             } else if response.canceled {
                 let reason =
@@ -172,11 +172,9 @@ impl Feed {
 
             if spent >= BUDGET {
                 self.push(Item::Pause);
-                sender
-                    .send(request(RequestUnion::CancelRequest(WatchCancelRequest {
-                        watch_id: response.watch_id,
-                    })))
-                    .await;
+                sender.send(request(RequestUnion::CancelRequest(WatchCancelRequest {
+                    watch_id: response.watch_id,
+                })));
             }
         }
     }

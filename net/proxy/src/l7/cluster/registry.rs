@@ -91,9 +91,12 @@ impl Registry {
 
         let start_revision = found.header.map_or(0, |header| header.revision) + 1;
         let mut watcher = Watcher::without_leader(&client);
-        watcher
-            .create(WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() })
-            .await?;
+        watcher.create(WatchCreateRequest {
+            key,
+            range_end,
+            start_revision,
+            ..WatchCreateRequest::default()
+        });
 
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {

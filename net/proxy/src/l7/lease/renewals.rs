@@ -86,7 +86,7 @@ impl Worker {
         match client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), first).await {
             Ok((sender, receiver)) => {
                 for request in requests {
-                    sender.send(request).await;
+                    sender.send(request);
                 }
                 Some((sender, receiver))
             }
@@ -129,7 +129,7 @@ impl Worker {
                     let waiters = self.pending.entry(id).or_default();
                     waiters.push(waiter);
                     if waiters.len() == 1 {
-                        sender.send(LeaseKeepAliveRequest { id }).await;
+                        sender.send(LeaseKeepAliveRequest { id });
                     }
                 }
             }

@@ -43,7 +43,7 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
 
     let mut keep_alive = KeepAlive::new(&client, lease);
     let mut watcher = Watcher::without_leader(&client);
-    watcher.create(ownership_watch(leasing, revision + 1)).await?;
+    watcher.create(ownership_watch(leasing, revision + 1));
     leasing.session.send_replace(Some(lease));
 
     let ended = loop {

@@ -129,9 +129,7 @@ impl Broadcasts {
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        if let Err(error) = watch.create(request).await {
-            log::warn!(error:% = error; "failed to watch");
-        }
+        watch.create(request);
 
         let mut feed = Feed::new(watch);
         let mut has_client_behind = false;
