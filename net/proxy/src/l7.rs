@@ -23,7 +23,6 @@ pub use settings::{Files, Settings, file};
 
 use crate::{
     failure::Failure,
-    random::random_below,
     serve::{self, ConnectionOptions},
 };
 use client::{CallOptions, Client, Config, Tls, method};
@@ -84,7 +83,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
         false => discovered.into_iter().map(|(endpoint, _)| endpoint).collect(),
     };
 
-    let config = settings.for_members(endpoints.clone())?;
+    let config = settings.for_members(endpoints)?;
     if settings.insecure_skip_tls_verify {
         log::warn!(
             "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS certificates. This option should be enabled only for testing purposes."
@@ -108,11 +107,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     let prefix = settings.leasing_prefix.clone();
     let leasing = (!prefix.is_empty()).then(|| Leasing::start(Arc::clone(&store), prefix));
 
-    let web = Web {
-        upstream: Arc::clone(&upstream),
-        own: own_client(settings, client_tls).await?,
-        member: endpoints[random_below(endpoints.len())].clone(),
-    };
+    let web = Web::new(Arc::clone(&upstream), own_client(settings, client_tls).await?);
     Ok(Arc::new(Services {
         kv: Kv::new(Arc::clone(&store), leasing),
         watches: Watches::new(Arc::clone(&store)),

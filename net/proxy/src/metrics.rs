@@ -4,7 +4,7 @@ use notation::prometheus::{head, label_text, sample};
 use std::{
     collections::BTreeMap,
     sync::{
-        Mutex, OnceLock, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
     },
 };
@@ -33,7 +33,7 @@ pub static CACHE_HITS: Number = Number(AtomicI64::new(0));
 pub static CACHE_MISSES: Number = Number(AtomicI64::new(0));
 
 static PROCESS_FAMILIES: OnceLock<fn() -> String> = OnceLock::new();
-static CALLS: Mutex<BTreeMap<Method, Calls>> = Mutex::new(BTreeMap::new());
+static CALLS: Mutex<BTreeMap<Method, Arc<Mutex<Calls>>>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Method {
@@ -54,14 +54,15 @@ struct Calls {
 /// Records the metrics of one call. If dropped before the call has ended, it counts the call as canceled.
 #[derive(Debug)]
 pub struct Call {
-    method: Method,
+    calls: Arc<Mutex<Calls>>,
     ended: AtomicBool,
 }
 
 impl Call {
     pub fn begin(path: &str, kind: &'static str) -> Call {
         let method = Method { path: path.trim_start_matches('/').to_owned(), kind };
-        let call = Call { method, ended: AtomicBool::new(false) };
+        let calls = Arc::clone(lock(&CALLS).entry(method).or_default());
+        let call = Call { calls, ended: AtomicBool::new(false) };
         call.count(|calls| calls.started += 1);
         call
     }
@@ -81,13 +82,12 @@ impl Call {
     }
 
     fn count(&self, change: impl FnOnce(&mut Calls)) {
-        let mut all = CALLS.lock().unwrap_or_else(PoisonError::into_inner);
-        // Clone the key only for a method's first call.
-        match all.get_mut(&self.method) {
-            Some(calls) => change(calls),
-            None => change(all.entry(self.method.clone()).or_default()),
-        }
+        change(&mut lock(&self.calls));
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for Call {
@@ -123,7 +123,7 @@ pub fn text() -> String {
         sample(&mut text, &name, "", number.0.load(Relaxed));
     }
 
-    let calls = CALLS.lock().unwrap_or_else(PoisonError::into_inner);
+    let calls = lock(&CALLS);
     if calls.is_empty() {
         return text;
     }
@@ -132,7 +132,7 @@ pub fn text() -> String {
     let help = "Total number of RPCs completed on the server, regardless of success or failure.";
     head(&mut text, name, help, "counter");
     for (method, calls) in calls.iter() {
-        for (code, count) in &calls.handled {
+        for (code, count) in &lock(calls).handled {
             let labels = format!("{},{}", label_text(&["grpc_code"], &[code]), method.labels());
             sample(&mut text, name, &labels, count);
         }
@@ -150,7 +150,7 @@ pub fn text() -> String {
         let name = format!("grpc_server_{column}_total");
         head(&mut text, &name, help, "counter");
         for (method, calls) in calls.iter() {
-            sample(&mut text, &name, &method.labels(), count(calls));
+            sample(&mut text, &name, &method.labels(), count(&lock(calls)));
         }
     }
     text

@@ -2,6 +2,7 @@
 
 pub mod grpc;
 pub mod http;
+pub mod outbox;
 pub mod shape;
 
 use crate::{
@@ -44,6 +45,16 @@ const STREAM_WINDOW: u32 = 1 << 20;
 /// The HTTP/2 receive window of a whole connection, in bytes. h2 ends a connection once its unread small frames, at up to 256
 /// bytes each, take half of this. Each renewal of a lease has its own frame, so this is many times a stream's window.
 const CONNECTION_WINDOW: u32 = 128 << 20;
+
+/// Limit on the headers of an HTTP/2 request, as on a member. hyper allows 16 KiB.
+const HEADER_BYTES_MAX: u32 = 256 << 10;
+/// Limit on the calls that a client has cancelled before the proxy has begun them, as on a member. h2 allows 20.
+const EARLY_RESETS_MAX: usize = 10_000;
+/// Limit on the frames that h2 answers with a reset, such as late ones for a call that has ended. A member allows 10,000 in
+/// a burst. h2 counts them over a connection's whole life, and allows 1,024.
+const ERROR_RESETS_MAX: usize = 100_000;
+/// The bytes of a stream that h2 holds for a client that does not read, as in grpc-go.
+const SEND_BUFFER_BYTES: usize = 64 << 10;
 
 /// The settings for accepted connections.
 #[derive(Clone, Debug)]
@@ -109,6 +120,12 @@ async fn secure(
     start.into_stream(config).await.map_err(tls::with_go_error_text)
 }
 
+/// Sets each limit of hyper and h2 whose default does not serve. These defaults do:
+/// - HTTP/2's frames of 16 KiB and its header table of 4 KiB are grpc-go's too.
+/// - HTTP/1.1 carries only health checks and scrapes, which fit into 100 headers and 400 KiB.
+/// - h2 ignores the late frames of 50 calls for a second, and hyper cannot change that. Others count for [`ERROR_RESETS_MAX`].
+/// - A connection may carry 100 empty DATA frames that end no call. gRPC clients send none.
+/// - As in Go, a client may stay silent from the start. TCP's keep-alive notices if its host is gone.
 async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOptions, handler: Handler) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
@@ -118,6 +135,10 @@ async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOption
         .timer(TokioTimer::new())
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_send_buf_size(SEND_BUFFER_BYTES)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .max_pending_accept_reset_streams(EARLY_RESETS_MAX)
+        .max_local_error_reset_streams(ERROR_RESETS_MAX)
         .max_concurrent_streams(options.streams_max)
         .keep_alive_interval(options.ping_every)
         .keep_alive_timeout(options.ping_timeout);

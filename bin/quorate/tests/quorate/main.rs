@@ -10,6 +10,7 @@ mod keys;
 mod load;
 mod mirror;
 mod process;
+mod proxy;
 mod quota;
 mod recover;
 mod reference;

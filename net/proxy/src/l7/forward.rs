@@ -3,7 +3,8 @@
 use super::upstream::Upstream;
 use crate::serve::{
     Request, Response,
-    grpc::{self, Caller, Outbox, Requests, clientv3_status, upstream_status},
+    grpc::{self, Caller, Requests, clientv3_status, upstream_status},
+    outbox::Outbox,
 };
 use client::{
     Error, Raw, ServerStream,
@@ -51,14 +52,14 @@ async fn forward_stream(
     method: &ServerStreaming<Raw, Raw>,
     caller: Caller,
     mut requests: Requests<Raw>,
-    responses: Outbox<Raw>,
+    responses: Outbox,
 ) -> Result<(), Status> {
     let message = requests.next().await?.ok_or_else(|| Status::internal("Missing request message."))?;
     let opened = ServerStream::open(&upstream.client_of(&caller), method, caller.call, message).await;
     let mut stream = opened.map_err(|error| upstream_status(&error))?;
 
     while let Some(response) = stream.next().await.map_err(|error| upstream_status(&error))? {
-        responses.send(response).await;
+        responses.send(&response).await;
     }
     Ok(())
 }

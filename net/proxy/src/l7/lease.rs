@@ -3,7 +3,10 @@
 mod renewals;
 
 use super::{namespace::Namespace, upstream::Upstream};
-use crate::serve::grpc::{Caller, Outbox, Requests, clientv3_status};
+use crate::serve::{
+    grpc::{Caller, Requests, clientv3_status, stream_status},
+    outbox::Outbox,
+};
 use client::{Error, method};
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -41,25 +44,13 @@ impl Leases {
         Ok(response)
     }
 
-    /// Serves a client's keep-alive stream. Responses are sent as they arrive from the cluster. As in etcd's proxy, the
-    /// stream always ends with `context canceled`.
+    /// Serves a client's keep-alive stream. Responses are sent as they arrive from the cluster. As on a member, a refused
+    /// renewal ends the stream with its error. As in etcd's proxy, a stream that its client closes ends with `context canceled`.
     pub async fn keep_alive(
         &self,
         caller: Caller,
-        requests: Requests<LeaseKeepAliveRequest>,
-        outbox: Outbox<LeaseKeepAliveResponse>,
-    ) -> Result<(), Status> {
-        if let Err(error) = self.renew(caller, requests, outbox).await {
-            log::debug!(error:% = error; "renewals of leases ended");
-        }
-        Err(Status::cancelled("context canceled"))
-    }
-
-    async fn renew(
-        &self,
-        caller: Caller,
         mut requests: Requests<LeaseKeepAliveRequest>,
-        outbox: Outbox<LeaseKeepAliveResponse>,
+        outbox: Outbox,
     ) -> Result<(), Status> {
         // Permissions depend on the token, so an authenticated client gets its own upstream stream.
         let own = caller.token.clone().map(|token| Renewals::new(Arc::clone(&self.upstream), Some(token)));
@@ -73,7 +64,7 @@ impl Leases {
                     let renewed = renewals.renew(id);
                     let upstream = Arc::clone(&self.upstream);
                     let caller = caller.clone();
-                    in_flight.spawn(async move { keep_alive_response(&upstream, &caller, id, renewed.await).await });
+                    in_flight.spawn(async move { keep_alive_response(&upstream, &caller, id, renewed.await?).await });
                 }
                 Some(renewed) = in_flight.join_next() => send(renewed, &outbox).await?,
             }
@@ -83,27 +74,27 @@ impl Leases {
         while let Some(renewed) = in_flight.join_next().await {
             send(renewed, &outbox).await?;
         }
-        Ok(())
+        Err(Status::cancelled("context canceled"))
     }
 }
 
 type Renewed = Result<Result<LeaseKeepAliveResponse, Error>, tokio::task::JoinError>;
 
-async fn send(renewed: Renewed, outbox: &Outbox<LeaseKeepAliveResponse>) -> Result<(), Status> {
+async fn send(renewed: Renewed, outbox: &Outbox) -> Result<(), Status> {
     let response = renewed.map_err(|error| Status::internal(error.to_string()))?;
-    outbox.send(response.map_err(|error| clientv3_status(&error))?).await;
+    outbox.send(&response.map_err(|error| stream_status(&error))?).await;
     Ok(())
 }
 
-/// Builds the response to a renewal. If the lease is missing or the renewal was rejected, the response is filled from a
+/// Builds the response to a renewal. If the lease is missing, the response is filled from a
 /// `LeaseTimeToLive` call instead, as in etcd's proxy.
 async fn keep_alive_response(
     upstream: &Upstream,
     caller: &Caller,
     id: i64,
-    renewed: Option<LeaseKeepAliveResponse>,
+    renewed: LeaseKeepAliveResponse,
 ) -> Result<LeaseKeepAliveResponse, Error> {
-    if let Some(renewed) = renewed.filter(|renewed| renewed.ttl > 0) {
+    if renewed.ttl > 0 {
         return Ok(renewed);
     }
 

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use tonic::{Code, Status};
 
 /// All services of the proxy.
-#[derive(Debug)]
 pub struct Services {
     pub upstream: Arc<Upstream>,
     pub kv: Kv,

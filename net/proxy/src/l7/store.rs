@@ -41,7 +41,7 @@ impl Store {
 
         let client = self.upstream.client_of(caller);
         let seen = newest.load(Relaxed);
-        for _ in 0..ROUNDS_MAX * client.endpoints().len() {
+        for _ in 0..ROUNDS_MAX * client.current_endpoints().len() {
             let response = client.call(&method::RANGE, caller.call, request.clone()).await?;
             let revision = response.header.map_or(0, |header| header.revision);
             if revision >= seen {

@@ -1,7 +1,6 @@
 //! The client for the upstream cluster, shared by all callers. Each call carries its caller's token.
 //!
-//! With `--endpoints-auto-sync-interval`, the client is replaced when the cluster's endpoints change. Open streams keep
-//! using the old one.
+//! With `--endpoints-auto-sync-interval`, its endpoints follow the cluster's members, and watches and renewals move along.
 
 use crate::serve::grpc::Caller;
 use client::{
@@ -10,36 +9,31 @@ use client::{
 };
 use prost::Message;
 use proto::etcdserverpb::MemberListRequest;
-use std::{
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// The timeout of the `MemberList` call that syncs the endpoints.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub struct Upstream {
-    config: Config,
-    current: RwLock<Client>,
+    client: Client,
 }
 
 impl Upstream {
     /// # Errors
     /// The configuration cannot be used.
     pub async fn new(config: Config) -> Result<Arc<Upstream>, Error> {
-        let client = Client::connect(config.clone()).await?;
-        Ok(Arc::new(Upstream { config, current: RwLock::new(client) }))
+        Ok(Arc::new(Upstream { client: Client::connect(config).await? }))
     }
 
     /// Returns a client without a token, for the proxy's own calls.
     pub fn client(&self) -> Client {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.client.clone()
     }
 
     /// Returns a client that sends the caller's token.
     pub fn client_of(&self, caller: &Caller) -> Client {
-        self.client().with_token(caller.token.clone())
+        self.client.with_token(caller.token.clone())
     }
 
     /// Makes a unary call with the caller's token and deadline.
@@ -68,8 +62,8 @@ impl Upstream {
 
     async fn sync(&self) -> Result<(), Error> {
         let request = MemberListRequest { linearizable: true };
-        let client = self.client();
-        let members = client
+        let members = self
+            .client
             .call(&method::MEMBER_LIST, CallOptions::with_timeout(SYNC_TIMEOUT), request)
             .await?
             .members;
@@ -77,13 +71,11 @@ impl Upstream {
         // A member without a name has not started yet.
         let voters = members.into_iter().filter(|member| !member.name.is_empty() && !member.is_learner);
         let endpoints: Vec<String> = voters.flat_map(|member| member.client_ur_ls).collect();
-        if endpoints.is_empty() || endpoints == client.endpoints() {
-            return Ok(());
+        let old = self.client.current_endpoints();
+        if !endpoints.is_empty() && BTreeSet::from_iter(&endpoints) != BTreeSet::from_iter(&old) {
+            log::info!(endpoints:serde = endpoints; "set etcd endpoints by autoSync");
+            self.client.set_endpoints(&endpoints);
         }
-
-        log::info!(endpoints:serde = endpoints; "set etcd endpoints by autoSync");
-        let client = Client::connect(Config { endpoints, ..self.config.clone() }).await?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = client;
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
 //! The Watch service. Client watchers ([`watcher`]) of the same key range share an upstream watch ([`broadcast`]) when
-//! their revisions allow it.
+//! their revisions allow it. Upstream watches with the same token share a stream ([`feed`]).
 //!
 //! As in etcd's proxy, progress requests get no response.
 
@@ -8,7 +8,10 @@ mod feed;
 mod watcher;
 
 use super::store::Store;
-use crate::serve::grpc::{Caller, Outbox, Requests};
+use crate::serve::{
+    grpc::{Caller, Requests, is_transient, stream_status},
+    outbox::Outbox,
+};
 use broadcast::Broadcasts;
 use bytes::Bytes;
 use client::{Error, EtcdError};
@@ -16,57 +19,102 @@ use proto::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
     watch_request::RequestUnion,
 };
-use std::{collections::HashMap, sync::Arc};
+use std::{convert::Infallible, sync::Arc};
+use tokio::sync::Notify;
 use tonic::Status;
 use watcher::{Stream, Watcher};
 
-/// The watch ID in the response to a rejected create request.
-const NO_WATCH: i64 = -1;
-
-/// The key and range end of a watch.
-type Range = (Bytes, Bytes);
-
-#[derive(Debug)]
 pub struct Watches {
     store: Arc<Store>,
-    broadcasts: Arc<Broadcasts>,
+    broadcasts: Broadcasts,
 }
 
 impl Watches {
     pub fn new(store: Arc<Store>) -> Watches {
         let broadcasts = Broadcasts::new(Arc::clone(&store.upstream), store.namespace.clone());
-        Watches { store, broadcasts: Arc::new(broadcasts) }
+        Watches { store, broadcasts }
     }
 
-    /// Serves a client's watch stream. As in etcd's proxy, the stream always ends with `context canceled`.
+    /// Serves a client's watch stream. As in etcd's proxy, a stream that its client closes ends with `context canceled`.
     pub async fn stream(
         &self,
         caller: Caller,
         requests: Requests<WatchRequest>,
-        outbox: Outbox<WatchResponse>,
+        outbox: Outbox,
     ) -> Result<(), Status> {
-        let stream = Arc::new(Stream::new(outbox));
-        let mut session = Session {
-            watches: self,
-            caller,
-            stream: Arc::clone(&stream),
-            registrations: Registrations {
-                broadcasts: Arc::clone(&self.broadcasts),
-                stream: stream.id(),
-                ranges: HashMap::new(),
-            },
-            next_id: 0,
-        };
+        let stream = Arc::new(Stream { outbox, token: caller.token.clone(), has_paused: Notify::new() });
+        let session = Session { watches: self, caller, stream };
 
         tokio::select! {
-            () = session.read(requests) => {}
-            () = stream.timed_out() => {}
+            read = session.read(requests) => read?,
+            never = session.resume_paused() => match never {},
         }
         Err(Status::cancelled("context canceled"))
     }
+}
 
-    /// Checks that the caller may read the range, by reading it with the caller's token.
-    async fn check_permission(&self, caller: &Caller, (key, end): &Range) -> Result<(), Error> {
+/// Dropping a session removes its watchers.
+struct Session<'a> {
+    watches: &'a Watches,
+    caller: Caller,
+    stream: Arc<Stream>,
+}
+
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        self.watches.broadcasts.lock().remove_stream(self.stream.outbox.id());
+    }
+}
+
+impl Session<'_> {
+    async fn read(&self, mut requests: Requests<WatchRequest>) -> Result<(), Status> {
+        let mut next_id = 0;
+        while let Ok(Some(WatchRequest { request_union })) = requests.next().await {
+            match request_union {
+                Some(RequestUnion::CreateRequest(request)) => self.create(request, &mut next_id).await?,
+                Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id),
+                other => {
+                    log::error!(request:? = other; "not supported request type by gRPC proxy");
+                }
+            }
+            // Each request gets a response, so a client that does not read them must not send more.
+            self.stream.outbox.room().await;
+        }
+        Ok(())
+    }
+
+    async fn resume_paused(&self) -> Infallible {
+        loop {
+            self.stream.has_paused.notified().await;
+            self.stream.outbox.room().await;
+            self.watches.broadcasts.lock().resume(self.stream.outbox.id());
+        }
+    }
+
+    async fn create(&self, request: WatchCreateRequest, next_id: &mut i64) -> Result<(), Status> {
+        if request.start_revision < 0 {
+            self.stream.refuse(EtcdError::Compacted.message());
+            return Ok(());
+        }
+
+        let WatchCreateRequest { key, range_end: end, .. } = &request;
+        let is_empty_range = !end.is_empty() && end <= key && end.as_ref() != b"\0";
+        match self.check_permission(key, end).await {
+            // A refusal is final for the client, but it resumes a stream that has failed.
+            Err(error) if is_transient(&error) => return Err(stream_status(&error)),
+            Err(error) => self.stream.refuse(&error.to_string()),
+            Ok(_) if is_empty_range => self.stream.refuse(""),
+            Ok(now) => {
+                let watcher = Watcher::new(Arc::clone(&self.stream), *next_id, &request, now);
+                *next_id += 1;
+                self.watches.broadcasts.lock().add(watcher);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the caller may read the range, by reading it with the caller's token. Returns that read's header.
+    async fn check_permission(&self, key: &Bytes, end: &Bytes) -> Result<ResponseHeader, Error> {
         let all = || Bytes::from_static(b"\0");
         let (key, range_end) = if key.is_empty() { (all(), all()) } else { (key.clone(), end.clone()) };
         let request = RangeRequest {
@@ -77,97 +125,12 @@ impl Watches {
             count_only: true,
             ..RangeRequest::default()
         };
-        self.store.range(caller, request).await.map(drop)
-    }
-}
-
-/// The watchers of one stream. Dropping this removes them from their broadcasts.
-struct Registrations {
-    broadcasts: Arc<Broadcasts>,
-    /// The ID of the client's stream.
-    stream: usize,
-    /// The watched range for each watch ID.
-    ranges: HashMap<i64, Range>,
-}
-
-impl Drop for Registrations {
-    fn drop(&mut self) {
-        let broadcasts = Arc::clone(&self.broadcasts);
-        let stream = self.stream;
-        let ranges = std::mem::take(&mut self.ranges);
-        crate::task::spawn(async move {
-            for (id, range) in ranges {
-                broadcasts.remove(&range, stream, id).await;
-            }
-        });
-    }
-}
-
-struct Session<'a> {
-    watches: &'a Watches,
-    caller: Caller,
-    stream: Arc<Stream>,
-    registrations: Registrations,
-    next_id: i64,
-}
-
-impl Session<'_> {
-    async fn read(&mut self, mut requests: Requests<WatchRequest>) {
-        while let Ok(Some(WatchRequest { request_union })) = requests.next().await {
-            match request_union {
-                Some(RequestUnion::CreateRequest(request)) => self.create(request).await,
-                Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id).await,
-                other => {
-                    log::error!(request:? = other; "not supported request type by gRPC proxy");
-                }
-            }
-        }
+        Ok(self.watches.store.range(&self.caller, request).await?.header.unwrap_or_default())
     }
 
-    async fn create(&mut self, request: WatchCreateRequest) {
-        if request.start_revision < 0 {
-            return self.refuse(EtcdError::Compacted.message()).await;
+    fn cancel(&self, id: i64) {
+        if let Some(header) = self.watches.broadcasts.lock().cancel(self.stream.outbox.id(), id) {
+            self.stream.tell(id, &WatchResponse { header, canceled: true, ..WatchResponse::default() });
         }
-
-        let range = (request.key.clone(), request.range_end.clone());
-        if let Err(error) = self.watches.check_permission(&self.caller, &range).await {
-            return self.refuse(&error.to_string()).await;
-        }
-
-        let (key, end) = &range;
-        let is_empty_range = !end.is_empty() && end <= key && end.as_ref() != b"\0";
-        if is_empty_range {
-            return self.refuse("").await;
-        }
-
-        let watcher = Watcher::new(Arc::clone(&self.stream), self.next_id, &request);
-        self.registrations.ranges.insert(self.next_id, range.clone());
-        self.next_id += 1;
-        self.watches.broadcasts.add(range, watcher, &self.caller).await;
-    }
-
-    async fn cancel(&mut self, id: i64) {
-        let Some(range) = self.registrations.ranges.remove(&id) else { return };
-        if let Some(watcher) = self.watches.broadcasts.remove(&range, self.registrations.stream, id).await {
-            let response = WatchResponse {
-                header: watcher.last_header,
-                watch_id: id,
-                canceled: true,
-                ..WatchResponse::default()
-            };
-            self.stream.send(response).await;
-        }
-    }
-
-    async fn refuse(&self, reason: &str) {
-        let response = WatchResponse {
-            header: Some(ResponseHeader::default()),
-            watch_id: NO_WATCH,
-            created: true,
-            canceled: true,
-            cancel_reason: reason.to_owned(),
-            ..WatchResponse::default()
-        };
-        self.stream.send(response).await;
     }
 }

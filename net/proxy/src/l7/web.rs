@@ -3,6 +3,7 @@
 use super::upstream::Upstream;
 use crate::{
     metrics,
+    random::random_below,
     serve::{
         Response,
         http::{TEXT, error, respond},
@@ -30,31 +31,36 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub struct Web {
-    pub upstream: Arc<Upstream>,
+    upstream: Arc<Upstream>,
     /// A client of this proxy, for `/proxy/health`. `None` without an advertised URL.
-    pub own: Option<Client>,
-    /// The endpoint whose metrics `/metrics` returns.
-    pub member: String,
+    own: Option<Client>,
+    /// Selects the endpoint whose metrics `/metrics` returns. It stays the same while the endpoints do.
+    draw: usize,
 }
 
 impl Web {
+    pub fn new(upstream: Arc<Upstream>, own: Option<Client>) -> Web {
+        Web { upstream, own, draw: random_below(usize::MAX) }
+    }
+
     pub async fn handle(&self, method: &Method, path: &str, headers: &HeaderMap) -> Response {
         match path {
             "/health" => health(method, self.members_health()).await,
             "/proxy/health" => health(method, self.own_health()).await,
-            "/metrics" => match client::metrics::fetch_text(
-                &self.upstream.client(),
-                &self.member,
-                CallOptions::with_timeout(METRICS_TIMEOUT),
-            )
-            .await
-            {
+            "/metrics" => match self.members_metrics().await {
                 Ok(metrics) => metrics_page(METRICS_TYPE, metrics, headers).await,
                 Err(_) => error(StatusCode::INTERNAL_SERVER_ERROR, "Internal server error"),
             },
             "/proxy/metrics" => metrics_page(OWN_METRICS_TYPE, metrics::text(), headers).await,
             _ => error(StatusCode::NOT_FOUND, "404 page not found"),
         }
+    }
+
+    async fn members_metrics(&self) -> Result<String, client::Error> {
+        let client = self.upstream.client();
+        let endpoints = client.current_endpoints();
+        let member = &endpoints[self.draw % endpoints.len()];
+        client::metrics::fetch_text(&client, member, CallOptions::with_timeout(METRICS_TIMEOUT)).await
     }
 
     async fn members_health(&self) -> Result<(), String> {
@@ -66,12 +72,8 @@ impl Web {
         get(client).await?;
 
         let mut watcher = Watcher::without_leader(client).with_created_notify();
-        let created = async {
-            let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
-            watcher.create(request);
-            watcher.next().await.is_some()
-        };
-        timeout(WATCH_TIMEOUT, created).await.map(drop).map_err(|_| "WATCH TIMEOUT".to_owned())
+        watcher.create(WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() });
+        timeout(WATCH_TIMEOUT, watcher.next()).await.map(drop).map_err(|_| "WATCH TIMEOUT".to_owned())
     }
 }
 

@@ -1,38 +1,9 @@
-//! Gives tonic's responses the frames and trailers of grpc-go, on which some clients rely.
+//! Gives tonic's responses the trailers of grpc-go, on which some clients rely.
 
 use super::Response;
 use http::{HeaderMap, HeaderValue};
 use http_body_util::BodyExt;
-use prost::Message;
-use std::marker::PhantomData;
-use tonic::{
-    Status,
-    body::Body,
-    codec::{BufferSettings, Codec},
-};
-use tonic_prost::{ProstDecoder, ProstEncoder};
-
-/// The bytes with which a response's buffer starts, as in tonic.
-const BUFFER_BYTES: usize = 8 << 10;
-
-/// Begins a new DATA frame with each message. tonic's own codec joins the messages that are ready.
-pub struct UnbatchedCodec<Req, Resp>(pub PhantomData<(Req, Resp)>);
-
-impl<Req: Message + Default + 'static, Resp: Message + 'static> Codec for UnbatchedCodec<Req, Resp> {
-    type Encode = Resp;
-    type Decode = Req;
-    type Encoder = ProstEncoder<Resp>;
-    type Decoder = ProstDecoder<Req>;
-
-    fn encoder(&mut self) -> Self::Encoder {
-        let yield_threshold = 0;
-        ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, yield_threshold))
-    }
-
-    fn decoder(&mut self) -> Self::Decoder {
-        ProstDecoder::default()
-    }
-}
+use tonic::{Status, body::Body};
 
 /// Rewrites the status of a gRPC response, whether it is in the headers or in the trailers.
 pub fn with_go_status(mut response: Response) -> Response {

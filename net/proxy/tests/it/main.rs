@@ -2,6 +2,7 @@
 
 #[path = "../../../client/tests/client/fake.rs"]
 mod fake;
+mod faults;
 mod gateway;
 mod grpc_proxy;
 mod sockets;

@@ -1,65 +1,77 @@
 //! Multiplexes lease renewals onto one upstream stream. Concurrent renewals of a lease share one request.
 //!
-//! A broken stream is reopened, and pending renewals are sent again while a client still waits for them. Renewals that
-//! the cluster rejects are not retried.
+//! A broken stream is reopened, and pending renewals are sent again while a client still waits for them. A member answers
+//! in order, and ends the stream at the first renewal that it refuses. So that error goes only to the oldest pending one.
 
-use crate::l7::upstream::Upstream;
-use client::{CallOptions, Error, Receiver, Sender, method};
+use crate::{l7::upstream::Upstream, serve::grpc::is_transient};
+use client::{CallOptions, Client, Error, method};
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::sync::{mpsc, oneshot};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, sleep_until},
+};
 use tonic::metadata::AsciiMetadataValue;
 
 /// Limit on the renewals queued for the worker. Further callers wait.
 const QUEUED_MAX: usize = 1024;
-/// The delay before a broken stream is reopened.
+/// A stream that breaks is reopened no sooner than this after it was opened.
 const PAUSE: Duration = Duration::from_millis(500);
 
-type Waiter = oneshot::Sender<LeaseKeepAliveResponse>;
-type Stream = (Sender<LeaseKeepAliveRequest>, Receiver<LeaseKeepAliveResponse>);
+type Renewed = Result<LeaseKeepAliveResponse, Error>;
+type Waiter = oneshot::Sender<Renewed>;
 
 #[derive(Debug)]
 pub struct Renewals {
     queue: mpsc::Sender<(i64, Waiter)>,
+    /// Dropping this ends the worker, even while it waits for a member.
+    _worker: tokio::task::JoinSet<()>,
 }
 
 impl Renewals {
     /// Starts the worker task, and must therefore be called within a tokio runtime.
     pub fn new(upstream: Arc<Upstream>, token: Option<AsciiMetadataValue>) -> Renewals {
         let (queue, incoming) = mpsc::channel(QUEUED_MAX);
-        crate::task::spawn(Worker { upstream, token, incoming, pending: HashMap::new() }.run());
-        Renewals { queue }
+        let client = upstream.client().with_token(token);
+        let mut _worker = tokio::task::JoinSet::new();
+        _worker.spawn(Worker { client, incoming, order: VecDeque::new(), pending: HashMap::new() }.run());
+        Renewals { queue, _worker }
     }
 
-    /// Renews a lease. Resolves to `None` if the cluster rejects the request.
-    pub fn renew(&self, id: i64) -> impl Future<Output = Option<LeaseKeepAliveResponse>> + Send + use<> {
+    pub fn renew(&self, id: i64) -> impl Future<Output = Renewed> + Send + use<> {
         let queue = self.queue.clone();
         async move {
             let (waiter, response) = oneshot::channel();
-            // If the worker has ended, `waiter` is dropped, and the result is `None`.
+            // If the worker has ended, `waiter` is dropped.
             let _ended = queue.send((id, waiter)).await;
-            response.await.ok()
+            response.await.unwrap_or(Err(Error::UnexpectedEof))
         }
     }
 }
 
 struct Worker {
-    upstream: Arc<Upstream>,
-    token: Option<AsciiMetadataValue>,
+    client: Client,
     incoming: mpsc::Receiver<(i64, Waiter)>,
-    /// The callers waiting for each renewal in flight, by lease ID.
+    /// The IDs of the leases whose renewals are in flight, oldest first.
+    order: VecDeque<i64>,
+    /// The callers that wait for each of them.
     pending: HashMap<i64, Vec<Waiter>>,
 }
 
 impl Worker {
-    /// Runs until the [`Renewals`] is dropped and no caller waits for a renewal.
     async fn run(mut self) {
         while self.wait_for_request().await {
-            if let Some((sender, receiver)) = self.open().await {
-                self.serve(sender, receiver).await;
-            }
-            if !self.pending.is_empty() {
-                tokio::time::sleep(PAUSE).await;
+            let opened_at = Instant::now();
+            let served = self.serve().await;
+            log::debug!(result:? = served; "a stream of renewals has ended");
+
+            match (served, self.order.front()) {
+                (Err(error), Some(&oldest)) if !is_transient(&error) => self.answer(oldest, Err(error)),
+                _ => sleep_until(opened_at + PAUSE).await,
             }
         }
     }
@@ -69,70 +81,56 @@ impl Worker {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()
         });
+        self.order.retain(|id| self.pending.contains_key(id));
 
-        if self.pending.is_empty() {
+        if self.order.is_empty() {
             let Some((id, waiter)) = self.incoming.recv().await else { return false };
-            self.pending.insert(id, vec![waiter]);
+            self.add(id, waiter);
         }
         true
     }
 
-    /// Opens a stream and sends all pending renewals on it.
-    async fn open(&mut self) -> Option<Stream> {
-        let mut requests = self.pending.keys().map(|id| LeaseKeepAliveRequest { id: *id });
-        let first = requests.next()?;
-
-        let client = self.upstream.client().with_token(self.token.clone());
-        match client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), first).await {
-            Ok((sender, receiver)) => {
-                for request in requests {
-                    sender.send(request);
-                }
-                Some((sender, receiver))
-            }
-            Err(error) => {
-                self.handle_error(&error);
-                None
-            }
+    /// Opens a stream, and sends the pending renewals and all later ones, until it ends.
+    async fn serve(&mut self) -> Result<(), Error> {
+        let first = LeaseKeepAliveRequest { id: self.order[0] };
+        let (sender, mut receiver) =
+            self.client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), first).await?;
+        for &id in self.order.iter().skip(1) {
+            sender.send(LeaseKeepAliveRequest { id });
         }
-    }
 
-    fn handle_error(&mut self, error: &Error) {
-        log::debug!(error:% = error; "failed to renew leases");
-        if error.is_halt() {
-            self.pending.clear();
-        }
-    }
-
-    async fn serve(
-        &mut self,
-        sender: Sender<LeaseKeepAliveRequest>,
-        mut receiver: Receiver<LeaseKeepAliveResponse>,
-    ) {
         loop {
             tokio::select! {
                 response = receiver.next() => {
-                    let response = match response {
-                        Ok(Some(response)) => response,
-                        Ok(None) => return,
-                        Err(error) => {
-                            self.handle_error(&error);
-                            return;
-                        }
-                    };
-                    for waiter in self.pending.remove(&response.id).unwrap_or_default() {
-                        let _gone = waiter.send(response);
-                    }
+                    let Some(response) = response? else { return Ok(()) };
+                    self.answer(response.id, Ok(response));
                 }
-                request = self.incoming.recv() => {
-                    let Some((id, waiter)) = request else { return };
-                    let waiters = self.pending.entry(id).or_default();
-                    waiters.push(waiter);
-                    if waiters.len() == 1 {
+                Some((id, waiter)) = self.incoming.recv() => {
+                    if self.add(id, waiter) {
                         sender.send(LeaseKeepAliveRequest { id });
                     }
                 }
             }
+        }
+    }
+
+    /// Returns true if no renewal of this lease was in flight.
+    fn add(&mut self, id: i64, waiter: Waiter) -> bool {
+        let waiters = self.pending.entry(id).or_default();
+        waiters.push(waiter);
+        let is_first = waiters.len() == 1;
+        if is_first {
+            self.order.push_back(id);
+        }
+        is_first
+    }
+
+    fn answer(&mut self, id: i64, renewed: Renewed) {
+        if let Some(at) = self.order.iter().position(|pending| *pending == id) {
+            self.order.remove(at);
+        }
+        for waiter in self.pending.remove(&id).unwrap_or_default() {
+            let _gone = waiter.send(renewed.clone());
         }
     }
 }

@@ -1,293 +1,321 @@
 //! A broadcast is one upstream watch that feeds several client watchers of the same key range.
 //!
-//! A new watcher joins a broadcast that has not passed the watcher's start revision. When a broadcast with few watchers
-//! catches up with another broadcast, its watchers move there, and skip events that they have already sent.
+//! A watcher can join a broadcast that has not passed the watcher's next revision, and skips the events before that. It
+//! never joins one that is catching up from further back, which would delay it. After each notification, a broadcast's
+//! watchers move to a larger one if they can.
 //!
-//! Each key range has its own lock, held during delivery. A slow client therefore delays only watchers of the same
-//! range. The delay is bounded, because sending to a client has a timeout.
+//! A watcher whose client is too slow pauses: it leaves its broadcast, and holds only its next revision. When the client has
+//! read most of its queue, the watcher joins or starts a broadcast at that revision. So a member's history is the proxy's
+//! long queue. As on a member, only a compaction ends a slow watcher.
+//!
+//! The upstream watch uses the token of the watcher that has started it. If it ends for a reason that concerns only some
+//! watchers, such as that token or a compaction, the others start anew.
 
-use super::{Range, feed::Feed, watcher::Watcher};
+use super::{
+    feed::{Feeds, Token},
+    watcher::{Phase, Range, Responses, Watcher},
+};
 use crate::{
     l7::{namespace::Namespace, upstream::Upstream},
     metrics,
-    serve::grpc::Caller,
+    serve::grpc::stream_status,
 };
-use client::{
-    Client,
-    watch::{self, Notification},
-};
+use client::watch::{Notification, WatchNumber};
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
-use tokio::task::AbortHandle;
+use tonic::Status;
 
-/// A broadcast with at least this many watchers is not merged into another.
-const UNMERGED_WATCHERS_MIN: usize = 5;
-
-#[derive(Debug)]
-pub struct Broadcasts {
-    upstream: Arc<Upstream>,
-    namespace: Namespace,
-    ranges: Mutex<HashMap<Range, Arc<tokio::sync::Mutex<Group>>>>,
-    /// The number that will identify the next broadcast.
-    next: AtomicU64,
-}
+/// How many of a range's nearest broadcasts are considered for a watcher. The others would rarely fit.
+const CANDIDATES_MAX: usize = 8;
 
 /// Identifies a watcher: the ID of its client's stream, and its watch ID.
-type WatcherKey = (usize, i64);
+type Key = (u64, i64);
 
-/// The broadcasts of one range of keys.
-#[derive(Debug, Default)]
-struct Group {
-    /// The broadcasts by their numbers.
-    broadcasts: HashMap<u64, Broadcast>,
-    /// The `next_revision` and the number of each broadcast.
-    by_revision: BTreeSet<(i64, u64)>,
-    /// The number of each watcher's broadcast.
-    homes: HashMap<WatcherKey, u64>,
-    /// Watchers whose upstream watch has ended. They stay here until their clients cancel them.
-    ended: BTreeMap<WatcherKey, Watcher>,
-    /// True once the group has become empty and was removed from `Broadcasts::ranges`. No watcher may join it then.
-    removed: bool,
-    /// This group's current contribution to [`metrics::WATCHERS_COALESCING`].
-    coalescing: i64,
+pub struct Broadcasts(Arc<Mutex<Table>>);
+
+pub struct Table {
+    namespace: Namespace,
+    feeds: Feeds,
+    broadcasts: HashMap<WatchNumber, Broadcast>,
+    /// The range, the `next_revision` and the number of each broadcast.
+    positions: BTreeSet<(Range, i64, WatchNumber)>,
+    places: BTreeMap<Key, Place>,
+    next_number: WatchNumber,
 }
 
-#[derive(Debug)]
+enum Place {
+    Broadcast(WatchNumber),
+    Paused(Box<Watcher>),
+    /// The watch has ended with this last header. The client may still cancel it, and then gets a response.
+    Ended(Option<ResponseHeader>),
+}
+
 struct Broadcast {
-    /// The first revision that has not been delivered.
+    range: Range,
+    token: Token,
+    /// The first revision that has not been delivered. It is 0 while a watch from the current revision is being created.
     next_revision: i64,
-    /// Whether the upstream watch has sent its first response.
-    started: bool,
-    watchers: BTreeMap<WatcherKey, Watcher>,
-    task: Option<AbortHandle>,
+    /// The member's revision when it created the watch.
+    created_at: Option<i64>,
+    watchers: BTreeMap<Key, Watcher>,
+}
+
+impl Broadcast {
+    /// True if the broadcast is running, and would not delay a watcher that needs the events from `revision` on.
+    fn is_ready_for(&self, revision: i64) -> bool {
+        self.created_at
+            .is_some_and(|created_at| self.next_revision == revision || self.next_revision > created_at)
+    }
 }
 
 impl Broadcasts {
     pub fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Broadcasts {
-        Broadcasts { upstream, namespace, ranges: Mutex::default(), next: AtomicU64::new(0) }
+        Broadcasts(Arc::new_cyclic(|table: &Weak<Mutex<Table>>| {
+            let table = table.clone();
+            let deliver = move |number, notification| {
+                if let Some(table) = table.upgrade() {
+                    Broadcasts(table).lock().notify(number, notification);
+                }
+            };
+            Mutex::new(Table {
+                namespace,
+                feeds: Feeds::new(upstream, Arc::new(deliver)),
+                broadcasts: HashMap::new(),
+                positions: BTreeSet::new(),
+                places: BTreeMap::new(),
+                next_number: 0,
+            })
+        }))
     }
 
+    pub fn lock(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table {
     /// Adds a watcher to a suitable broadcast, or starts a new one for it.
-    pub async fn add(self: &Arc<Self>, range: Range, watcher: Watcher, caller: &Caller) {
-        loop {
-            let shared = Arc::clone(self.ranges().entry(range.clone()).or_default());
-            let mut group = shared.lock().await;
-            if group.removed {
-                // The group has left the map while this task waited for its lock.
-                continue;
-            }
-            let Some(watcher) = group.join(watcher).await else { return };
+    pub fn add(&mut self, mut watcher: Watcher) {
+        let first = watcher.next_revision;
+        if let Some(number) = self.find(&watcher.range, first, |_, other| other.is_ready_for(first)) {
+            watcher.confirm(None);
+            return self.attach(number, watcher);
+        }
 
-            let number = self.next.fetch_add(1, Ordering::Relaxed);
-            let next_revision = watcher.next_revision;
-            let client = self.upstream.client_of(caller);
-            let run = Arc::clone(self).run(client, range, Arc::clone(&shared), number, next_revision);
-            let task = Some(crate::task::spawn(run).abort_handle());
+        let start = if matches!(watcher.phase, Phase::FromNow(_)) { 0 } else { first };
+        let starting = self.find(&watcher.range, start, |_, other| other.next_revision == start);
+        let number = starting.unwrap_or_else(|| self.start(&watcher, start));
+        self.attach(number, watcher);
+    }
 
-            group.by_revision.insert((next_revision, number));
-            group
-                .broadcasts
-                .insert(number, Broadcast { next_revision, started: false, watchers: BTreeMap::new(), task });
-            group.attach(number, watcher);
-            return;
+    /// Ends a watcher at its client's request. Returns its last header, or `None` if there is no such watcher.
+    pub fn cancel(&mut self, stream: u64, id: i64) -> Option<Option<ResponseHeader>> {
+        Some(match self.places.remove(&(stream, id))? {
+            Place::Broadcast(number) => self.detach(number, (stream, id)).last_header,
+            Place::Paused(watcher) => watcher.last_header,
+            Place::Ended(header) => header,
+        })
+    }
+
+    pub fn remove_stream(&mut self, stream: u64) {
+        while let Some((&(_, id), _)) = self.places.range((stream, 0)..=(stream, i64::MAX)).next() {
+            self.cancel(stream, id);
         }
     }
 
-    /// Removes a watcher and returns it, if it is still registered.
-    pub async fn remove(&self, range: &Range, stream: usize, id: i64) -> Option<Watcher> {
-        let shared = Arc::clone(self.ranges().get(range)?);
-        let mut group = shared.lock().await;
-        let watcher = group.remove((stream, id));
-        self.remove_if_empty(range, &mut group);
-        watcher
+    /// Lets the paused watchers of a stream go on. The one that is furthest behind is first, so that none starves.
+    pub fn resume(&mut self, stream: u64) {
+        let mut watchers = Vec::new();
+        for (_, place) in self.places.range_mut((stream, 0)..=(stream, i64::MAX)) {
+            // `add` sets the new place.
+            match std::mem::replace(place, Place::Ended(None)) {
+                Place::Paused(watcher) => watchers.push(watcher),
+                other => *place = other,
+            }
+        }
+
+        watchers.sort_by_key(|watcher| watcher.next_revision);
+        for watcher in watchers {
+            self.add(*watcher);
+        }
     }
 
-    async fn run(
-        self: Arc<Self>,
-        client: Client,
-        range: Range,
-        shared: Arc<tokio::sync::Mutex<Group>>,
-        number: u64,
-        start_revision: i64,
-    ) {
-        let mut watch = watch::Watcher::without_leader(&client).with_created_notify();
+    /// Returns the nearest broadcast of `range` that has not passed `revision`, and `fits`.
+    fn find(
+        &self,
+        range: &Range,
+        revision: i64,
+        fits: impl Fn(WatchNumber, &Broadcast) -> bool,
+    ) -> Option<WatchNumber> {
+        let earlier =
+            self.positions.range((range.clone(), 0, 0)..=(range.clone(), revision, WatchNumber::MAX));
+        let mut nearest = earlier.rev().take(CANDIDATES_MAX).map(|(_, _, number)| *number);
+        nearest.find(|number| fits(*number, &self.broadcasts[number]))
+    }
+
+    fn start(&mut self, watcher: &Watcher, start_revision: i64) -> WatchNumber {
+        let number = self.next_number;
+        self.next_number += 1;
+
+        let range = watcher.range.clone();
         let (mut key, mut range_end) = range.clone();
         self.namespace.add_prefix(&mut key, &mut range_end);
         let request = WatchCreateRequest {
             key,
             range_end,
             start_revision,
-            // Any watcher may join later, so the upstream watch requests both options. Each watcher filters for
-            // itself.
+            // Any watcher may join later, so the upstream watch requests both options. Each watcher filters for itself.
             progress_notify: true,
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        watch.create(request);
+        let token = watcher.stream.token.clone();
+        self.feeds.start(&token, number, request);
 
-        let mut feed = Feed::new(watch);
-        let mut has_client_behind = false;
-        while let Some(mut notification) = feed.next().await {
-            if has_client_behind {
-                feed.gather(&mut notification).await;
-            }
-            for event in &mut notification.events {
-                self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
-            }
-            // A Go member reports its current revision even if older events are still to come. Clients resume after
-            // the header's revision, and would miss those events.
-            if let Some(last) = notification.events.last().and_then(|event| event.kv.as_ref()) {
-                notification.header.revision = last.mod_revision;
-            }
-
-            let mut group = shared.lock().await;
-            has_client_behind = group.has_client_behind(number);
-            if !group.deliver(number, &notification).await {
-                return;
-            }
-            if notification.canceled {
-                // Keep the lock: a watcher that joined now would miss the cancellation.
-                group.end(number, true).await;
-                self.remove_if_empty(&range, &mut group);
-                return;
-            }
-        }
-
-        // The upstream watch has ended, so cancel the remaining watchers.
-        let mut group = shared.lock().await;
-        group.end(number, false).await;
-        self.remove_if_empty(&range, &mut group);
+        self.positions.insert((range.clone(), start_revision, number));
+        let broadcast = Broadcast {
+            range,
+            token,
+            next_revision: start_revision,
+            created_at: None,
+            watchers: BTreeMap::new(),
+        };
+        self.broadcasts.insert(number, broadcast);
+        metrics::WATCHERS_COALESCING.add(-1);
+        number
     }
 
-    fn remove_if_empty(&self, range: &Range, group: &mut Group) {
-        group.update_metric();
-        if group.broadcasts.is_empty() && group.ended.is_empty() && !group.removed {
-            group.removed = true;
-            self.ranges().remove(range);
-        }
+    /// Ends a broadcast and its upstream watch. The caller must give each of its watchers a new place.
+    fn stop(&mut self, number: WatchNumber) -> Broadcast {
+        let broadcast = self.broadcasts.remove(&number).expect("the broadcast exists");
+        self.positions.remove(&(broadcast.range.clone(), broadcast.next_revision, number));
+        self.feeds.stop(&broadcast.token, number);
+        metrics::WATCHERS_COALESCING.add(1 - broadcast.watchers.len() as i64);
+        broadcast
     }
 
-    fn ranges(&self) -> MutexGuard<'_, HashMap<Range, Arc<tokio::sync::Mutex<Group>>>> {
-        self.ranges.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Group {
-    /// Adds the watcher to an existing broadcast. Gives the watcher back if no broadcast is suitable.
-    async fn join(&mut self, watcher: Watcher) -> Option<Watcher> {
-        let first = watcher.next_revision;
-        // A `next_revision` of 0 stands for the current revision, which is not known yet.
-        let fitting = self.by_revision.range((first.min(1), 0)..=(first, u64::MAX)).next_back();
-        let Some(&(_, number)) = fitting else { return Some(watcher) };
-
-        // The upstream `created` response has already been delivered, so synthesize one for this watcher.
-        if self.broadcasts[&number].started {
-            let created = WatchResponse {
-                header: Some(ResponseHeader { revision: first, ..ResponseHeader::default() }),
-                watch_id: watcher.id,
-                created: true,
-                ..WatchResponse::default()
-            };
-            watcher.stream.send(created).await;
-        }
-
-        self.attach(number, watcher);
-        self.update_metric();
-        None
-    }
-
-    fn attach(&mut self, number: u64, watcher: Watcher) {
-        let key = (watcher.stream.id(), watcher.id);
-        self.homes.insert(key, number);
+    fn attach(&mut self, number: WatchNumber, watcher: Watcher) {
+        let key = (watcher.stream.outbox.id(), watcher.id);
+        self.places.insert(key, Place::Broadcast(number));
         self.broadcasts.get_mut(&number).expect("the broadcast exists").watchers.insert(key, watcher);
+        metrics::WATCHERS_COALESCING.add(1);
     }
 
-    fn remove(&mut self, key: WatcherKey) -> Option<Watcher> {
-        let Some(number) = self.homes.remove(&key) else { return self.ended.remove(&key) };
-        let watchers = &mut self.broadcasts.get_mut(&number)?.watchers;
-        let watcher = watchers.remove(&key);
-        if watchers.is_empty()
-            && let Some(task) = self.take_broadcast(number).and_then(|broadcast| broadcast.task)
-        {
-            task.abort();
+    fn detach(&mut self, number: WatchNumber, key: Key) -> Watcher {
+        let watchers = &mut self.broadcasts.get_mut(&number).expect("the broadcast exists").watchers;
+        let watcher = watchers.remove(&key).expect("a watcher is in its place");
+        metrics::WATCHERS_COALESCING.add(-1);
+        if watchers.is_empty() {
+            self.stop(number);
         }
         watcher
     }
 
-    fn take_broadcast(&mut self, number: u64) -> Option<Broadcast> {
-        let broadcast = self.broadcasts.remove(&number)?;
-        self.by_revision.remove(&(broadcast.next_revision, number));
-        for key in broadcast.watchers.keys() {
-            self.homes.remove(key);
+    fn notify(&mut self, number: WatchNumber, mut notification: Notification) {
+        // Notifications are still on their way when a broadcast stops.
+        let Some(broadcast) = self.broadcasts.get_mut(&number) else { return };
+        if notification.canceled {
+            return self.end(number, &notification);
         }
-        Some(broadcast)
-    }
 
-    fn has_client_behind(&self, number: u64) -> bool {
-        self.broadcasts
-            .get(&number)
-            .is_some_and(|broadcast| broadcast.watchers.values().any(|watcher| watcher.stream.is_behind()))
-    }
+        for event in &mut notification.events {
+            self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
+        }
+        // A Go member reports its current revision even if older events are still to come. Clients resume after
+        // the header's revision, and would miss those events.
+        if let Some(last) = notification.events.last().and_then(|event| event.kv.as_ref()) {
+            notification.header.revision = last.mod_revision;
+        }
 
-    /// Delivers a notification to a broadcast's watchers. Returns false if the broadcast was removed or merged.
-    async fn deliver(&mut self, number: u64, notification: &Notification) -> bool {
-        let Some(broadcast) = self.broadcasts.get_mut(&number) else { return false };
-        // Keep `next_revision` on the `created` response of a watch with an explicit start revision. Events older than
-        // that response's revision may still follow.
-        if broadcast.started || broadcast.next_revision == 0 {
-            self.by_revision.remove(&(broadcast.next_revision, number));
+        // Events may follow the creation of a watch from an explicit revision, even if they are older.
+        if !notification.created || broadcast.next_revision == 0 {
+            self.positions.remove(&(broadcast.range.clone(), broadcast.next_revision, number));
             broadcast.next_revision = broadcast.next_revision.max(notification.header.revision + 1);
-            self.by_revision.insert((broadcast.next_revision, number));
-        }
-        broadcast.started = true;
-
-        for watcher in broadcast.watchers.values_mut() {
-            watcher.deliver(notification).await;
+            self.positions.insert((broadcast.range.clone(), broadcast.next_revision, number));
         }
         metrics::EVENTS_COALESCING.add(broadcast.watchers.len() as i64 - 1);
-        notification.canceled || !self.merge(number)
+
+        if notification.created {
+            broadcast.created_at = Some(notification.header.revision);
+            broadcast.watchers.values_mut().for_each(|watcher| watcher.confirm(Some(notification.header)));
+        } else {
+            self.deliver(number, &notification);
+        }
+        self.merge(number);
     }
 
-    /// Tries to merge a broadcast into another one, and returns whether it did. The source must have fewer than
-    /// [`UNMERGED_WATCHERS_MIN`] watchers, and the target must be at the same or an earlier revision.
-    fn merge(&mut self, number: u64) -> bool {
-        let source = &self.broadcasts[&number];
-        if source.watchers.len() >= UNMERGED_WATCHERS_MIN {
-            return false;
+    fn deliver(&mut self, number: WatchNumber, notification: &Notification) {
+        let watchers = &mut self.broadcasts.get_mut(&number).expect("the broadcast exists").watchers;
+        let mut responses = Responses::new(notification, watchers.len());
+        let slow: Vec<Key> = watchers
+            .iter_mut()
+            .filter_map(|(key, watcher)| (!watcher.deliver(&mut responses)).then_some(*key))
+            .collect();
+
+        for key in slow {
+            let watcher = self.detach(number, key);
+            watcher.stream.has_paused.notify_one();
+            self.places.insert(key, Place::Paused(Box::new(watcher)));
         }
+    }
 
-        let mut earlier = self.by_revision.range(..=(source.next_revision, u64::MAX)).rev();
-        let target = earlier.find(|(_, other)| *other != number && self.broadcasts[other].started);
-        let Some(&(_, target)) = target else { return false };
+    fn merge(&mut self, number: WatchNumber) {
+        let Some(source) = self.broadcasts.get(&number) else { return };
+        let fits = |other: WatchNumber, target: &Broadcast| {
+            other != number
+                && target.is_ready_for(source.next_revision)
+                && target.watchers.len() >= source.watchers.len()
+        };
+        let Some(target) = self.find(&source.range, source.next_revision, fits) else { return };
 
-        let source = self.take_broadcast(number).expect("the broadcast exists");
-        for watcher in source.watchers.into_values() {
+        let source = self.stop(number);
+        for mut watcher in source.watchers.into_values() {
+            watcher.next_revision = watcher.next_revision.max(source.next_revision);
             self.attach(target, watcher);
         }
-        self.update_metric();
-        true
     }
 
-    /// Removes a broadcast and moves its watchers to `ended`. Sends each a cancellation, unless `cancel_sent` is set.
-    async fn end(&mut self, number: u64, cancel_sent: bool) {
-        let Some(Broadcast { mut watchers, .. }) = self.take_broadcast(number) else { return };
-        if !cancel_sent {
-            let canceled = Notification { canceled: true, ..Notification::default() };
-            for watcher in watchers.values_mut() {
-                watcher.deliver(&canceled).await;
+    /// Handles the end of an upstream watch.
+    fn end(&mut self, number: WatchNumber, last: &Notification) {
+        let Broadcast { token, watchers, .. } = self.stop(number);
+        for (key, mut watcher) in watchers {
+            let is_spared = match last.close_error {
+                Some(_) => watcher.stream.token != token,
+                None => last.compact_revision != 0 && watcher.next_revision >= last.compact_revision,
+            };
+            if is_spared {
+                self.add(watcher);
+            } else {
+                report_end(&mut watcher, last);
+                self.places.insert(key, Place::Ended(watcher.last_header));
             }
         }
-        self.ended.extend(watchers);
     }
+}
 
-    fn update_metric(&mut self) {
-        let coalescing = (self.homes.len() - self.broadcasts.len()) as i64;
-        metrics::WATCHERS_COALESCING.add(coalescing - std::mem::replace(&mut self.coalescing, coalescing));
+fn report_end(watcher: &mut Watcher, last: &Notification) {
+    match &last.close_error {
+        Some(error) if last.is_refused && watcher.phase != Phase::Confirmed => {
+            watcher.stream.refuse(&error.to_string())
+        }
+        // A watch that was running is refused mostly because its token has expired. The client logs in again and resumes.
+        // If the cause remains, the new watch is refused at its creation.
+        Some(error) if last.is_refused => watcher.stream.outbox.end(Status::unavailable(error.to_string())),
+        Some(error) => watcher.stream.outbox.end(stream_status(error)),
+        None => {
+            watcher.confirm(None);
+            watcher.last_header = Some(last.header);
+            let response = WatchResponse {
+                header: watcher.last_header,
+                canceled: true,
+                compact_revision: last.compact_revision,
+                cancel_reason: last.cancel_reason.clone(),
+                ..WatchResponse::default()
+            };
+            watcher.stream.tell(watcher.id, &response);
+        }
     }
 }

@@ -1,97 +1,74 @@
-//! Reads an upstream watch, and joins its waiting events for clients that have fallen behind.
-//!
-//! A member batches the events of a slow stream. But the proxy's receive windows hide a slow client from the member, and a
-//! response for each event would cost both the proxy and that client several times the work.
+//! The upstream watch streams: one for each token, with a task that reads it. The task never waits for a client.
 
-use crate::serve::grpc::SEND_WAIT;
-use client::watch::{Notification, Watcher};
-use prost::Message;
-use std::{
-    pin::pin,
-    task::{Context, Poll, Waker},
-};
+use crate::l7::upstream::Upstream;
+use client::watch::{Notification, WatchNumber, Watcher};
+use proto::etcdserverpb::WatchCreateRequest;
+use std::{collections::HashMap, sync::Arc};
+use tokio::sync::mpsc;
+use tonic::metadata::AsciiMetadataValue;
 
-/// Limit on the bytes of joined events, one DATA frame. Larger responses would save little more.
-const JOINED_BYTES_MAX: usize = 16 << 10;
+pub type Token = Option<AsciiMetadataValue>;
+pub type Deliver = Arc<dyn Fn(WatchNumber, Notification) + Send + Sync>;
 
-pub struct Feed {
-    watch: Watcher,
-    /// A notification that was read, and could not be joined.
-    held: Option<Notification>,
+pub struct Feeds {
+    upstream: Arc<Upstream>,
+    deliver: Deliver,
+    feeds: HashMap<Token, Feed>,
 }
 
-impl Feed {
-    pub fn new(watch: Watcher) -> Feed {
-        Feed { watch, held: None }
+struct Feed {
+    /// This needs no limit, because the task takes each change at once. Dropping it ends the task and its stream.
+    changes: mpsc::UnboundedSender<Change>,
+    watches: usize,
+}
+
+enum Change {
+    Start(WatchNumber, WatchCreateRequest),
+    Stop(WatchNumber),
+}
+
+impl Feeds {
+    pub fn new(upstream: Arc<Upstream>, deliver: Deliver) -> Feeds {
+        Feeds { upstream, deliver, feeds: HashMap::new() }
     }
 
-    pub async fn next(&mut self) -> Option<Notification> {
-        match self.held.take() {
-            None => self.watch.next().await.map(|(_, notification)| notification),
-            held => held,
+    /// Starts an upstream watch. The numbers must ascend.
+    pub fn start(&mut self, token: &Token, number: WatchNumber, request: WatchCreateRequest) {
+        let feed = self.feeds.entry(token.clone()).or_insert_with(|| {
+            let (changes, incoming) = mpsc::unbounded_channel();
+            let client = self.upstream.client().with_token(token.clone());
+            let watcher = Watcher::without_leader(&client).with_created_notify();
+            crate::task::spawn(run(watcher, incoming, Arc::clone(&self.deliver)));
+            Feed { changes, watches: 0 }
+        });
+        feed.watches += 1;
+        let _ = feed.changes.send(Change::Start(number, request));
+    }
+
+    /// Must be called once for each start, even if the watch has ended by itself.
+    pub fn stop(&mut self, token: &Token, number: WatchNumber) {
+        let feed = self.feeds.get_mut(token).expect("the watch was started");
+        feed.watches -= 1;
+        if feed.watches == 0 {
+            self.feeds.remove(token);
+        } else {
+            let _ = feed.changes.send(Change::Stop(number));
         }
-    }
-
-    /// Appends further events to `first`, the last result of [`Feed::next`]. If few have arrived, it waits a moment for more.
-    pub async fn gather(&mut self, first: &mut Notification) {
-        self.join_waiting(first);
-        if self.held.is_none() {
-            tokio::time::sleep(SEND_WAIT).await;
-            self.join_waiting(first);
-        }
-    }
-
-    fn join_waiting(&mut self, first: &mut Notification) {
-        let waiting =
-            std::iter::from_fn(|| match pin!(self.next()).poll(&mut Context::from_waker(Waker::noop())) {
-                Poll::Ready(next) => next,
-                Poll::Pending => None,
-            });
-        self.held = join(first, waiting);
     }
 }
 
-/// Returns the notification that was taken from `waiting` and not joined, if there is one.
-fn join(first: &mut Notification, waiting: impl Iterator<Item = Notification>) -> Option<Notification> {
-    let mut bytes = event_bytes(first)?;
-    for mut next in waiting {
-        match event_bytes(&next) {
-            Some(more) if bytes + more <= JOINED_BYTES_MAX => bytes += more,
-            _ => return Some(next),
+async fn run(mut watcher: Watcher, mut changes: mpsc::UnboundedReceiver<Change>, deliver: Deliver) {
+    loop {
+        tokio::select! {
+            biased;
+            change = changes.recv() => match change {
+                Some(Change::Start(number, request)) => watcher.insert(number, request),
+                Some(Change::Stop(number)) => watcher.cancel(number),
+                None => return,
+            },
+            Some((number, notification)) = watcher.next() => deliver(number, notification),
         }
-        first.header = next.header;
-        first.events.append(&mut next.events);
-    }
-    None
-}
-
-/// Returns `None` for a notification that reports anything but events.
-fn event_bytes(notification: &Notification) -> Option<usize> {
-    let has_only_events = !notification.events.is_empty() && !notification.canceled;
-    has_only_events.then(|| notification.events.iter().map(Message::encoded_len).sum())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::mvccpb::{Event, KeyValue};
-
-    fn puts(sizes: &[usize]) -> Notification {
-        let kv = |bytes| KeyValue { value: vec![0; bytes].into(), ..KeyValue::default() };
-        let events = sizes.iter().map(|bytes| Event { kv: Some(kv(*bytes)), ..Event::default() }).collect();
-        Notification { events, ..Notification::default() }
-    }
-
-    #[test]
-    fn only_small_events_are_joined_and_none_is_lost() {
-        for other in [puts(&[]), puts(&[JOINED_BYTES_MAX]), Notification { canceled: true, ..puts(&[1]) }] {
-            let mut first = puts(&[1]);
-            let mut waiting = [puts(&[2, 3]), other.clone(), puts(&[4])].into_iter();
-            let mut held = join(&mut first, &mut waiting).unwrap();
-            assert_eq!(first, puts(&[1, 2, 3]));
-
-            let last = join(&mut held, &mut waiting).or_else(|| waiting.next());
-            assert_eq!((held, last), (other, Some(puts(&[4]))));
-        }
+        // During a burst, a notification is always ready. Let the clients' connections run too.
+        tokio::task::coop::consume_budget().await;
     }
 }

@@ -1,144 +1,181 @@
-//! A client's watcher, which filters the notifications of a shared upstream watch. If a client stops reading, its
-//! stream is closed.
+//! A client's watcher, which filters the notifications of a shared upstream watch.
 
-use crate::serve::grpc::Outbox;
+use super::feed::Token;
+use crate::serve::outbox::{Message, Outbox, TOTAL};
+use bytes::Bytes;
 use client::watch::Notification;
 use proto::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse, watch_create_request::FilterType},
     mvccpb::{Event, event::EventType},
 };
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::Notify;
 
+/// The watch ID in the response to a refused create request.
+const NO_WATCH: i64 = -1;
+
+/// The key and range end of a watch.
+pub type Range = (Bytes, Bytes);
+
 /// A client's watch stream, shared by all of its watchers.
-#[derive(Debug)]
 pub struct Stream {
-    outbox: Outbox<WatchResponse>,
-    timed_out: Notify,
-    /// True once a response was dropped. A later response would make the client resume after the dropped events.
-    has_gap: AtomicBool,
+    pub outbox: Outbox,
+    pub token: Token,
+    /// Notified when a watcher of this stream pauses.
+    pub has_paused: Notify,
 }
 
 impl Stream {
-    pub fn new(outbox: Outbox<WatchResponse>) -> Stream {
-        Stream { outbox, timed_out: Notify::new(), has_gap: AtomicBool::new(false) }
+    /// Queues a response without events. There are at most three of these for each request, so it needs no room.
+    pub fn tell(&self, watch_id: i64, response: &WatchResponse) {
+        self.outbox.push(Message::of_watch(&TOTAL, response, 1), watch_id);
     }
 
-    /// An ID that is unique among the open streams.
-    pub fn id(self: &Arc<Self>) -> usize {
-        Arc::as_ptr(self).addr()
-    }
-
-    /// Queues a response. If the client is too slow, closes the stream and returns false.
-    pub async fn send(&self, response: WatchResponse) -> bool {
-        if self.has_gap.load(Ordering::Relaxed) {
-            return false;
-        }
-
-        let sent = self.outbox.send_promptly(response).await;
-        if !sent {
-            self.has_gap.store(true, Ordering::Relaxed);
-            log::error!(
-                "failed to put a watch response on the watcher's proxy stream channel,err is timeout"
-            );
-            self.timed_out.notify_one();
-        }
-        sent
-    }
-
-    pub fn is_behind(&self) -> bool {
-        self.outbox.is_behind()
-    }
-
-    /// Resolves once a send has timed out.
-    pub async fn timed_out(&self) {
-        self.timed_out.notified().await;
+    pub fn refuse(&self, reason: &str) {
+        let response = WatchResponse {
+            header: Some(ResponseHeader::default()),
+            created: true,
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            ..WatchResponse::default()
+        };
+        self.tell(NO_WATCH, &response);
     }
 }
 
-#[derive(Debug)]
 pub struct Watcher {
     pub stream: Arc<Stream>,
     /// The watch ID that the client sees.
     pub id: i64,
-    /// The first revision that has not been delivered; 0 until the start revision is known.
+    pub range: Range,
+    /// The first revision that has not been delivered.
     pub next_revision: i64,
+    pub phase: Phase,
     pub last_header: Option<ResponseHeader>,
     progress: bool,
+    view: View,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Phase {
+    /// The client has named no revision, and is not yet confirmed. The header is from a read after its request.
+    FromNow(ResponseHeader),
+    /// The client has named a revision, and is not yet confirmed.
+    FromRevision,
+    Confirmed,
+}
+
+/// The options that change a response's events.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct View {
     prev_kv: bool,
-    filters: Vec<i32>,
+    puts: bool,
+    deletes: bool,
 }
 
 impl Watcher {
-    pub fn new(stream: Arc<Stream>, id: i64, request: &WatchCreateRequest) -> Watcher {
+    pub fn new(stream: Arc<Stream>, id: i64, request: &WatchCreateRequest, now: ResponseHeader) -> Watcher {
+        let (phase, next_revision) = match request.start_revision {
+            0 => (Phase::FromNow(now), now.revision + 1),
+            revision => (Phase::FromRevision, revision),
+        };
+        let lacks = |filter: FilterType| !request.filters.contains(&(filter as i32));
         Watcher {
             stream,
             id,
-            next_revision: request.start_revision,
+            // The request's own bytes would keep a whole buffer alive.
+            range: (Bytes::copy_from_slice(&request.key), Bytes::copy_from_slice(&request.range_end)),
+            next_revision,
+            phase,
             last_header: None,
             progress: request.progress_notify,
-            prev_kv: request.prev_kv,
-            filters: request.filters.clone(),
+            view: View {
+                prev_kv: request.prev_kv,
+                puts: lacks(FilterType::Noput),
+                deletes: lacks(FilterType::Nodelete),
+            },
         }
     }
 
-    /// Filters a notification by this watcher's revision and options, and sends the client whatever remains.
-    pub async fn deliver(&mut self, notification: &Notification) {
-        if let Some(response) = self.select(notification) {
-            self.stream.send(response).await;
-        }
+    /// Tells the client once that the watch is created. `upstream` is the member's header, unless the upstream watch
+    /// was created earlier.
+    pub fn confirm(&mut self, upstream: Option<ResponseHeader>) {
+        let header = match std::mem::replace(&mut self.phase, Phase::Confirmed) {
+            Phase::Confirmed => return,
+            Phase::FromRevision => upstream
+                .unwrap_or(ResponseHeader { revision: self.next_revision, ..ResponseHeader::default() }),
+            Phase::FromNow(read) => {
+                let header = upstream.filter(|header| header.revision >= read.revision).unwrap_or(read);
+                self.next_revision = header.revision + 1;
+                header
+            }
+        };
+
+        self.last_header = Some(header);
+        self.stream.tell(
+            self.id,
+            &WatchResponse { header: Some(header), created: true, ..WatchResponse::default() },
+        );
     }
 
-    fn select(&mut self, notification: &Notification) -> Option<WatchResponse> {
-        let Notification { header, events, created, canceled, compact_revision, .. } = notification;
-        let progress = notification.is_progress();
-        let is_unwanted_progress = progress && !self.progress;
-        let has_only_old_events = !events.is_empty() && self.next_revision > header.revision;
-        if is_unwanted_progress || has_only_old_events {
-            return None;
+    /// Sends the client its part of a notification. Returns false if the watcher must pause, because its queue is full.
+    pub fn deliver(&mut self, responses: &mut Responses) -> bool {
+        let Notification { header, events, .. } = responses.notification;
+        if header.revision + 1 < self.next_revision {
+            return true;
         }
 
-        if self.next_revision == 0 {
-            self.next_revision = header.revision + 1;
+        // There are no events before the first one, so a compaction of those revisions must not end a paused watcher.
+        let first = events.first().map_or(0, revision).max(self.next_revision);
+        let is_wanted = !events.is_empty() || self.progress;
+        if is_wanted && let Some(message) = responses.get(first, self.view) {
+            if !self.stream.outbox.is_full() {
+                self.stream.outbox.push(message, self.id);
+                self.last_header = Some(*header);
+            } else if !events.is_empty() {
+                self.next_revision = first;
+                return false;
+            }
         }
-        let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
-        let new = events.iter().filter(|event| revision(event) >= self.next_revision);
-        let wanted = new.clone().filter(|event| !self.filters.contains(&filter_against(event)));
-        let events: Vec<Event> = wanted.map(|event| self.copy_for_client(event)).collect();
-        // Advance only after filtering, because a revision may have several events.
-        self.next_revision = new.map(revision).last().map_or(self.next_revision, |last| last + 1);
-
-        let reports_status = progress || *created || *canceled || *compact_revision != 0;
-        if events.is_empty() && !reports_status {
-            return None;
-        }
-
-        self.last_header = Some(*header);
-        Some(WatchResponse {
-            header: Some(*header),
-            watch_id: self.id,
-            created: *created,
-            canceled: *canceled,
-            compact_revision: *compact_revision,
-            events,
-            ..WatchResponse::default()
-        })
-    }
-
-    /// Copies an event, dropping `prev_kv` unless the client requested it. The upstream watch always requests it.
-    fn copy_for_client(&self, event: &Event) -> Event {
-        let prev_kv = if self.prev_kv { event.prev_kv.clone() } else { None };
-        Event { prev_kv, ..event.clone() }
+        self.next_revision = header.revision + 1;
+        true
     }
 }
 
-/// Returns the filter type that suppresses this event.
-fn filter_against(event: &Event) -> i32 {
-    match event.r#type == EventType::Delete as i32 {
-        true => FilterType::Nodelete as i32,
-        false => FilterType::Noput as i32,
+/// The responses for one notification of events or progress. Each is encoded once for all watchers that get it.
+pub struct Responses<'a> {
+    notification: &'a Notification,
+    watchers: usize,
+    encoded: BTreeMap<(i64, View), Option<Arc<Message>>>,
+}
+
+impl Responses<'_> {
+    pub fn new(notification: &Notification, watchers: usize) -> Responses<'_> {
+        Responses { notification, watchers, encoded: BTreeMap::new() }
     }
+
+    /// Returns the response with the events from revision `first` on, or `None` if the view has none of them.
+    fn get(&mut self, first: i64, view: View) -> Option<Arc<Message>> {
+        let Notification { header, events: all, .. } = self.notification;
+        let encode = || {
+            let wanted = all.iter().filter(|event| revision(event) >= first);
+            let events: Vec<Event> = wanted.filter_map(|event| view.of(event)).collect();
+            let response = WatchResponse { header: Some(*header), events, ..WatchResponse::default() };
+            (all.is_empty() || !response.events.is_empty())
+                .then(|| Message::of_watch(&TOTAL, &response, self.watchers))
+        };
+        self.encoded.entry((first, view)).or_insert_with(encode).clone()
+    }
+}
+
+impl View {
+    fn of(self, event: &Event) -> Option<Event> {
+        let is_wanted = if event.r#type == EventType::Delete as i32 { self.deletes } else { self.puts };
+        let prev_kv = if self.prev_kv { event.prev_kv.clone() } else { None };
+        is_wanted.then(|| Event { r#type: event.r#type, kv: event.kv.clone(), prev_kv })
+    }
+}
+
+fn revision(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
