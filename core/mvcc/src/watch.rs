@@ -12,7 +12,6 @@ mod changes;
 mod delivery;
 mod event;
 mod hub;
-mod intervals;
 mod pass;
 mod ranges;
 mod selection;

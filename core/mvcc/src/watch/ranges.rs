@@ -1,15 +1,15 @@
 //! Finds the watchers of a key: single keys in a hash map, and ranges in an interval tree.
 
-use super::intervals::{End, Interval, Intervals};
 use crate::{KeyRange, RangeEnd};
 use bytes::Bytes;
+use intervals::{End, Interval, Intervals};
 use std::collections::{BTreeSet, HashMap};
 
 #[derive(Debug, Default)]
 pub struct Ranges {
     /// Clients choose the keys, so the hasher is randomly keyed. Iterating over this map would break determinism.
     keys: HashMap<Bytes, BTreeSet<usize>>,
-    intervals: Intervals,
+    intervals: Intervals<usize>,
 }
 
 fn interval(range: &KeyRange) -> Option<Interval> {
@@ -31,7 +31,7 @@ impl Ranges {
 
     pub fn remove(&mut self, range: &KeyRange, watcher: usize) {
         if let Some(interval) = interval(range) {
-            self.intervals.remove(&interval, watcher);
+            self.intervals.remove(&interval, &watcher);
         } else if let Some(watchers) = self.keys.get_mut(&range.key) {
             watchers.remove(&watcher);
             if watchers.is_empty() {

@@ -1,7 +1,7 @@
-//! An interval tree: the watchers of each key range, found by a key in that range.
+//! An interval tree: a set of values for each key range, found by a key in that range or by an overlapping range.
 //!
-//! It is an AVL tree ordered by (start, end), so adding or removing a watcher takes logarithmic time whatever ranges
-//! clients choose. Invariants: the heights of a node's children differ by at most one; a node has at least one watcher;
+//! It is an AVL tree ordered by (start, end), so adding or removing a value takes logarithmic time whatever ranges
+//! clients choose. Invariants: the heights of a node's children differ by at most one; a node has at least one value;
 //! `max_end` is the greatest end in the node's subtree.
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use std::{cmp::Ordering, collections::BTreeSet};
 
 /// The exclusive end of an interval. The order of the variants makes an open end the greatest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum End {
+pub enum End {
     Before(Bytes),
     Open,
 }
@@ -23,8 +23,9 @@ impl End {
     }
 }
 
+/// A range of keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Interval {
+pub struct Interval {
     /// The inclusive start.
     pub start: Bytes,
     pub end: End,
@@ -34,65 +35,74 @@ pub(super) struct Interval {
 const LEFT: usize = 0;
 const RIGHT: usize = 1;
 
-#[derive(Debug, Default)]
-pub(super) struct Intervals(Option<Box<Node>>);
+#[derive(Debug)]
+pub struct Intervals<T>(Option<Box<Node<T>>>);
 
 #[derive(Debug)]
-struct Node {
+struct Node<T> {
     interval: Interval,
-    watchers: BTreeSet<usize>,
+    values: BTreeSet<T>,
     max_end: End,
     height: u8,
-    children: [Intervals; 2],
+    children: [Intervals<T>; 2],
 }
 
-impl Intervals {
+impl<T> Default for Intervals<T> {
+    fn default() -> Intervals<T> {
+        Intervals(None)
+    }
+}
+
+impl<T: Ord> Intervals<T> {
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    pub fn insert(&mut self, interval: Interval, watcher: usize) {
+    pub fn insert(&mut self, interval: Interval, value: T) {
         let Some(node) = &mut self.0 else {
             let max_end = interval.end.clone();
-            let watchers = BTreeSet::from([watcher]);
+            let values = BTreeSet::from([value]);
             self.0 =
-                Some(Box::new(Node { interval, watchers, max_end, height: 1, children: Default::default() }));
+                Some(Box::new(Node { interval, values, max_end, height: 1, children: Default::default() }));
             return;
         };
 
         match interval.cmp(&node.interval) {
-            Ordering::Less => node.children[LEFT].insert(interval, watcher),
-            Ordering::Greater => node.children[RIGHT].insert(interval, watcher),
-            Ordering::Equal => drop(node.watchers.insert(watcher)),
+            Ordering::Less => node.children[LEFT].insert(interval, value),
+            Ordering::Greater => node.children[RIGHT].insert(interval, value),
+            Ordering::Equal => drop(node.values.insert(value)),
         }
         self.rebalance();
     }
 
-    pub fn remove(&mut self, interval: &Interval, watcher: usize) {
-        let Some(node) = &mut self.0 else { return };
-        match interval.cmp(&node.interval) {
-            Ordering::Less => node.children[LEFT].remove(interval, watcher),
-            Ordering::Greater => node.children[RIGHT].remove(interval, watcher),
+    /// Returns true if the interval had the value.
+    pub fn remove(&mut self, interval: &Interval, value: &T) -> bool {
+        let Some(node) = &mut self.0 else { return false };
+        let was_present = match interval.cmp(&node.interval) {
+            Ordering::Less => node.children[LEFT].remove(interval, value),
+            Ordering::Greater => node.children[RIGHT].remove(interval, value),
             Ordering::Equal => {
-                node.watchers.remove(&watcher);
-                if node.watchers.is_empty() {
+                let was_present = node.values.remove(value);
+                if node.values.is_empty() {
                     // The next interval in order takes the place of the empty node.
                     match node.children[RIGHT].pop_first() {
                         Some(next) => {
                             node.interval = next.interval;
-                            node.watchers = next.watchers;
+                            node.values = next.values;
                         }
                         None => self.0 = node.children[LEFT].0.take(),
                     }
                 }
+                was_present
             }
-        }
+        };
 
         self.rebalance();
+        was_present
     }
 
-    /// Calls `found` with the watchers of every interval that contains `key`.
-    pub fn lookup(&self, key: &[u8], found: &mut impl FnMut(&BTreeSet<usize>)) {
+    /// Calls `found` with the values of every interval that contains `key`.
+    pub fn lookup(&self, key: &[u8], found: &mut impl FnMut(&BTreeSet<T>)) {
         let mut tree = self;
         while let Some(node) = tree.0.as_deref().filter(|node| node.max_end.is_after(key)) {
             let Interval { start, end } = &node.interval;
@@ -103,9 +113,21 @@ impl Intervals {
 
             node.children[LEFT].lookup(key, found);
             if end.is_after(key) {
-                found(&node.watchers);
+                found(&node.values);
             }
             tree = &node.children[RIGHT];
+        }
+    }
+
+    /// Calls `found` with every interval that starts before the end of `range` and ends after its start, and with its values.
+    pub fn overlapping(&self, range: &Interval, found: &mut impl FnMut(&Interval, &BTreeSet<T>)) {
+        let Some(node) = self.0.as_deref().filter(|node| node.max_end.is_after(&range.start)) else { return };
+        node.children[LEFT].overlapping(range, found);
+        if range.end.is_after(&node.interval.start) {
+            if node.interval.end.is_after(&range.start) {
+                found(&node.interval, &node.values);
+            }
+            node.children[RIGHT].overlapping(range, found);
         }
     }
 
@@ -113,7 +135,7 @@ impl Intervals {
         self.0.as_ref().map_or(0, |node| node.height)
     }
 
-    fn pop_first(&mut self) -> Option<Box<Node>> {
+    fn pop_first(&mut self) -> Option<Box<Node<T>>> {
         if let Some(first) = self.0.as_mut()?.children[LEFT].pop_first() {
             self.rebalance();
             return Some(first);
@@ -156,15 +178,13 @@ impl Intervals {
     }
 }
 
-impl Node {
-    /// Recomputes `height` and `max_end` from the children.
+impl<T: Ord> Node<T> {
+    /// Recomputes `height` and `max_end` from the children. An equal `max_end` is replaced too, because it could keep
+    /// the buffer of a removed interval alive.
     fn update(&mut self) {
         self.height = 1 + self.children[LEFT].height().max(self.children[RIGHT].height());
         let children = self.children.iter().filter_map(|child| child.0.as_deref());
-        let max_end = children.map(|child| &child.max_end).fold(&self.interval.end, Ord::max);
-        if *max_end != self.max_end {
-            self.max_end = max_end.clone();
-        }
+        self.max_end = children.map(|child| &child.max_end).fold(&self.interval.end, Ord::max).clone();
     }
 }
 
@@ -179,10 +199,10 @@ mod tests {
     }
 
     /// Asserts the invariants, and returns the intervals in order.
-    fn check(tree: &Intervals) -> Vec<Interval> {
+    fn check(tree: &Intervals<usize>) -> Vec<Interval> {
         let Some(node) = &tree.0 else { return Vec::new() };
         let [left, right] = &node.children;
-        assert!(left.height().abs_diff(right.height()) <= 1 && !node.watchers.is_empty());
+        assert!(left.height().abs_diff(right.height()) <= 1 && !node.values.is_empty());
         assert_eq!(node.height, 1 + left.height().max(right.height()));
         let all = [check(left), vec![node.interval.clone()], check(right)].concat();
         assert!(all.is_sorted_by(|a, b| a < b));
@@ -195,7 +215,7 @@ mod tests {
         let mut tree = Intervals::default();
         (0..10_000).for_each(|n| tree.insert(interval(n, n + 1), 0));
         assert_eq!((check(&tree).len(), tree.height()), (10_000, 14));
-        (0..9_990).for_each(|n| tree.remove(&interval(n, n + 1), 0));
+        (0..9_990).for_each(|n| assert!(tree.remove(&interval(n, n + 1), &0)));
         assert_eq!(check(&tree).len(), 10);
         assert_eq!(tree.height(), 4);
     }
@@ -208,17 +228,22 @@ mod tests {
             toggled in prop::collection::vec((0u32..10, 0u32..6, 0usize..2), 0..300),
         ) {
             let (mut tree, mut model) = (Intervals::default(), BTreeSet::new());
-            for (start, end, watcher) in toggled {
+            for (start, end, value) in toggled {
                 let interval = interval(start, end);
-                if model.remove(&(interval.clone(), watcher)) {
-                    tree.remove(&interval, watcher);
-                } else {
-                    model.insert((interval.clone(), watcher));
-                    tree.insert(interval, watcher);
+                let was_present = model.remove(&(interval.clone(), value));
+                prop_assert_eq!(tree.remove(&interval, &value), was_present);
+                if !was_present {
+                    model.insert((interval.clone(), value));
+                    tree.insert(interval.clone(), value);
                 }
                 let mut expected: Vec<_> = model.iter().map(|(interval, _)| interval.clone()).collect();
                 expected.dedup();
-                prop_assert_eq!(check(&tree), expected);
+                prop_assert_eq!(&check(&tree), &expected);
+
+                let mut found = Vec::new();
+                tree.overlapping(&interval, &mut |other, _| found.push(other.clone()));
+                expected.retain(|other| other.end.is_after(&interval.start) && interval.end.is_after(&other.start));
+                prop_assert_eq!(found, expected);
             }
         }
     }
