@@ -167,7 +167,7 @@ const LAYERS: &[Layer] = &[
         "shell/telemetry",
         &["units", "allocator", "sampler", "call", "config", "logging", "notation", "proto", "rpc"],
     ),
-    layer("proxy", "net/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
+    layer("proxy", "net/proxy", &["cobra", "client", "link", "tls", "intervals", "proto", "notation"]),
     layer(
         "daemon",
         "shell/daemon",

@@ -7,8 +7,7 @@ use crate::{
     metrics,
     serve::grpc::{Caller, clientv3_status},
 };
-use bytes::Bytes;
-use cache::{Cache, Generation, Lookup, Query};
+use cache::{Cache, Lookup, Query, Read};
 use client::{EtcdError, Raw};
 use prost::Message;
 use proto::etcdserverpb::{
@@ -16,7 +15,7 @@ use proto::etcdserverpb::{
     RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
 use std::sync::Arc;
-use tonic::Status;
+use tonic::{Status, metadata::AsciiMetadataValue};
 
 #[derive(Debug)]
 pub struct Kv {
@@ -47,15 +46,14 @@ impl Kv {
             }
         }
 
-        let sent_at = self.cache.generation();
+        let read = self.cache.begin_read(query);
         let response = match &self.leasing {
             Some(leasing) => leasing.range(&caller, request).await,
             None => self.store.range(&caller, request).await,
         };
         let response = response.map_err(|error| clientv3_status(&error))?;
 
-        let cached = Bytes::from(response.encode_to_vec());
-        self.cache.add(query, cached.clone(), sent_at);
+        let cached = read.finish(response.encode_to_vec());
         self.update_metric();
         Ok(Raw(cached))
     }
@@ -85,18 +83,18 @@ impl Kv {
     pub async fn txn(&self, caller: Caller, request: TxnRequest) -> Result<TxnResponse, Status> {
         // Invalidate the compared keys, so that the client's next read is at least as fresh as the comparison.
         for compare in &request.compare {
-            self.cache.invalidate(Keys::of(&compare.key, &compare.range_end));
+            self.cache.invalidate(&Keys::of(&compare.key, &compare.range_end));
         }
 
         let _written = self.begin_write(Keys::written_by(&request));
-        let sent_at = self.cache.generation();
+        let reads = self.begin_reads(&caller, &request);
         let response = match &self.leasing {
-            Some(leasing) => leasing.txn(&caller, request.clone()).await,
-            None => self.store.txn(&caller, request.clone()).await,
+            Some(leasing) => leasing.txn(&caller, request).await,
+            None => self.store.txn(&caller, request).await,
         };
         let response = response.map_err(|error| clientv3_status(&error))?;
 
-        self.cache_reads(&caller, &request, &response, sent_at);
+        reads.finish(&response);
         Ok(response)
     }
 
@@ -110,32 +108,24 @@ impl Kv {
         Ok(response)
     }
 
-    /// Caches the range responses within a transaction.
-    fn cache_reads(
-        &self,
-        caller: &Caller,
-        request: &TxnRequest,
-        response: &TxnResponse,
-        sent_at: Generation,
-    ) {
-        let requests = if response.succeeded { &request.success } else { &request.failure };
-        for (RequestOp { request }, ResponseOp { response }) in requests.iter().zip(&response.responses) {
-            match (request, response) {
-                (Some(Request::RequestRange(range)), Some(Response::ResponseRange(cached))) => {
-                    self.cache.add(query(caller, range), cached.encode_to_vec().into(), sent_at);
-                }
-                (Some(Request::RequestTxn(request)), Some(Response::ResponseTxn(response))) => {
-                    self.cache_reads(caller, request, response, sent_at);
-                }
-                _ => {}
+    fn begin_reads<'a>(&'a self, caller: &'a Caller, txn: &TxnRequest) -> TxnReads<'a> {
+        let begin = |RequestOp { request }: &RequestOp| match request {
+            Some(Request::RequestRange(range)) => {
+                Operation::Range(self.cache.begin_read(query(caller, range)))
             }
+            Some(Request::RequestTxn(txn)) => Operation::Txn(self.begin_reads(caller, txn)),
+            _ => Operation::Write,
+        };
+        TxnReads {
+            success: txn.success.iter().map(begin).collect(),
+            failure: txn.failure.iter().map(begin).collect(),
         }
     }
 
     /// Invalidates `keys` now and again when the guard is dropped, since reads during the write may cache old values.
     fn begin_write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
         for range in &keys {
-            self.cache.invalidate(range.clone());
+            self.cache.invalidate(range);
         }
         WriteGuard { kv: self, keys }
     }
@@ -153,20 +143,41 @@ struct WriteGuard<'a> {
 
 impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
-        for range in self.keys.drain(..) {
+        for range in &self.keys {
             self.kv.cache.invalidate(range);
         }
         self.kv.update_metric();
     }
 }
 
-/// Builds the cache query. It ignores `serializable`, so that a linearizable read fills the cache too.
-fn query(caller: &Caller, request: &RangeRequest) -> Query {
-    let mut id = caller.token.as_ref().map_or_else(Vec::new, |token| token.as_bytes().to_vec());
-    // A header value has no zero byte, so this separates the token from the request.
-    id.push(0);
-    let stale = RangeRequest { serializable: true, ..request.clone() };
-    stale.encode(&mut id).expect("a vector has room");
-    let keys = Keys::of(&request.key, &request.range_end);
-    Query { id, keys, revision: request.revision }
+/// The reads in flight of both branches of a transaction, in the order of its operations.
+struct TxnReads<'a> {
+    success: Vec<Operation<'a>>,
+    failure: Vec<Operation<'a>>,
+}
+
+enum Operation<'a> {
+    Range(Read<'a>),
+    Txn(TxnReads<'a>),
+    Write,
+}
+
+impl TxnReads<'_> {
+    /// Caches the range responses of the branch that has run.
+    fn finish(self, response: &TxnResponse) {
+        let operations = if response.succeeded { self.success } else { self.failure };
+        for (operation, ResponseOp { response }) in operations.into_iter().zip(&response.responses) {
+            match (operation, response) {
+                (Operation::Range(read), Some(Response::ResponseRange(range))) => {
+                    read.finish(range.encode_to_vec());
+                }
+                (Operation::Txn(reads), Some(Response::ResponseTxn(txn))) => reads.finish(txn),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn query<'a>(caller: &'a Caller, request: &RangeRequest) -> Query<'a> {
+    Query::new(request, caller.token.as_ref().map(AsciiMetadataValue::as_bytes))
 }

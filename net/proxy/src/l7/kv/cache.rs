@@ -1,42 +1,42 @@
-//! An LRU cache of range responses, for serializable reads. The caller's token is part of the cache key, so that one
-//! user cannot read another's responses.
+//! An LRU cache of range responses, for serializable reads.
 //!
-//! A write through this proxy invalidates the responses whose key range overlaps the written keys. If a read of such a
-//! range is in flight during the write, its response is not cached. Writes that bypass the proxy invalidate nothing. A
-//! response for a fixed revision stays valid until that revision is compacted.
+//! A request has at most one entry, which is served only to the token that fetched it. Any other token gets a miss, and
+//! its response replaces the entry.
+//!
+//! A write through this proxy invalidates the responses whose key range overlaps the written keys. A read enters the
+//! interval tree before it is sent, so a write also invalidates the reads in flight, whose responses are then not cached.
+//! Writes that bypass the proxy invalidate nothing. A response for a fixed revision stays valid until that revision is
+//! compacted.
+//!
+//! The cache copies all that it keeps, because a slice of a request or of a header would keep a larger buffer alive.
 
 use crate::l7::keys::Keys;
 use bytes::Bytes;
+use intervals::{End, Interval, Intervals};
+use prost::Message;
+use proto::etcdserverpb::RangeRequest;
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
 /// Limit on the number of cached responses, as in etcd's proxy.
 const ENTRIES_MAX: usize = 2048;
-/// Limit on the total size of the cached responses, in bytes.
+/// Limit on the total size of the entries, in bytes. It leaves room for several lists of a large Kubernetes cluster.
 const BYTES_MAX: usize = 256 << 20;
-/// How many recently invalidated ranges are remembered. They show whether a read's keys were written while the read was
-/// in flight. If a read spans more invalidations than this, its response is not cached.
-const CHANGES_MAX: usize = 1024;
-/// Limit in bytes on the size of a cache key; a request with a longer one is not cached. The limit also applies to
-/// `key` plus `end` of each range in `Inner::changes`. It keeps the memory for all keys at about 100 MiB or less.
-const KEY_BYTES_MAX: usize = 16 << 10;
+/// An upper bound on the bytes of an entry's slots in the three tables, and of the headers of its allocations.
+const BOOKKEEPING_BYTES: usize = 2048;
 
-/// Identifies a cacheable range request.
-#[derive(Clone, Debug)]
-pub struct Query {
-    /// The cache key: the caller's token and the encoded request.
-    pub id: Vec<u8>,
-    pub keys: Keys,
+/// A range request and its caller.
+#[derive(Debug)]
+pub struct Query<'a> {
+    /// The cache key: the encoded request.
+    id: Bytes,
+    token: Option<&'a [u8]>,
+    keys: Keys,
     /// The revision to read at. Zero or a negative value means the current revision.
-    pub revision: i64,
+    revision: i64,
 }
-
-/// The number of invalidations that had happened when a read was sent to the cluster. [`Cache::add`] checks the read's
-/// keys against the later ones.
-#[derive(Clone, Copy, Debug)]
-pub struct Generation(u64);
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Lookup {
@@ -45,92 +45,108 @@ pub enum Lookup {
     Miss,
 }
 
-#[derive(Debug, Default)]
+/// A read in flight. If it is dropped before [`Read::finish`], nothing of it stays in the cache.
+#[derive(Debug)]
+pub struct Read<'a> {
+    cache: &'a Cache,
+    query: Query<'a>,
+    /// The read's place in `Inner::intervals`; `None` for a fixed revision.
+    place: Option<(Interval, Reader)>,
+}
+
+/// A read of the current revision that no write has invalidated.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Reader {
+    /// The value of `Inner::clock` when the read began.
+    InFlight(u64),
+    /// The cache key of the read's entry.
+    Cached(Bytes),
+}
+
+#[derive(Debug)]
 pub struct Cache(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    entries: HashMap<Vec<u8>, Entry>,
-    /// The cache keys, ordered by `Entry::used`, so that the least recently used comes first.
-    uses: BTreeMap<u64, Vec<u8>>,
-    /// The number of insertions and hits so far. It serves as the clock for `Entry::used`.
-    uses_total: u64,
-    /// The total size of the cached responses.
+    entries: HashMap<Bytes, Entry>,
+    /// The cache keys by `Entry::used`, so that the least recently used comes first.
+    uses: BTreeMap<u64, Bytes>,
+    intervals: Intervals<Reader>,
+    /// The last number that [`Inner::tick`] has returned.
+    clock: u64,
+    /// The sum of `Entry::bytes`.
     bytes: usize,
+    bytes_max: usize,
     /// The highest revision that was compacted through this proxy.
     compacted: i64,
-    /// The most recently invalidated ranges, oldest first.
-    changes: VecDeque<Keys>,
-    /// The number of invalidations so far.
-    changes_total: u64,
 }
 
 #[derive(Debug)]
 struct Entry {
-    cached: Bytes,
-    keys: Keys,
-    revision: i64,
-    /// The value of `Inner::uses_total` when this entry was last inserted or hit.
+    response: Bytes,
+    token: Option<Box<[u8]>>,
+    /// The entry's place in `Inner::intervals`; `None` for a fixed revision.
+    interval: Option<Interval>,
+    /// The value of `Inner::clock` when this entry was last inserted or hit.
     used: u64,
+    /// All the memory that this entry keeps alive.
+    bytes: usize,
+}
+
+impl<'a> Query<'a> {
+    /// The query ignores `serializable`, so that a linearizable read fills the cache too.
+    pub fn new(request: &RangeRequest, token: Option<&'a [u8]>) -> Query<'a> {
+        let id = exact(RangeRequest { serializable: true, ..request.clone() }.encode_to_vec());
+        Query { id, token, keys: Keys::of(&request.key, &request.range_end), revision: request.revision }
+    }
+}
+
+impl Default for Cache {
+    fn default() -> Cache {
+        Cache::new(BYTES_MAX)
+    }
 }
 
 impl Cache {
-    pub fn generation(&self) -> Generation {
-        Generation(self.lock().changes_total)
+    fn new(bytes_max: usize) -> Cache {
+        Cache(Mutex::new(Inner { bytes_max, ..Inner::default() }))
     }
 
     pub fn get(&self, query: &Query) -> Lookup {
         let mut inner = self.lock();
-        if query.revision > 0 && query.revision < inner.compacted {
+        if inner.is_compacted(query.revision) {
             inner.remove(&query.id);
             return Lookup::Compacted;
         }
-        inner.touch(&query.id).map_or(Lookup::Miss, Lookup::Hit)
+        inner.touch(query).map_or(Lookup::Miss, Lookup::Hit)
     }
 
-    pub fn add(&self, query: Query, cached: Bytes, sent_at: Generation) {
-        let mut inner = self.lock();
-        let compacted = query.revision > 0 && query.revision < inner.compacted;
-        let changed = query.revision <= 0 && inner.changed_since(sent_at, &query.keys);
-        let too_large = cached.len() > BYTES_MAX || query.id.len() > KEY_BYTES_MAX;
-        if compacted || changed || too_large {
-            return;
-        }
-
-        inner.remove(&query.id);
-        inner.bytes += cached.len();
-        inner.uses_total += 1;
-        let used = inner.uses_total;
-        inner.uses.insert(used, query.id.clone());
-        let Query { id, keys, revision } = query;
-        inner.entries.insert(id, Entry { cached, keys: keys.detached(), revision, used });
-
-        while inner.entries.len() > ENTRIES_MAX || inner.bytes > BYTES_MAX {
-            let Some((_, oldest)) = inner.uses.pop_first() else { break };
-            inner.remove(&oldest);
-        }
+    /// Registers a read. Call it before the request is sent.
+    pub fn begin_read<'a>(&'a self, query: Query<'a>) -> Read<'a> {
+        let place = (query.revision <= 0).then(|| {
+            let interval = interval(&query.keys.detached());
+            let mut inner = self.lock();
+            let reader = Reader::InFlight(inner.tick());
+            inner.intervals.insert(interval.clone(), reader.clone());
+            (interval, reader)
+        });
+        Read { cache: self, query, place }
     }
 
-    /// Evicts the responses whose range overlaps `keys`. Responses for a fixed revision are kept.
-    pub fn invalidate(&self, keys: Keys) {
+    /// Invalidates the responses and the reads in flight that overlap `keys`, except those for a fixed revision.
+    pub fn invalidate(&self, keys: &Keys) {
+        let written = interval(keys);
+        let mut stale = Vec::new();
         let mut inner = self.lock();
-        let gone = |entry: &Entry| entry.revision <= 0 && entry.keys.overlap(&keys);
-        let stale: Vec<Vec<u8>> =
-            inner.entries.iter().filter(|(_, entry)| gone(entry)).map(|(id, _)| id.clone()).collect();
-        for id in &stale {
-            inner.remove(id);
-        }
+        inner.intervals.overlapping(&written, &mut |interval, readers| {
+            stale.extend(readers.iter().map(|reader| (interval.clone(), reader.clone())));
+        });
 
-        inner.changes_total += 1;
-        if keys.key.len() + keys.end.len() > KEY_BYTES_MAX {
-            // The range is too long to remember. Forget all others too: `changed_since` then reports a change for every
-            // read now in flight.
-            inner.changes.clear();
-            return;
-        }
-        inner.changes.push_back(keys.detached());
-        if inner.changes.len() > CHANGES_MAX {
-            inner.changes.pop_front();
+        for (interval, reader) in &stale {
+            match reader {
+                Reader::InFlight(_) => _ = inner.intervals.remove(interval, reader),
+                Reader::Cached(id) => inner.remove(id),
+            }
         }
     }
 
@@ -148,111 +164,295 @@ impl Cache {
     }
 }
 
+impl Read<'_> {
+    /// Caches the encoded response if it is still valid, and returns it.
+    pub fn finish(mut self, response: Vec<u8>) -> Bytes {
+        let response = exact(response);
+        let Query { id, token, keys, revision } = &self.query;
+        let token_bytes = token.map_or(0, <[u8]>::len);
+        let bytes = BOOKKEEPING_BYTES + id.len() + token_bytes + interval_bytes(keys) + response.len();
+
+        let place = self.place.take();
+        let mut inner = self.cache.lock();
+        let is_valid = match &place {
+            Some((interval, reader)) => inner.intervals.remove(interval, reader),
+            None => !inner.is_compacted(*revision),
+        };
+        if is_valid && bytes <= inner.bytes_max {
+            let token = token.map(Box::from);
+            let interval = place.map(|(interval, _)| interval);
+            let used = inner.tick();
+            inner.insert(id, Entry { response: response.clone(), token, interval, used, bytes });
+        }
+        response
+    }
+}
+
+impl Drop for Read<'_> {
+    fn drop(&mut self) {
+        if let Some((interval, reader)) = &self.place {
+            self.cache.lock().intervals.remove(interval, reader);
+        }
+    }
+}
+
 impl Inner {
-    fn touch(&mut self, id: &[u8]) -> Option<Bytes> {
-        let entry = self.entries.get_mut(id)?;
-        let id = self.uses.remove(&entry.used)?;
-        self.uses_total += 1;
-        entry.used = self.uses_total;
-        self.uses.insert(entry.used, id);
-        Some(entry.cached.clone())
+    fn tick(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
     }
 
-    fn remove(&mut self, id: &[u8]) {
-        if let Some(entry) = self.entries.remove(id) {
-            self.uses.remove(&entry.used);
-            self.bytes -= entry.cached.len();
+    fn is_compacted(&self, revision: i64) -> bool {
+        revision > 0 && revision < self.compacted
+    }
+
+    fn touch(&mut self, query: &Query) -> Option<Bytes> {
+        let now = self.tick();
+        let entry = self.entries.get_mut(&query.id).filter(|entry| entry.belongs_to(query.token))?;
+        let id = self.uses.remove(&entry.used)?;
+        entry.used = now;
+        self.uses.insert(now, id);
+        Some(entry.response.clone())
+    }
+
+    fn insert(&mut self, id: &Bytes, entry: Entry) {
+        self.remove(id);
+        if let Some(interval) = &entry.interval {
+            self.intervals.insert(interval.clone(), Reader::Cached(id.clone()));
+        }
+        self.bytes += entry.bytes;
+        self.uses.insert(entry.used, id.clone());
+        self.entries.insert(id.clone(), entry);
+
+        while self.entries.len() > ENTRIES_MAX || self.bytes > self.bytes_max {
+            let Some((_, oldest)) = self.uses.pop_first() else { break };
+            self.remove(&oldest);
         }
     }
 
-    fn changed_since(&self, generation: Generation, keys: &Keys) -> bool {
-        let since = usize::try_from(self.changes_total - generation.0).unwrap_or(usize::MAX);
-        since > self.changes.len() || self.changes.iter().rev().take(since).any(|change| change.overlap(keys))
+    fn remove(&mut self, id: &[u8]) {
+        let Some((id, entry)) = self.entries.remove_entry(id) else { return };
+        self.uses.remove(&entry.used);
+        self.bytes -= entry.bytes;
+        if let Some(interval) = &entry.interval {
+            self.intervals.remove(interval, &Reader::Cached(id));
+        }
     }
+}
+
+impl Entry {
+    /// Compares all bytes, so that the time of a miss does not tell how much of another client's token was guessed.
+    fn belongs_to(&self, token: Option<&[u8]>) -> bool {
+        let (Some(own), Some(other)) = (&self.token, token) else { return self.token.as_deref() == token };
+        own.len() == other.len() && own.iter().zip(other).fold(0, |bits, (a, b)| bits | (a ^ b)) == 0
+    }
+}
+
+fn interval(keys: &Keys) -> Interval {
+    let end = match keys.end.as_ref() {
+        b"" => End::Before([&keys.key[..], b"\0"].concat().into()),
+        b"\0" => End::Open,
+        _ => End::Before(keys.end.clone()),
+    };
+    Interval { start: keys.key.clone(), end }
+}
+
+/// Returns the bytes of two copies of an interval. The tree may keep the copy of an earlier read beside the entry's own.
+fn interval_bytes(keys: &Keys) -> usize {
+    let end_bytes = if keys.end.is_empty() { keys.key.len() + 1 } else { keys.end.len() };
+    2 * (keys.key.len() + end_bytes)
+}
+
+/// Drops the vector's spare capacity, which `Bytes` would keep.
+fn exact(bytes: Vec<u8>) -> Bytes {
+    bytes.into_boxed_slice().into()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
 
-    fn keys(key: &'static str, end: &'static str) -> Keys {
-        Keys { key: key.into(), end: end.into() }
+    const TOKENS: [Option<&[u8]>; 4] = [None, Some(b""), Some(b"ab"), Some(b"ac")];
+
+    fn request(key: &'static str, end: &'static str, revision: i64) -> RangeRequest {
+        RangeRequest { key: key.into(), range_end: end.into(), revision, ..RangeRequest::default() }
     }
 
-    fn query(key: &'static str, end: &'static str, revision: i64) -> Query {
-        Query { id: format!("{key}-{end}-{revision}").into(), keys: keys(key, end), revision }
+    fn keep(cache: &Cache, request: &RangeRequest, token: Option<&[u8]>) {
+        cache.begin_read(Query::new(request, token)).finish(b"x".into());
     }
 
-    fn keep(cache: &Cache, query: &Query) {
-        cache.add(query.clone(), "x".into(), cache.generation());
-    }
-
-    #[test]
-    fn a_negative_revision_is_the_current_one() {
-        let cache = Cache::default();
-        keep(&cache, &query("a", "", -1));
-        cache.invalidate(keys("a", ""));
-        assert_eq!(cache.len(), 0);
+    fn has(cache: &Cache, request: &RangeRequest, token: Option<&[u8]>) -> bool {
+        cache.get(&Query::new(request, token)) == Lookup::Hit("x".into())
     }
 
     #[test]
-    fn long_keys_are_not_kept_but_still_invalidate() {
+    fn a_request_has_one_entry_which_only_its_token_gets() {
         let cache = Cache::default();
-        let long = vec![b'b'; KEY_BYTES_MAX + 1];
-        keep(&cache, &Query { id: long.clone(), ..query("x", "", 0) });
-        let sent_at = cache.generation();
-        cache.invalidate(Keys::one(&long.into()));
-        cache.add(query("a", "c", 0), "x".into(), sent_at);
-        assert_eq!(cache.len(), 0);
-        assert!(cache.lock().changes.is_empty());
-    }
-
-    #[test]
-    fn a_write_invalidates_only_reads_of_the_current_revision() {
-        let cache = Cache::default();
-        let newest = query("a", "c", 0);
-        let old = query("a", "c", 3);
-        let other = query("x", "", 0);
-        for query in [&newest, &old, &other] {
-            keep(&cache, query);
+        let request = request("a", "", 0);
+        for owner in TOKENS {
+            keep(&cache, &request, owner);
+            assert_eq!(TOKENS.map(|token| has(&cache, &request, token)), TOKENS.map(|token| token == owner));
+            assert_eq!(cache.len(), 1);
         }
-        cache.invalidate(keys("b", ""));
-        assert_eq!(cache.get(&newest), Lookup::Miss);
-        assert_eq!(cache.get(&old), Lookup::Hit("x".into()));
-        assert_eq!(cache.get(&other), Lookup::Hit("x".into()));
-        cache.compact(4);
-        assert_eq!(cache.get(&old), Lookup::Compacted);
-        assert_eq!(cache.len(), 1);
-    }
-
-    #[test]
-    fn a_read_that_overlaps_a_write_is_not_cached() {
-        let cache = Cache::default();
-        let sent_at = cache.generation();
-        let a = query("a", "", 0);
-        cache.invalidate(keys("b", ""));
-        cache.add(a.clone(), "1".into(), sent_at);
-        assert_eq!(cache.get(&a), Lookup::Hit("1".into()));
-        cache.invalidate(keys("a", ""));
-        cache.add(a.clone(), "1".into(), sent_at);
-        assert_eq!(cache.get(&a), Lookup::Miss);
-        for _ in 0..CHANGES_MAX {
-            cache.invalidate(keys("b", ""));
-        }
-        cache.add(a.clone(), "1".into(), sent_at);
-        assert_eq!(cache.get(&a), Lookup::Miss);
     }
 
     #[test]
     fn the_least_recently_used_entry_is_evicted() {
         let cache = Cache::default();
         for revision in 1..=ENTRIES_MAX as i64 {
-            keep(&cache, &query("a", "", revision));
+            keep(&cache, &request("a", "", revision), None);
         }
-        assert_eq!(cache.get(&query("a", "", 1)), Lookup::Hit("x".into()));
-        keep(&cache, &query("b", "", 1));
-        assert_eq!(cache.get(&query("a", "", 2)), Lookup::Miss);
-        assert_eq!(cache.get(&query("a", "", 1)), Lookup::Hit("x".into()));
+        assert!(has(&cache, &request("a", "", 1), None));
+        keep(&cache, &request("b", "", 1), None);
+        assert!(!has(&cache, &request("a", "", 2), None));
+        assert!(has(&cache, &request("a", "", 1), None));
         assert_eq!(cache.len(), ENTRIES_MAX);
+    }
+
+    #[test]
+    fn keys_and_tokens_count_towards_the_limit() {
+        let long = Bytes::from(vec![b'k'; 100_000]);
+        let cache = Cache::new(1_000_000);
+        for limit in 0..20 {
+            keep(&cache, &RangeRequest { limit, ..request("a", "", 0) }, Some(&long));
+        }
+        assert_eq!(cache.len(), 9);
+
+        // A single key counts five times: in the encoded request, and as both bounds of two intervals.
+        for limit in 0..20 {
+            keep(&cache, &RangeRequest { limit, key: long.clone(), ..RangeRequest::default() }, None);
+        }
+        assert_eq!(cache.len(), 1);
+    }
+
+    #[test]
+    fn an_entry_keeps_no_buffer_of_its_request_alive() {
+        let cache = Cache::default();
+        let buffer = Bytes::from(b"abc".to_vec());
+        let request =
+            RangeRequest { key: buffer.slice(..1), range_end: buffer.slice(1..), ..Default::default() };
+        keep(&cache, &request, None);
+        drop(request);
+        assert_eq!(cache.len(), 1);
+        assert!(buffer.is_unique());
+    }
+
+    #[derive(Clone, Debug)]
+    enum Step {
+        Begin(RangeRequest, Option<&'static [u8]>),
+        /// Finishes a read in flight with a response of this size, or cancels it.
+        End(prop::sample::Index, Option<usize>),
+        Get(RangeRequest, Option<&'static [u8]>),
+        Write(Keys),
+        Compact(i64),
+    }
+
+    /// A read in the model, which finds everything by linear search.
+    struct Modelled {
+        request: RangeRequest,
+        token: Option<&'static [u8]>,
+        response: Vec<u8>,
+        is_valid: bool,
+    }
+
+    impl Modelled {
+        fn bytes(&self) -> usize {
+            let Query { id, keys, .. } = Query::new(&self.request, None);
+            let token = self.token.unwrap_or_default();
+            BOOKKEEPING_BYTES + id.len() + token.len() + interval_bytes(&keys) + self.response.len()
+        }
+    }
+
+    fn step() -> impl Strategy<Value = Step> {
+        let ranges =
+            [("a", ""), ("a\0", ""), ("b", ""), ("c", ""), ("a", "b"), ("a\0", "c"), ("b", "d"), ("b", "\0")];
+        let range = || prop::sample::select(ranges.to_vec());
+        let read = || {
+            let revision = prop::sample::select(vec![-1, 0, 0, 0, 2]);
+            let request = (range(), revision).prop_map(|((key, end), revision)| request(key, end, revision));
+            (request, prop::sample::select(TOKENS[1..3].to_vec()))
+        };
+        let end = (any::<prop::sample::Index>(), prop::option::weighted(0.9, 0..12_000usize));
+        prop_oneof![
+            40 => read().prop_map(|(request, token)| Step::Begin(request, token)),
+            40 => end.prop_map(|(index, size)| Step::End(index, size)),
+            80 => read().prop_map(|(request, token)| Step::Get(request, token)),
+            10 => range().prop_map(|(key, end)| Step::Write(Keys { key: key.into(), end: end.into() })),
+            1 => (0..4i64).prop_map(Step::Compact),
+        ]
+    }
+
+    proptest! {
+        #![proptest_config(sample::cases(32, 1024))]
+
+        #[test]
+        fn the_cache_equals_a_list(
+            steps in prop::collection::vec(step(), 0..400),
+            bytes_max in 10_000..100_000usize,
+        ) {
+            let cache = Cache::new(bytes_max);
+            let mut in_flight: Vec<(Read, Modelled)> = Vec::new();
+            // The least recently used entry comes first.
+            let mut entries: Vec<Modelled> = Vec::new();
+            let mut compacted = 0;
+            for (number, step) in steps.into_iter().enumerate() {
+                match step {
+                    Step::Begin(request, token) => {
+                        let read = cache.begin_read(Query::new(&request, token));
+                        in_flight.push((read, Modelled { request, token, response: Vec::new(), is_valid: true }));
+                    }
+                    Step::End(..) if in_flight.is_empty() => {}
+                    Step::End(index, None) => drop(in_flight.remove(index.index(in_flight.len()))),
+                    Step::End(index, Some(size)) => {
+                        let (read, mut new) = in_flight.remove(index.index(in_flight.len()));
+                        new.response = [&number.to_be_bytes()[..], &vec![0; size]].concat();
+                        prop_assert_eq!(&read.finish(new.response.clone()), &new.response);
+                        if new.is_valid && !(1..compacted).contains(&new.request.revision) && new.bytes() <= bytes_max {
+                            entries.retain(|entry| entry.request != new.request);
+                            entries.push(new);
+                        }
+                        while entries.iter().map(Modelled::bytes).sum::<usize>() > bytes_max {
+                            entries.remove(0);
+                        }
+                    }
+                    Step::Get(request, token) => {
+                        let found = entries.iter().position(|entry| entry.request == request && entry.token == token);
+                        let mut expected = Lookup::Miss;
+                        if (1..compacted).contains(&request.revision) {
+                            entries.retain(|entry| entry.request != request);
+                            expected = Lookup::Compacted;
+                        } else if let Some(at) = found {
+                            expected = Lookup::Hit(entries[at].response.clone().into());
+                            entries[at..].rotate_left(1);
+                        }
+                        prop_assert_eq!(cache.get(&Query::new(&request, token)), expected);
+                    }
+                    Step::Write(keys) => {
+                        cache.invalidate(&keys);
+                        for read in in_flight.iter_mut().map(|(_, read)| read).chain(&mut entries) {
+                            let RangeRequest { key, range_end, revision, .. } = &read.request;
+                            read.is_valid &= *revision > 0 || !keys.overlap(&Keys::of(key, range_end));
+                        }
+                        entries.retain(|entry| entry.is_valid);
+                    }
+                    Step::Compact(revision) => {
+                        cache.compact(revision);
+                        compacted = revision.max(compacted);
+                    }
+                }
+
+                let reads = in_flight.iter().map(|(_, read)| read).chain(&entries);
+                let intervals = reads.filter(|read| read.is_valid && read.request.revision <= 0).count();
+                let inner = cache.lock();
+                let mut readers = 0;
+                let all = Interval { start: Bytes::new(), end: End::Open };
+                inner.intervals.overlapping(&all, &mut |_, found| readers += found.len());
+                prop_assert_eq!(readers, intervals);
+                prop_assert_eq!([inner.entries.len(), inner.uses.len()], [entries.len(); 2]);
+                prop_assert_eq!(inner.bytes, entries.iter().map(Modelled::bytes).sum::<usize>());
+            }
+        }
     }
 }
