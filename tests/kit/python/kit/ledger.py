@@ -80,7 +80,7 @@ class Tally:
 def go_client(*flags: str) -> Iterator[Tally]:
     """Runs `drill` (tests/conformance/drill) from the PATH, for tests whose subject includes the retries of Go's client.
 
-    At the end of the block, it fills the tally, and fails if a write was lost or repeated.
+    At the end of the block, it fills the tally, and fails if a write was lost or repeated, or if the client's own checks fail.
     """
     tally = Tally()
     with subprocess.Popen(["drill", *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
@@ -88,7 +88,10 @@ def go_client(*flags: str) -> Iterator[Tally]:
             if client.stdout.readline() != "ready\n":
                 raise Failure(f"the client with {flags} did not connect")
             yield tally
-            tally.failed, tally.slowest_ms, lost, repeated = map(int, client.communicate(timeout=PATIENCE)[0].split())
+            result = client.communicate(timeout=PATIENCE)[0]
+            if client.returncode != 0:
+                raise Failure(f"the client with {flags} has failed; its standard error has the reason")
+            tally.failed, tally.slowest_ms, lost, repeated = map(int, result.split())
         finally:
             client.kill()
 
