@@ -122,6 +122,12 @@ unpack_eetcd() {
     rm -r "$1/package" "$1/rabbitmq-server.deb"
 }
 
+# Installing the package would start a server.
+unpack_nginx() {
+    from_archive "$1" nginx
+    dpkg --extract "$1/nginx.deb" "$1"
+}
+
 link_chromium() {
     mkdir -p "$1/bin"
     if grep -qx ID=debian /etc/os-release; then
@@ -213,6 +219,7 @@ part_clients() {
     python_environment patroni tests/conformance/patroni/requirements.txt
     python_environment watchers tests/conformance/watchers/requirements.txt
     provide eetcd unpack_eetcd
+    provide nginx unpack_nginx
     provide node from_conda nodejs=24
     provide npm-etcd3 from_npm etcd3@1.1.2 @grpc/grpc-js@1.14.7
     provide kubeadm-1.33 from_conda --no-deps kubernetes-node=1.33.4
