@@ -175,6 +175,18 @@ impl Connection {
         self.message(stream, body, 0);
     }
 
+    /// Gives each stream only HTTP/2's default receive window, so that [`Connection::widen_window`] sets its pace.
+    pub fn narrow_windows(&mut self) {
+        frame(&mut self.output, kind::SETTINGS, 0, 0, 6);
+        self.output.extend_from_slice(&setting::INITIAL_WINDOW_SIZE.to_be_bytes());
+        self.output.extend_from_slice(&(WINDOW_BYTES_DEFAULT as u32).to_be_bytes());
+    }
+
+    /// Lets the server send `bytes` more on a stream.
+    pub fn widen_window(&mut self, stream: u32, mut bytes: u32) {
+        credit(&mut self.output, stream, &mut bytes);
+    }
+
     /// Reads all available data. Appends finished calls to `done`, and passes each complete message of a streaming call
     /// to `message` with its tag.
     pub fn read(&mut self, done: &mut Vec<Done>, message: &mut dyn FnMut(u32, &[u8])) -> io::Result<()> {

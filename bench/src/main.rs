@@ -20,6 +20,7 @@ mod logins;
 mod options;
 mod pauses;
 mod process;
+mod proxy;
 mod records;
 mod report;
 mod request;
@@ -48,6 +49,7 @@ bench kubernetes ...                    either form, with the load of Kubernetes
 bench capacity ...                      either form: finds the highest rates of that load that three members hold
 bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
 bench costs ...                         either form: the CPU time of calls, of a quiet member and of a restart
+bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
@@ -108,10 +110,17 @@ bench costs runs --pairs (3) of each row, without TLS. The row quiet measures tw
   --calls N         calls of each load with 1,000 clients; a lone client makes a twentieth (30000)
   --keys N          keys of the member that restarts (500000)
 
+bench proxy runs --pairs (3) of --seconds (20), without TLS. The member is always that of --ours or --one. It takes:
+  --watchers N      watchers, each of which receives every put (1000)
+  --slow N          how many of them read only 10 kB a second (a fiftieth)
+  --rate N          puts per second (200)
+
 bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
   --first-seed N    the first seed (0)
   --seeds N         how many seeds (10)
 ";
+
+const COMMANDS: [&str; 6] = ["kubernetes", "capacity", "records", "costs", "proxy", "workloads"];
 
 const CAPACITY_OPTIONS: [&str; 10] = [
     "nodes",
@@ -133,6 +142,7 @@ enum Task {
     Capacity(Box<capacity::Plan>),
     Records(records::Plan),
     Costs(Vec<costs::Row>),
+    Proxy(proxy::Plan),
     Workloads(std::ops::Range<u64>),
 }
 
@@ -140,6 +150,7 @@ impl Task {
     fn is_long(&self) -> bool {
         match self {
             Task::Loads(loads) => loads.iter().any(|load| matches!(load.kind, load::Kind::Large { .. })),
+            Task::Proxy(_) => false,
             _ => true,
         }
     }
@@ -253,6 +264,15 @@ fn run_task(arguments: &Arguments) -> bool {
                 .filter(|row| !print(&row.to_string(), arguments.pairs, &mut |setup| row.run(setup)));
             failed.count() == 0
         }
+        Task::Proxy(plan) => {
+            let mut is_correct = true;
+            let has_run = print(&plan.to_string(), arguments.pairs, &mut |setup| {
+                let outcome = plan.run(&arguments.setup(&arguments.ours), &setup.binary)?;
+                is_correct &= outcome.is_correct || !is_ours(setup);
+                Ok(outcome.figures)
+            });
+            has_run && is_correct
+        }
         Task::Workloads(seeds) => {
             let go = arguments.setup(arguments.go.as_ref().expect("parse has demanded it"));
             let outcome = workloads::run(&arguments.setup(&arguments.ours), &go, seeds.clone());
@@ -292,14 +312,14 @@ fn measure(arguments: &Arguments, name: &str, pairs: usize, run: Run) -> Result<
 /// Returns `None` for `--help`.
 fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, String> {
     let mut words = words.peekable();
-    let command = words
-        .next_if(|word| ["kubernetes", "capacity", "records", "costs", "workloads"].contains(&word.as_str()));
+    let command = words.next_if(|word| COMMANDS.contains(&word.as_str()));
     let (own, pairs, seconds, members) = match command.as_deref() {
         Some("kubernetes") => {
             ([&kubernetes::Model::OPTIONS[..], &["members", "pairs"]].concat(), 1, 1200.0, 1)
         }
         Some("records") => (records::Plan::OPTIONS.to_vec(), 1, 600.0, 3),
         Some("costs") => ([&costs::OPTIONS[..], &["pairs"]].concat(), 3, 8.0, 3),
+        Some("proxy") => (proxy::OPTIONS.to_vec(), 3, 20.0, 1),
         Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
         None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
@@ -340,6 +360,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let task = match command.as_deref() {
         Some("records") => Task::Records(records::Plan::parse(&given, length)?),
         Some("costs") => Task::Costs(costs::parse(&given, length)?),
+        Some("proxy") => Task::Proxy(proxy::Plan::parse(&given, length)?),
         Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),
