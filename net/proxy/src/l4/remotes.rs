@@ -81,13 +81,14 @@ impl Remote {
 pub struct Remotes {
     all: Vec<Remote>,
     retry_delay: GoDuration,
-    /// The number of round-robin picks so far, which selects the next member of weight 0.
-    turns: AtomicUsize,
+    /// The place in `all` from which the next member of weight 0 is sought. So a client that leaves a frozen member gets
+    /// another one, even if the active members have changed meanwhile.
+    next: AtomicUsize,
 }
 
 impl Remotes {
     pub fn new(all: Vec<Remote>, retry_delay: GoDuration) -> Remotes {
-        Remotes { all, retry_delay, turns: AtomicUsize::new(0) }
+        Remotes { all, retry_delay, next: AtomicUsize::new(0) }
     }
 
     pub fn addresses(&self) -> Vec<&str> {
@@ -137,8 +138,14 @@ impl Remotes {
 
         // If there are weighted members, the unweighted ones share 1 % of the connections.
         if weighted.is_empty() || (!unweighted.is_empty() && random_below(100) == 1) {
-            let turn = self.turns.fetch_add(1, Ordering::Relaxed);
-            return unweighted.get(turn % unweighted.len()).copied();
+            let mut picked = None;
+            let _ = self.next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |next| {
+                let mut round = (next..self.all.len()).chain(0..next);
+                picked =
+                    round.find(|at| unweighted.iter().any(|remote| std::ptr::eq(*remote, &self.all[*at])));
+                Some(picked? + 1)
+            });
+            return picked.map(|at| &self.all[at]);
         }
 
         let sum = weighted.iter().map(|remote| usize::from(remote.target.weight)).sum();
@@ -176,7 +183,9 @@ mod tests {
         let remotes = remotes(&[(0, 0), (0, 0), (0, 0)]);
         assert_eq!(picked(&remotes, &[0; 4]), [0, 1, 2, 0]);
         remotes.all[1].inactive.store(true, Ordering::Relaxed);
-        assert_eq!(picked(&remotes, &[0; 4]), [0, 2, 0, 2]);
+        assert_eq!(picked(&remotes, &[0; 4]), [2, 0, 2, 0]);
+        remotes.all[1].inactive.store(false, Ordering::Relaxed);
+        assert_eq!(picked(&remotes, &[0; 3]), [1, 2, 0]);
     }
 
     #[test]
