@@ -22,7 +22,7 @@ use std::os::unix::ffi::OsStringExt;
 
 use exit::{Failure, Outcome, write_out};
 use parse::Arg;
-use resolve::{Invocation, Resolved, resolve};
+use resolve::{Invocation, Resolved, resolve, suggest_flags};
 use spec::Program;
 
 /// Parses the process's command line and calls `act` with the selected command and the raw arguments. Exits the process
@@ -70,8 +70,16 @@ pub fn run<A: Copy>(
             (program.root.usage_code, error)
         }
         Resolved::BadUsage(path, error) => {
-            complain!("Error: {error}");
-            complain!("{}", help::usage(program, &path));
+            match suggest_flags(program.root, args) {
+                Some(suggestion) if program.root.strict => {
+                    complain!("Error: {error}{suggestion}");
+                    complain!("Run '{} --help' for usage.", path.text());
+                }
+                _ => {
+                    complain!("Error: {error}");
+                    complain!("{}", help::usage(program, &path));
+                }
+            }
             (path.command().usage_code, error)
         }
     };

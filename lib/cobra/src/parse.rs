@@ -7,11 +7,35 @@ use crate::flag::{Flag, Flags};
 /// Arguments are bytes: keys and values need not be UTF-8.
 pub type Arg = Vec<u8>;
 
+/// Why the flags cannot be parsed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct ParseError {
+    /// pflag's message.
+    message: String,
+    /// If the flag is unknown, its name as it was typed, without dashes and value.
+    unknown: Option<String>,
+}
+
+impl From<String> for ParseError {
+    fn from(message: String) -> ParseError {
+        ParseError { message, unknown: None }
+    }
+}
+
 /// Stores the flags that `args` contain in `flags`, and returns the positional arguments.
 ///
 /// # Errors
 /// A flag is unknown, or its value is missing or invalid. The message is pflag's.
 pub fn parse(flags: &mut Flags, args: &[Arg]) -> Result<Vec<Arg>, String> {
+    parse_in_detail(flags, args).map_err(|error| error.message)
+}
+
+/// Returns the name of the unknown flag at which [`parse`] fails, if that is why it fails.
+pub(crate) fn unknown_flag(flags: &mut Flags, args: &[Arg]) -> Option<String> {
+    parse_in_detail(flags, args).err()?.unknown
+}
+
+fn parse_in_detail(flags: &mut Flags, args: &[Arg]) -> Result<Vec<Arg>, ParseError> {
     let mut positional = Vec::new();
     let mut rest = args;
     while let Some((first, after)) = rest.split_first() {
@@ -31,23 +55,23 @@ pub fn parse(flags: &mut Flags, args: &[Arg]) -> Result<Vec<Arg>, String> {
 }
 
 /// Parses `arg`, a flag that begins with `--`. Returns the arguments that remain after the flag and its value.
-fn long<'a>(flags: &mut Flags, arg: &Arg, rest: &'a [Arg]) -> Result<&'a [Arg], String> {
+fn long<'a>(flags: &mut Flags, arg: &Arg, rest: &'a [Arg]) -> Result<&'a [Arg], ParseError> {
     let text = String::from_utf8_lossy(&arg[2..]);
     if text.starts_with(['-', '=']) {
-        return Err(format!("bad flag syntax: --{text}"));
+        return Err(format!("bad flag syntax: --{text}").into());
     }
 
     let (name, value) = match text.split_once('=') {
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (text.as_ref(), None),
     };
-    let flag = flags.lookup(name).ok_or_else(|| format!("unknown flag: --{name}"))?;
+    let flag = flags.lookup(name).ok_or_else(|| unknown(name, format!("unknown flag: --{name}")))?;
 
     let (value, rest) = match (value, flag.bare_value(), rest.split_first()) {
         (Some(value), _, _) => (value, rest),
         (None, Some(bare), _) => (bare.to_owned(), rest),
         (None, None, Some((next, after))) => (String::from_utf8_lossy(next).into_owned(), after),
-        (None, None, None) => return Err(format!("flag needs an argument: --{name}")),
+        (None, None, None) => return Err(format!("flag needs an argument: --{name}").into()),
     };
     set(flags, flag, &value)?;
     Ok(rest)
@@ -55,12 +79,17 @@ fn long<'a>(flags: &mut Flags, arg: &Arg, rest: &'a [Arg]) -> Result<&'a [Arg], 
 
 /// Parses `arg`, a group of one-letter flags such as `-iw`. Returns the arguments that remain after the group and its
 /// value.
-fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [Arg], String> {
+fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [Arg], ParseError> {
     let text = String::from_utf8_lossy(&arg[1..]).into_owned();
     let mut letters = text.as_str();
     while let Some(letter) = letters.chars().next() {
         let Some(flag) = flags.lookup_short(letter) else {
-            return Err(format!("unknown shorthand flag: {} in -{letters}", quote_char(letter)));
+            // The whole group may be a long flag that lacks a dash.
+            let name = text.split('=').next().unwrap_or_default();
+            return Err(unknown(
+                name,
+                format!("unknown shorthand flag: {} in -{letters}", quote_char(letter)),
+            ));
         };
 
         let after = &letters[letter.len_utf8()..];
@@ -79,12 +108,16 @@ fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [A
             letters = "";
             rest = more;
         } else {
-            return Err(format!("flag needs an argument: {} in -{letters}", quote_char(letter)));
+            return Err(format!("flag needs an argument: {} in -{letters}", quote_char(letter)).into());
         }
 
         set(flags, flag, &value)?;
     }
     Ok(rest)
+}
+
+fn unknown(name: &str, message: String) -> ParseError {
+    ParseError { message, unknown: Some(name.to_owned()) }
 }
 
 fn set(flags: &mut Flags, flag: &'static Flag, value: &str) -> Result<(), String> {

@@ -3,7 +3,7 @@
 use notation::quote;
 
 use crate::flag::{Flag, Flags};
-use crate::parse::{Arg, parse};
+use crate::parse::{Arg, parse, unknown_flag};
 use crate::spec::{Command, Positional};
 
 /// The `--help` flag, which every command has.
@@ -199,7 +199,7 @@ fn check_required(flags: &Flags) -> Result<(), String> {
 }
 
 fn unknown_command<A>(path: &Path<A>, word: &[u8]) -> String {
-    let mut text = format!("unknown command {} for {}", quote(word), quote(path.text()));
+    let text = format!("unknown command {} for {}", quote(word), quote(path.text()));
     let word = String::from_utf8_lossy(word).to_lowercase();
     let near: Vec<&str> = path
         .command()
@@ -210,17 +210,43 @@ fn unknown_command<A>(path: &Path<A>, word: &[u8]) -> String {
         .filter(|name| distance(&word, name) <= SUGGESTION_DISTANCE || name.starts_with(&word))
         .collect();
 
-    if !near.is_empty() {
-        text.push_str("\n\nDid you mean this?\n");
-        for name in near {
-            text.push_str(&format!("\t{name}\n"));
-        }
-    }
-    text
+    text + &suggestion(&near)
 }
 
-/// Commands within this edit distance of an unknown name are suggested.
+/// If `args` have an unknown flag, returns the end of the error about it. That text is empty if no flag is similar.
+pub(crate) fn suggest_flags<A>(root: &'static Command<A>, args: &[Arg]) -> Option<String> {
+    let (path, rest) = find(root, args).ok()?;
+    let typed = unknown_flag(&mut path.visible(), &rest)?;
+    Some(suggestion(&similar_flags(&path, &typed)))
+}
+
+/// Returns the command's flags that resemble the unknown flag `typed`, the most similar first.
+fn similar_flags<A>(path: &Path<A>, typed: &str) -> Vec<String> {
+    let typed = typed.to_lowercase();
+    // Two edits turn a very short word into any other, and one letter is a part of most names.
+    let edits_max = SUGGESTION_DISTANCE.min(typed.len() / 2);
+    let is_similar = |name: &&str| {
+        distance(&typed, name) <= edits_max
+            || typed.len() > 1 && (name.starts_with(&typed) || name.split('-').any(|word| word == typed))
+    };
+
+    let listed = path.local_flags().chain(path.inherited_flags()).filter(|flag| !flag.hidden);
+    let mut names: Vec<&str> = listed.map(|flag| flag.name).filter(is_similar).collect();
+    names.sort_by_key(|name| (distance(&typed, name), *name));
+    names.dedup();
+    names.iter().take(SUGGESTED_FLAGS_MAX).map(|name| format!("--{name}")).collect()
+}
+
+/// Formats the end of an error about an unknown word, as cobra does. It is empty if there are no `names`.
+fn suggestion(names: &[impl AsRef<str>]) -> String {
+    let lines: String = names.iter().map(|name| format!("\t{}\n", name.as_ref())).collect();
+    if lines.is_empty() { lines } else { format!("\n\nDid you mean this?\n{lines}") }
+}
+
+/// Commands and flags within this edit distance of an unknown name are suggested.
 const SUGGESTION_DISTANCE: usize = 2;
+/// An error suggests at most this many flags. A longer list is no easier to read than the help.
+const SUGGESTED_FLAGS_MAX: usize = 3;
 
 /// The Levenshtein distance between two words, in bytes.
 fn distance(a: &str, b: &str) -> usize {

@@ -39,8 +39,8 @@ pub struct Command<A: 'static> {
     /// The action to run. A command without one prints its help.
     pub action: Option<A>,
     pub positional: Positional,
-    /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, and an unknown subcommand or
-    /// help topic is an error.
+    /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, an unknown subcommand or
+    /// help topic is an error, and an unknown flag gets a suggestion instead of the usage.
     pub strict: bool,
     /// A hidden command is not listed or completed, and cannot be abbreviated.
     pub hidden: bool,

@@ -80,6 +80,35 @@ fn a_mistyped_tool_is_an_error_with_a_suggestion() {
 }
 
 #[test]
+fn a_mistyped_flag_gets_a_suggestion_instead_of_the_usage() {
+    for (line, code, suggestions) in [
+        ("doctor --endpoint a", 128, "\t--endpoints\n"),
+        ("doctor -endpoints=a", 128, "\t--endpoints\n"),
+        ("doctor --Compare", 128, "\t--compare\n"),
+        ("backup verify --form a", 128, "\t--from\n"),
+        ("restore --datadir=a", 1, "\t--data-dir\n"),
+        ("undo a --to 5", 1, "\t--to-time\n\t--to-revision\n"),
+    ] {
+        let text =
+            expect(run("quorate", line), code, &format!("\n\nDid you mean this?\n{suggestions}\nRun '"));
+        assert!(!text.contains("Usage:"), "{text}");
+    }
+
+    let unlike = expect(run("quorate", "backup list --zebra"), 1, "");
+    assert_eq!(unlike, "Error: unknown flag: --zebra\nRun 'quorate backup list --help' for usage.\n");
+    let hidden = expect(run("quorate", "restore --oncee"), 1, "unknown flag");
+    assert!(!hidden.contains("\t--once\n"), "{hidden}");
+}
+
+#[test]
+fn etcds_programs_print_their_usage_after_a_mistyped_flag() {
+    for (name, line) in [("etcdctl", "get a --prefx"), ("etcdutl", "defrag --datadir a")] {
+        let text = expect(run(name, line), 1, "\nUsage:\n");
+        assert!(!text.contains("Did you mean"), "{text}");
+    }
+}
+
+#[test]
 fn a_usage_error_never_has_the_exit_code_of_a_finding() {
     for tool in ["doctor", "trial", "member stoppable", "verify", "backup verify"] {
         expect(run("quorate", &format!("{tool} --typo")), 128, "unknown flag: --typo");
