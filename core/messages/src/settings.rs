@@ -8,13 +8,14 @@ use units::MemberId;
 pub const PATH: &str = "/quorate/settings";
 
 /// A member tells no other flags. None of these holds a secret.
-pub const FLAGS: [&str; 13] = [
+pub const FLAGS: [&str; 14] = [
     "auto-compaction-retention",
     "cert-file",
     "data-dir",
     "election-timeout",
     "heartbeat-interval",
     "initial-advertise-peer-urls",
+    "initial-cluster-state",
     "listen-client-http-urls",
     "listen-client-urls",
     "listen-peer-urls",

@@ -65,6 +65,7 @@ const CHECKS: &[Check] = &[
     backup::prospect,
     host::past_damage,
     host::old_data,
+    host::cluster_state,
 ];
 
 /// Runs all checks.
