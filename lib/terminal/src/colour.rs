@@ -10,6 +10,7 @@ pub enum Colour {
     Red = 31,
     Green = 32,
     Yellow = 33,
+    Cyan = 36,
 }
 
 /// The default has no colours.
@@ -19,6 +20,9 @@ pub struct Palette {
 }
 
 impl Palette {
+    /// Has colours whatever the output is.
+    pub const COLOURED: Palette = Palette { has_colours: true };
+
     #[must_use]
     pub fn of_stdout() -> Palette {
         let is_declined = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());

@@ -1,6 +1,6 @@
 //! The command line of `quorate top`.
 
-use std::{io::Read as _, time::Duration};
+use std::{cell::RefCell, io::Read as _, time::Duration};
 
 use cobra::{
     exit::{self, Failure, Outcome, write_line, write_out},
@@ -15,7 +15,12 @@ use terminal::{
     screen::{self, SingleKeys},
 };
 
-use crate::{load::Load, survey::survey, text::draw};
+use crate::{
+    load::{Load, Order},
+    screen::Screen,
+    survey::survey,
+    text::draw,
+};
 
 /// Moves to the top of the screen, and erases it.
 const CLEAR: &str = "\x1b[H\x1b[2J";
@@ -23,15 +28,16 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 pub static COMMAND: Command<()> = Command {
     usage: "top [options]",
-    short: "Shows who loads the cluster, live",
-    long: "Shows the calls and bytes a second by client, prefix and method, and the slowest recent calls. The rates are\n\
-           those of the last 5 to 10 s. On a terminal it repeats until q or Ctrl-C; otherwise it prints once.\n\
-           It needs Quorate members, and with authentication the role root.\n",
+    short: "Shows which clients load the cluster, live",
+    long: "Shows the requests (calls) and bytes per second by client, prefix and method, and the slowest recent requests.\n\
+           The rates cover the last 5 to 10 s. It needs Quorate members, and the role root if authentication is enabled.\n\
+           On a terminal, it also shows a row for each member, and refreshes until you press q or Ctrl-C.\n\
+           The key s changes the sort order. In a pipe, it prints once.\n",
     example: "  quorate top\n  quorate top -w json --count 0 --interval 10s",
     flags: &[
-        Flag::int("count", "print this many times; 0 for no end"),
+        Flag::int("count", "print this many times; 0 means without end"),
         Flag::new("interval", Kind::DurationWithDays, "2s", "the time between two prints"),
-        Flag::new("limit", Kind::Uint, "8", "the most rows in each table"),
+        Flag::new("limit", Kind::Uint, "8", "the maximum number of rows in each table"),
     ],
     action: Some(()),
     positional: Positional::Exactly(0),
@@ -89,20 +95,30 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             Args::parse(&run.flags, session.wants_json()?)?;
 
         let client = session.client().await?;
+        let keys = if output == Output::Screen { SingleKeys::begin() } else { None };
+        let screen = Screen {
+            limit,
+            order: Order::default(),
+            has_keys: keys.is_some(),
+            palette: Palette::of_stdout(),
+        };
+        let view = RefCell::new(View { screen, load: None });
+
         let rounds = async {
             for round in 1.. {
                 let mut load = survey(&client, &session.config, timeout).await;
-                load.cut(limit);
                 if round == 1 && load.members.is_empty() {
                     return Err(failure(&load));
                 }
 
                 match output {
-                    Output::Json => write_line(&json(&load))?,
-                    Output::Screen => {
-                        write_out(format!("{CLEAR}{}", draw_fitting(load, limit)).as_bytes())?;
+                    Output::Json => {
+                        load.cut(limit);
+                        write_line(&json(&load))?;
                     }
+                    Output::Screen => view.borrow_mut().show(load)?,
                     Output::Text => {
+                        load.cut(limit);
                         let start = if round > 1 { "\n" } else { "" };
                         write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
                     }
@@ -116,38 +132,50 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             Ok(())
         };
 
-        let keys = if output == Output::Screen { SingleKeys::begin() } else { None };
         tokio::select! {
             outcome = rounds => outcome,
-            outcome = quit(), if keys.is_some() => outcome,
+            outcome = follow_keys(&view), if keys.is_some() => outcome,
         }
     })
 }
 
-/// Shortens all tables alike, so that each stays in sight.
-fn draw_fitting(mut load: Load, limit: usize) -> String {
-    let Some(size @ (rows, _)) = screen::size() else { return draw(&load, Palette::of_stdout()) };
-
-    let mut text = String::new();
-    for limit in (1..=limit.min(rows)).rev() {
-        load.cut(limit);
-        text = draw(&load, Palette::of_stdout());
-        if text.lines().count() < rows {
-            break;
-        }
-    }
-    screen::fit(&text, size)
+/// The screen and its last load, which a key sorts again without waiting for the next survey.
+struct View {
+    screen: Screen,
+    load: Option<Load>,
 }
 
-/// Waits for the key q or for a signal, which must not end the process before the terminal is restored.
-async fn quit() -> Outcome {
+impl View {
+    fn show(&mut self, load: Load) -> Outcome {
+        self.load = Some(load);
+        self.redraw()
+    }
+
+    fn change_order(&mut self) -> Outcome {
+        self.screen.order = self.screen.order.next();
+        self.redraw()
+    }
+
+    fn redraw(&self) -> Outcome {
+        let Some(load) = &self.load else { return Ok(()) };
+        write_out(format!("{CLEAR}{}", self.screen.draw(load, screen::size())).as_bytes())
+    }
+}
+
+/// Acts on keys until q or a signal, which must not end the process before the terminal is restored.
+async fn follow_keys(view: &RefCell<View>) -> Outcome {
     let mut signals = ctl::Signals::catch().map_err(exit::with(exit::ERROR))?;
 
-    let key = tokio::task::spawn_blocking(|| {
-        std::io::stdin().lock().bytes().map_while(Result::ok).any(|key| key == b'q')
-    });
-    tokio::select! { Ok(true) = key => (), () = signals.next() => () }
-    Ok(())
+    loop {
+        let key = tokio::task::spawn_blocking(|| {
+            std::io::stdin().lock().bytes().map_while(Result::ok).find(|key| b"qs".contains(key))
+        });
+        tokio::select! {
+            Ok(Some(key)) = key => if key == b'q' { return Ok(()) },
+            () = signals.next() => return Ok(()),
+        }
+        view.borrow_mut().change_order()?;
+    }
 }
 
 fn failure(load: &Load) -> Failure {

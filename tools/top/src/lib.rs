@@ -4,6 +4,7 @@
 
 mod command;
 mod load;
+mod screen;
 mod survey;
 mod text;
 

@@ -1,6 +1,9 @@
 //! The sum of the members' reports, as rates.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::{Ordering, Reverse},
+    collections::BTreeMap,
+};
 
 use messages::top::{ClientName, Counts, Report, Row};
 use serde::Serialize;
@@ -11,6 +14,9 @@ use terminal::Raw;
 pub struct Load {
     /// The members whose calls are counted.
     pub members: Vec<String>,
+    /// The share of each of these members. Only the screen shows it.
+    #[serde(skip)]
+    pub shares: Vec<MemberShare>,
     pub unseen: Vec<Unseen>,
     /// The longest time over which a member has counted.
     pub seconds: f64,
@@ -23,6 +29,27 @@ pub struct Load {
     pub watch_streams: usize,
     pub leases: usize,
     pub slowest: Vec<SlowCall>,
+}
+
+/// The load on one member.
+#[derive(Clone, Debug)]
+pub struct MemberShare {
+    pub member: String,
+    pub rates: Rates,
+    pub watchers: usize,
+    /// The time that its slowest recent call took, if it lists one.
+    pub slowest_ms: Option<u64>,
+}
+
+/// The figure by which rows are sorted, the highest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Order {
+    /// Calls and bytes together.
+    #[default]
+    Load,
+    Calls,
+    BytesIn,
+    BytesOut,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -72,6 +99,45 @@ impl Rates {
     }
 }
 
+impl Order {
+    pub fn next(self) -> Order {
+        match self {
+            Order::Load => Order::Calls,
+            Order::Calls => Order::BytesIn,
+            Order::BytesIn => Order::BytesOut,
+            Order::BytesOut => Order::Load,
+        }
+    }
+
+    fn compare(self, one: &Rates, other: &Rates) -> Ordering {
+        let figure = |rates: &Rates| match self {
+            Order::Load => rates.load() as f64,
+            Order::Calls => rates.calls_per_second,
+            Order::BytesIn => rates.bytes_in_per_second,
+            Order::BytesOut => rates.bytes_out_per_second,
+        };
+        figure(other).total_cmp(&figure(one))
+    }
+
+    fn sort<N>(self, rows: &mut [Named<N>]) {
+        rows.sort_by(|one, other| {
+            one.name.is_none().cmp(&other.name.is_none()).then(self.compare(&one.rates, &other.rates))
+        });
+    }
+}
+
+impl MemberShare {
+    fn of(member: &str, report: &Report) -> MemberShare {
+        let mut rates = Rates::default();
+        for row in &report.methods {
+            rates.add(row.counts, report);
+        }
+
+        let slowest_ms = report.slowest.iter().map(|slow| slow.took_ms).max();
+        MemberShare { member: member.to_owned(), rates, watchers: report.watchers, slowest_ms }
+    }
+}
+
 impl Load {
     /// Each report comes with its member's name.
     pub(crate) fn sum(reports: Vec<(String, Report)>, unseen: Vec<Unseen>) -> Load {
@@ -95,6 +161,7 @@ impl Load {
 
         Load {
             members: reports.iter().map(|(member, _)| member.clone()).collect(),
+            shares: reports.iter().map(|(member, report)| MemberShare::of(member, report)).collect(),
             unseen,
             seconds: all().map(|report| report.span_ms).max().unwrap_or(0) as f64 / 1000.0,
             total,
@@ -107,6 +174,13 @@ impl Load {
             leases: all().map(|report| report.leases).max().unwrap_or(0),
             slowest,
         }
+    }
+
+    /// Sorts the clients, the prefixes and the methods. Call it before [`Load::cut`], whose result depends on the order.
+    pub(crate) fn sort(&mut self, order: Order) {
+        order.sort(&mut self.clients);
+        order.sort(&mut self.prefixes);
+        order.sort(&mut self.methods);
     }
 
     /// Keeps `limit` rows of each table, and adds the rest to its last row.
@@ -135,7 +209,7 @@ fn merge<'a, F: 'a, N: Ord>(
     }
 
     let mut rows: Vec<_> = sums.into_iter().map(|(name, rates)| Named { name, rates }).collect();
-    rows.sort_by_key(|row| (row.name.is_none(), Reverse(row.rates.load())));
+    Order::Load.sort(&mut rows);
     rows
 }
 
@@ -178,6 +252,7 @@ mod tests {
         let rates = || Rates { calls_per_second: 1.0, bytes_in_per_second: 2.0, bytes_out_per_second: 3.0 };
         let load = Load {
             members: vec!["a".into()],
+            shares: vec![MemberShare { member: "a".into(), rates: rates(), watchers: 1, slowest_ms: None }],
             unseen: vec![Unseen { member: "b".into(), reason: "r".into() }],
             seconds: 1.5,
             total: rates(),

@@ -1,4 +1,4 @@
-//! Draws a [`Load`].
+//! Draws a [`Load`] as text. The screen uses the same tables.
 
 use messages::top::ClientName;
 use notation::si_size;
@@ -7,12 +7,32 @@ use terminal::{
     Colour, Columns, Palette, Raw, grouped, line, name,
 };
 
-use crate::load::{Load, Named, Rates, SlowCall};
+use crate::load::{Load, Named, Rates, SlowCall, Unseen};
 
+/// Draws the output for a pipe, or for a single print.
 pub fn draw(load: &Load, palette: Palette) -> String {
+    let mut text = summary(load);
+    for unseen in &load.unseen {
+        text += &palette.paint(Colour::Yellow, &not_counted(unseen));
+        text += "\n";
+    }
+
+    for table in rankings(load).iter().filter(|table| !table.rows.is_empty()) {
+        text += "\n";
+        text += &table.draw(palette);
+    }
+    if !load.slowest.is_empty() {
+        text += "\n";
+        text += &slowest(load).draw(palette);
+    }
+    text
+}
+
+/// The two lines with the totals.
+pub fn summary(load: &Load) -> String {
     let [calls, bytes_in, bytes_out] = cells(load.total);
     let members = load.members.iter().map(name).collect::<Vec<_>>();
-    let mut text = format!(
+    format!(
         "{calls} calls/s, {bytes_in}/s in, {bytes_out}/s out, in the last {:.0} s on {}\n\
          Watchers: {} on {} streams. Leases: {}.\n",
         load.seconds,
@@ -20,54 +40,45 @@ pub fn draw(load: &Load, palette: Palette) -> String {
         grouped(load.watchers as u64),
         grouped(load.watch_streams as u64),
         grouped(load.leases as u64),
-    );
-    for unseen in &load.unseen {
-        text += &palette.paint(
-            Colour::Yellow,
-            &format!("Not counted: {}: {}", name(&unseen.member), line(&unseen.reason)),
-        );
-        text += "\n";
-    }
-
-    let prefix = |prefix: &Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
-    text += &table("CLIENT", &load.clients, client, palette);
-    text += &table("PREFIX", &load.prefixes, prefix, palette);
-    text += &table("METHOD", &load.methods, |method| name(method), palette);
-
-    if !load.slowest.is_empty() {
-        let headings = [
-            ("SLOWEST", Right),
-            ("AGO", Right),
-            ("MEMBER", Left),
-            ("METHOD", Left),
-            ("CLIENT", Left),
-            ("KEY", Left),
-        ];
-        text += "\n";
-        text += &Columns { headings, rows: load.slowest.iter().map(slow).collect() }.draw(palette);
-    }
-    text
+    )
 }
 
-fn table<N>(
-    heading: &'static str,
-    rows: &[Named<N>],
-    show: impl Fn(&N) -> String,
-    palette: Palette,
-) -> String {
+fn not_counted(unseen: &Unseen) -> String {
+    format!("Not counted: {}: {}", name(&unseen.member), line(&unseen.reason))
+}
+
+/// The tables of the clients, the prefixes and the methods.
+pub fn rankings(load: &Load) -> [Columns<4>; 3] {
+    let prefix = |prefix: &Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
+    [
+        ranking("CLIENT", &load.clients, client),
+        ranking("PREFIX", &load.prefixes, prefix),
+        ranking("METHOD", &load.methods, |method| name(method)),
+    ]
+}
+
+fn ranking<N>(heading: &'static str, rows: &[Named<N>], show: impl Fn(&N) -> String) -> Columns<4> {
     let row = |row: &Named<N>| {
         let [calls, bytes_in, bytes_out] = cells(row.rates);
         [calls, bytes_in, bytes_out, row.name.as_ref().map_or("(all others)".into(), &show)]
     };
     let headings = [("CALLS/S", Right), ("IN/S", Right), ("OUT/S", Right), (heading, Left)];
-    if rows.is_empty() {
-        String::new()
-    } else {
-        format!("\n{}", Columns { headings, rows: rows.iter().map(row).collect() }.draw(palette))
-    }
+    Columns { headings, rows: rows.iter().map(row).collect() }
 }
 
-fn cells(rates: Rates) -> [String; 3] {
+pub fn slowest(load: &Load) -> Columns<6> {
+    let headings = [
+        ("SLOWEST", Right),
+        ("AGO", Right),
+        ("MEMBER", Left),
+        ("METHOD", Left),
+        ("CLIENT", Left),
+        ("KEY", Left),
+    ];
+    Columns { headings, rows: load.slowest.iter().map(slow).collect() }
+}
+
+pub fn cells(rates: Rates) -> [String; 3] {
     let calls = rates.calls_per_second;
     let calls = if calls < 100.0 { format!("{calls:.1}") } else { grouped(calls.round() as u64) };
     [

@@ -1,8 +1,19 @@
 //! `quorate usage` and `quorate top` on real members.
 
+use std::{
+    fs::File,
+    io::{Read as _, Write as _},
+    sync::{Arc, Mutex},
+};
+
+use kit::Invocation;
+use rustix::{
+    pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt},
+    termios::{LocalModes, tcgetattr},
+};
 use serde_json::{Value, json};
 
-use crate::{Site, command, tools};
+use crate::{QUORATE, Site, command, tools};
 
 #[track_caller]
 fn quorate(site: &Site, line: &str, code: i32, part: &str) -> String {
@@ -91,4 +102,48 @@ fn top_sums_all_members_for_root_alone() {
     site.until("put a b --user root:x @1", 0, "OK");
     let load = parsed(&site, "top --user root:x");
     assert_eq!((&load["members"], &load["unseen"][0]["member"]), (&json!(["m1", "m2"]), &json!("m3")));
+}
+
+#[test]
+fn top_on_a_terminal_lists_the_members_and_follows_its_keys() {
+    let site = Site::new(2, "");
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let mut keyboard = File::from(openpt(flags).unwrap());
+    unlockpt(&keyboard).unwrap();
+    let terminal = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
+    let handle = || terminal.try_clone().unwrap();
+
+    // `setsid` makes this the controlling terminal. With the long interval, only a key can cause a second print.
+    let mut top = Invocation::in_directory("setsid", site.dir(), "--ctty --wait");
+    top.command.arg(QUORATE).stdin(handle());
+    top.command.args(
+        "top --endpoints=unix://localhost:11 --interval=1h --command-timeout=1m --dial-timeout=1m".split(' '),
+    );
+    let mut top = top.spawn(handle(), handle()).unwrap();
+
+    let shown = Arc::new(Mutex::new(Vec::new()));
+    let display = keyboard.try_clone().unwrap();
+    let collected = shown.clone();
+    std::thread::spawn(move || {
+        for byte in std::io::BufReader::new(display).bytes().map_while(Result::ok) {
+            collected.lock().unwrap().push(byte);
+        }
+    });
+    let sees = |part: &str| {
+        let look = || {
+            let text = String::from_utf8_lossy(&shown.lock().unwrap()).into_owned();
+            if text.contains(part) { Ok(()) } else { Err(text) }
+        };
+        kit::wait::until(look).unwrap();
+    };
+
+    for part in ["  m1\x1b[0m", "  m2\x1b[0m", "(sorted by calls and bytes together)"] {
+        sees(part);
+    }
+    keyboard.write_all(b"xs").unwrap();
+    sees("(sorted by CALLS/S)");
+
+    keyboard.write_all(b"q").unwrap();
+    assert!(top.wait().unwrap().success());
+    assert!(tcgetattr(&terminal).unwrap().local_modes.contains(LocalModes::ECHO));
 }
