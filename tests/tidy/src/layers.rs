@@ -24,6 +24,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 const LAYERS: &[Layer] = &[
     layer("arguments", "tests/arguments", &[]),
     layer("sample", "tests/sample", &[]),
+    layer("manual", "tests/manual", &[]),
     layer("kit", "tests/kit", &["arguments"]),
     layer("allocator", "lib/allocator", &[]),
     layer("sampler", "lib/sampler", &[]),

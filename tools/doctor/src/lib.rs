@@ -24,6 +24,8 @@ pub mod survey;
 
 #[cfg(test)]
 mod examples;
+#[cfg(test)]
+mod reference;
 
 pub use arguments::Arguments;
 pub use checks::{backlog, diagnose, repair_step, span};

@@ -48,7 +48,7 @@ pub enum Severity {
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// Never changes. `docs/doctor.md` lists all.
+    /// Never changes. `reference.rs` explains each one.
     pub id: &'static str,
     pub severity: Severity,
     /// Empty if the finding concerns the whole cluster.

@@ -12,6 +12,10 @@ use std::{
 /// A family that can be rendered in Prometheus' text format.
 pub trait Render {
     fn name(&self) -> &'static str;
+    #[cfg(test)]
+    fn help(&self) -> &'static str;
+    #[cfg(test)]
+    fn labels(&self) -> &[&'static str];
     /// Appends the `# HELP` and `# TYPE` lines and the samples. Appends nothing if there is no sample.
     fn render(&self, out: &mut String);
 }
@@ -54,6 +58,16 @@ impl<T> Deref for One<T> {
 impl<T: Value> Render for One<T> {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    #[cfg(test)]
+    fn help(&self) -> &'static str {
+        self.help
+    }
+
+    #[cfg(test)]
+    fn labels(&self) -> &[&'static str] {
+        &[]
     }
 
     fn render(&self, out: &mut String) {
@@ -127,6 +141,16 @@ impl<T: Value, const N: usize> fmt::Debug for Labelled<T, N> {
 impl<T: Value, const N: usize> Render for Labelled<T, N> {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    #[cfg(test)]
+    fn help(&self) -> &'static str {
+        self.help
+    }
+
+    #[cfg(test)]
+    fn labels(&self) -> &[&'static str] {
+        &self.labels
     }
 
     fn render(&self, out: &mut String) {

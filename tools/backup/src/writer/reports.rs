@@ -200,34 +200,39 @@ impl Reports {
             (
                 "last_shipped_age_seconds",
                 "gauge",
-                "Age of the newest moment that can be restored.",
+                "The age of the newest moment that can be restored. It is `+Inf` if this agent knows of none.",
                 age(figures.shipped),
             ),
             (
                 "last_verified_age_seconds",
                 "gauge",
-                "Time since a chain was restored and compared.",
+                "The time since a chain was last verified.",
                 age(figures.verified.map(|time| (time, uptime))),
             ),
             (
                 "writing",
                 "gauge",
-                "1 if this host writes, and 0 if it stands by.",
+                "1 on the active agent, and 0 on a standby.",
                 u8::from(figures.is_writing).to_string(),
             ),
             (
                 "shipped_entries_total",
                 "counter",
-                "Log entries that this host has stored.",
+                "The raft log entries that this agent has uploaded.",
                 figures.entries.to_string(),
             ),
             (
                 "stored_bytes_total",
                 "counter",
-                "Bytes that this host has stored.",
+                "The bytes that this agent has uploaded.",
                 figures.stored_bytes.to_string(),
             ),
-            ("gaps_total", "counter", "Chains that this host could not continue.", figures.gaps.to_string()),
+            (
+                "gaps_total",
+                "counter",
+                "The number of chains that this agent could not continue.",
+                figures.gaps.to_string(),
+            ),
         ] {
             let name = format!("quorate_backup_{name}");
             head(&mut page, &name, help, kind);
@@ -239,10 +244,32 @@ impl Reports {
         sample(&mut page, name, "", now.checked_sub(uptime).unwrap_or(now).as_second());
 
         let name = "quorate_backup_failures_total";
-        head(&mut page, name, "Failed attempts, by activity.", "counter");
+        head(
+            &mut page,
+            name,
+            "The failed attempts, by `activity`. The agent's log has the cause.",
+            "counter",
+        );
         for (ActivityText { label, .. }, count) in ACTIVITIES.iter().zip(figures.failures) {
             sample(&mut page, name, &label_text(&["activity"], &[label]), count);
         }
         page
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `QUORATE_REGENERATE=1 cargo test -p backup reference` writes the table.
+    #[test]
+    fn the_reference_in_the_manual_explains_each_metric() {
+        let page = Reports::default().metrics(Timestamp::UNIX_EPOCH, Duration::ZERO);
+        let helps = page.lines().filter_map(|line| line.strip_prefix("# HELP quorate_")?.split_once(' '));
+        let rows = helps.map(|(name, help)| [format!("`quorate_{name}`"), help.to_owned()]);
+        manual::check(
+            "backup.md",
+            &[manual::Table::new("## Monitor the backup", ["metric", "meaning"], rows)],
+        );
     }
 }

@@ -42,18 +42,20 @@ pub fn descriptors(survey: &Survey, _: &Shell, report: &mut Report) {
 
 pub fn past_damage(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
-        for (id, metric, words) in [
-            ("repaired", "quorate_last_repair_timestamp_seconds", "repaired damaged data"),
-            ("read-failed", "quorate_last_failed_read_timestamp_seconds", "could not read its files"),
-        ] {
-            let age =
-                answer.last.metric(metric).filter(|at| *at > 0.0).map(|at| (survey.now as f64 - at).max(0.0));
-            if let Some(age) = age.filter(|age| *age < MEMORY_SECONDS) {
-                let message = format!("{} {words} {} ago; check its disk", member.label(), span(age));
-                report.notes.push(
-                    Finding::new(id, Severity::Warning, message).about([member]).figure(age, "seconds"),
-                );
-            }
+        let recent_age = |metric| {
+            let time = answer.last.metric(metric).filter(|at| *at > 0.0)?;
+            Some((survey.now as f64 - time).max(0.0)).filter(|age| *age < MEMORY_SECONDS)
+        };
+        let message = |event, age| format!("{} {event} {} ago; check its disk", member.label(), span(age));
+
+        if let Some(age) = recent_age("quorate_last_repair_timestamp_seconds") {
+            let note = Finding::new("repaired", Severity::Warning, message("repaired damaged data", age));
+            report.notes.push(note.about([member]).figure(age, "seconds"));
+        }
+        if let Some(age) = recent_age("quorate_last_failed_read_timestamp_seconds") {
+            let note =
+                Finding::new("read-failed", Severity::Warning, message("could not read its files", age));
+            report.notes.push(note.about([member]).figure(age, "seconds"));
         }
     }
 }
