@@ -117,7 +117,7 @@ impl Archive {
         if Digest::of(object.chain, object.kind, &stored) != object.digest {
             return Err(damaged(
                 object,
-                "it does not match the digest in its name; it was cut, changed or renamed",
+                "it does not match the digest in its name, so it was truncated, changed or renamed",
             ));
         }
 

@@ -29,7 +29,7 @@ impl Candidate {
     pub fn offer(candidates: &[Candidate]) -> String {
         let count = if candidates.len() == 2 { "two".to_owned() } else { candidates.len().to_string() };
         let mut text = format!(
-            "{count} different histories hold this target, and none is known to continue the others; choose one:"
+            "{count} different timelines could be restored, and none is known to continue the others; choose one:"
         );
 
         for candidate in candidates {
@@ -56,9 +56,5 @@ pub fn age(time: Timestamp) -> String {
         days @ 2.. => counted(days, "day"),
         _ => format!("{:#}", SignedDuration::from_secs(seconds).abs()),
     };
-    if seconds < 0 {
-        format!("{length} in the future of this machine's clock")
-    } else {
-        format!("{length} old")
-    }
+    if seconds < 0 { format!("{length} ahead of this machine's clock") } else { format!("{length} old") }
 }

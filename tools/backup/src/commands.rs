@@ -59,9 +59,9 @@ fn refuse_idle_flags(run: &Invocation, action: Action) -> Outcome {
     };
     match ctl::GLOBAL.iter().find(|flag| run.flags.changed(flag.name) && !is_used(flag.name)) {
         Some(flag) if flag.name == "key" => {
-            Err(bad_args("--key is a TLS key; the key of a backup is --identity"))
+            Err(bad_args("--key is for a TLS key; give the backup's private key in --identity"))
         }
-        Some(flag) => Err(bad_args(format!("`{}` has no use for --{}", run.path.text(), flag.name))),
+        Some(flag) => Err(bad_args(format!("`{}` does not take --{}", run.path.text(), flag.name))),
         None => Format::of(&run.flags).map(drop),
     }
 }

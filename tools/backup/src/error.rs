@@ -38,21 +38,23 @@ pub enum Error {
     BaseDiffers { chain: String, member_id: MemberId },
     #[error(
         "this member's data differs from other members', or the alarm CORRUPT names it; see `quorate doctor \
-         --compare`, and run a writer beside another member"
+         --compare`, and run a backup agent beside another member"
     )]
     Contradicted,
     #[error("{}", Candidate::offer(.0))]
     Choice(Vec<Candidate>),
     #[error(
-        "the newest chain, {0}, is encrypted, and this writer has no key; pass --recipient, or --unencrypted to go on in plain text"
+        "the newest chain, {0}, is encrypted, and this writer has no key; pass --recipient, or --unencrypted to go on in \
+         plain text"
     )]
     KeyForgotten(String),
     #[error(
-        "another cluster writes to this store, in {0}, so this one does not; if both are to stay, give each its own URL"
+        "another cluster writes to this backup location, in {0}, so this agent uploads nothing; if you need both clusters, \
+         give each its own URL"
     )]
     Occupied(String),
     #[error(
-        "the expired chain {0} stays, because no other chain of its history can be restored any more; see `quorate backup list`"
+        "the expired chain {0} stays, because no other chain of its timeline can be restored any more; see `quorate backup list`"
     )]
     LastChain(String),
     /// No branch, or more than one, holds the target. The text lists the choices.

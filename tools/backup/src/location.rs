@@ -29,14 +29,14 @@ impl<'a> Location<'a> {
             // A secret key may contain slashes.
             Some((_, rest)) if rest.contains('@') && is_slip(rest) => Err(Failure::new(
                 exit::BAD_ARGS,
-                "the store's URL takes no credentials; export them instead (docs/backup.md, \"Credentials\")",
+                "the backup location's URL takes no credentials; export them instead (docs/backup.md, \"Credentials\")",
             )),
             Some((scheme, rest)) if !scheme.contains('/') && scheme != "file" => {
                 Ok(Location::Bucket { scheme, rest })
             }
             _ if url.is_empty() || is_slip(url) => Err(Failure::new(
                 exit::BAD_ARGS,
-                "the store must be a directory, or a URL such as s3://BUCKET/PREFIX",
+                "the backup location must be a directory, or a URL such as s3://BUCKET/PREFIX",
             )),
             _ => Ok(Location::Directory(url)),
         }

@@ -51,7 +51,7 @@ pub fn parse(text: &str, now: &Zoned) -> Result<Timestamp, String> {
     };
     let Some(local) = local else {
         return Err(format!(
-            "{text:?} is no time; write it like 2026-03-01T14:30:00Z, \"2026-03-01 14:30\", 14:30:15 or \"10m ago\""
+            "{text:?} is not a valid time; write it like 2026-03-01T14:30:00Z, \"2026-03-01 14:30\", 14:30:15 or \"10m ago\""
         ));
     };
 
@@ -65,7 +65,7 @@ pub fn parse_duration(text: &str) -> Result<SignedDuration, String> {
     let span = if text.trim() == "0" { Ok(Span::new()) } else { text.trim().parse::<Span>() };
     let length = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     let length = length.ok().filter(|length| !length.is_negative());
-    length.ok_or_else(|| format!("{:?} is no duration; write it like 90s, 1h30m or 7d", text.trim()))
+    length.ok_or_else(|| format!("{:?} is not a valid duration; write it like 90s, 1h30m or 7d", text.trim()))
 }
 
 #[cfg(test)]

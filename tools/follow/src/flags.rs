@@ -14,9 +14,10 @@ use notation::os_error;
 
 use crate::{Log, Scratch};
 
-pub const DATA_DIR: Flag = Flag::string("data-dir", "", "the member's data directory, which is only read")
-    .values(Values::Directories)
-    .required();
+pub const DATA_DIR: Flag =
+    Flag::string("data-dir", "", "the member's data directory; it is only read, never changed")
+        .values(Values::Directories)
+        .required();
 pub const WAL_DIR: Flag =
     Flag::string("wal-dir", "", "the member's --wal-dir, if it has one").values(Values::Directories);
 pub const WORK_DIR: Flag = Flag::string(

@@ -51,7 +51,7 @@ impl Replica {
         let length = file.metadata().map_err(unreadable)?.len();
         let bytes = length - length % SECTOR_BYTES;
         if bytes == 0 || ![0, CHECKSUM_BYTES].contains(&(length - bytes)) {
-            return Err(unusable("it is cut short, compressed, or no snapshot".into()));
+            return Err(unusable("it is truncated, compressed, or not a snapshot".into()));
         }
 
         scratch.limit_space(bytes)?;

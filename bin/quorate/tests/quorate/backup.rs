@@ -102,7 +102,7 @@ fn only_the_last_host_seeds_and_never_beside_a_member() {
     assert!(waiting.exited().is_none() && !dir.join("seeded").exists());
     waiting.kill();
     fs::create_dir_all(dir.join("seeded/member")).expect("a folder");
-    expect(seed("b=unix://localhost:9"), 0, "without a log");
+    expect(seed("b=unix://localhost:9"), 0, "without a WAL");
     fs::remove_dir(dir.join("seeded/member")).expect("it is untouched");
     fs::create_dir_all(dir.join("seeded/member.restoring/snap/db")).expect("the remains of a crash");
     expect(seed("b=unix://localhost:9"), 0, "Restored revision 2,");
@@ -212,7 +212,7 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     let mut member = start(dir, "real");
     expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
     ship_until(dir, "real", 1);
-    expect(backup("verify --max-age 1h"), 0, "The hashes prove the keys up to revision 3.");
+    expect(backup("verify --max-age 1h"), 0, "The hashes confirm the keys up to revision 3.");
     expect(backup("verify --max-age 1ms"), 1, "--max-age is 1ms");
     member.kill();
     member = start(dir, "empty");
@@ -221,9 +221,13 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
 
     let chains = names(&dir.join("store"));
     assert!(expect(backup("restore --output db"), 1, "revision 3, 2 keys").contains("revision 2, 1 key,"));
-    assert_eq!(expect(backup("list"), 0, "several histories").matches("last of its history").count(), 2);
-    expect(backup("verify --all"), 1, "two different histories");
-    expect(backup("restore --output unmeant --to-revision 1"), 0, "WARNING: the store has older data");
+    assert_eq!(expect(backup("list"), 0, "several timelines").matches("last of its timeline").count(), 2);
+    expect(backup("verify --all"), 1, "two different timelines");
+    expect(
+        backup("restore --output unmeant --to-revision 1"),
+        0,
+        "WARNING: the backup location also has older data",
+    );
     expect(backup("expire --keep-for 1s --keep-chains 1 --apply"), 0, "No chain has expired");
     let said = expect(backup(&format!("restore --output db --chain {}", chains[0])), 0, " old.");
     let printed = said.lines().find_map(|line| line.strip_prefix("  etcdutl ")).expect("a command");
@@ -245,7 +249,7 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     fs::create_dir(&folder).expect("a directory");
     assert!(!expect(backup("list"), 0, &chains[0]).contains("v1-3"));
     fs::write(folder.join(format!("note-traced-{:032x}.zst", 1)), "0\n").expect("a file");
-    assert!(!expect(backup("list"), 0, "unfinished").contains("several histories"));
+    assert!(!expect(backup("list"), 0, "unfinished").contains("several timelines"));
 }
 
 #[test]
@@ -257,19 +261,19 @@ fn bad_settings_are_named_before_anything_is_written() {
         ("run --data-dir . --to s3://bucket", "pass --recipient"),
         ("run --data-dir . --to s3://bucket --unencrypted", "no credentials"),
         ("run --data-dir . --to s3:/bucket", "must be a directory, or a URL"),
-        ("run --data-dir . --to store --recipient key", "no public key"),
-        ("run --data-dir . --to store --keep-for week", "--keep-for: \"week\" is no duration"),
+        ("run --data-dir . --to store --recipient key", "not a public key"),
+        ("run --data-dir . --to store --keep-for week", "--keep-for: \"week\" is not a valid duration"),
         ("run --data-dir . --to store --keep-chains 0", "at least 1"),
         ("run --data-dir . --to store --write-only --keep-for 1d", "--write-only forbids"),
         ("run --data-dir . --to store --work-dir absent", "choose another --work-dir"),
-        ("run --data-dir . --to store/inner", "lies inside --data-dir"),
+        ("run --data-dir . --to store/inner", "is inside --data-dir"),
         ("expire --from store --chain a --keep-for 1d", "give only one of"),
-        ("verify --from store --max-age old", "is no duration"),
-        ("list --from ftp://host/path", "unknown kind of store"),
+        ("verify --from store --max-age old", "is not a valid duration"),
+        ("list --from ftp://host/path", "unknown kind of backup location"),
         ("list --from s3://user:secret@bucket", "takes no credentials"),
-        ("list --from store --cacert file", "has no use for --cacert"),
+        ("list --from store --cacert file", "does not take --cacert"),
         ("restore --from store --output db --key file", "--identity"),
-        ("restore --from store --output db --to-time 5", "is no time"),
+        ("restore --from store --output db --to-time 5", "is not a valid time"),
         ("restore --from store --output db --to-time 10:00 --to-revision 5", "not both"),
     ] {
         assert!(!expect(quorate(dir, &format!("backup {line}")), 128, part).contains("secret@"));

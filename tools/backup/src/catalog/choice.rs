@@ -34,7 +34,7 @@ pub fn choose(
         && selector.is_empty()
     {
         return Err(Error::Target(format!(
-            "{later:?} has a later format; use a newer quorate, or name a --chain"
+            "{later:?} has a newer format; use a newer quorate, or name a --chain"
         )));
     }
 
@@ -105,10 +105,10 @@ fn select(chains: &[Chain], selector: &str) -> Result<Vec<LogBranch>, Error> {
     });
     match (branches.is_empty(), selector) {
         (false, _) => Ok(branches),
-        (true, "") => Err(Error::Target("the store holds no backup".into())),
-        (true, _) => {
-            Err(Error::Target(format!("the store holds no chain {selector:?}; see `quorate backup list`")))
-        }
+        (true, "") => Err(Error::Target("the backup location holds no backup".into())),
+        (true, _) => Err(Error::Target(format!(
+            "the backup location holds no chain {selector:?}; see `quorate backup list`"
+        ))),
     }
 }
 
@@ -276,13 +276,13 @@ fn outside(branches: &[LogBranch], target: Target) -> Error {
         (Some((branch, flaw)), _) => branch.describe(flaw),
         (None, Target::Time(time)) => format!("the backup does not hold the time {}", show(time)),
         (None, Target::Revision(revision)) => format!("the backup does not hold revision {revision}"),
-        (None, Target::Latest) => "the store holds no backup".into(),
+        (None, Target::Latest) => "the backup location holds no backup".into(),
     };
 
     let spans = spans(branches);
-    text += if spans.is_empty() { ". Nothing can be restored." } else { ". These spans can be restored:" };
+    text += if spans.is_empty() { ". Nothing can be restored." } else { ". These periods can be restored:" };
     if spans.len() > SPANS_SHOWN {
-        text += "\n  (`quorate backup list` has the earlier ones)";
+        text += "\n  (`quorate backup list` shows the earlier ones)";
     }
     for span in &spans[spans.len().saturating_sub(SPANS_SHOWN)..] {
         let from = show(span.from);

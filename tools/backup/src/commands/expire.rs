@@ -62,10 +62,10 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         if now.duration_since(chain.until()).abs() < ACTIVE {
             return Err(Failure::new(
                 exit::ERROR,
-                format!("{} is still being written; stop its writers, and wait {ACTIVE:#}", chain.name),
+                format!("{} is still being written; stop its backup agents, and wait {ACTIVE:#}", chain.name),
             ));
         }
-        let warning = if last.contains(&chain.name) { ", THE LAST STATE OF ITS HISTORY" } else { "" };
+        let warning = if last.contains(&chain.name) { ", THE LAST STATE OF ITS TIMELINE" } else { "" };
         lines.push((
             chain.name,
             format!("{}: up to revision {}, {}{warning}", chain.name, chain.revision(), age(chain.until())),
@@ -74,7 +74,7 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
 
     let mut restorable = chains.iter().filter(|chain| chain.is_restorable()).peekable();
     if restorable.peek().is_some() && restorable.all(|chain| to_delete.contains(&chain.name)) {
-        write_line("WITHOUT THESE CHAINS, NOTHING IN THE STORE CAN BE RESTORED.")?;
+        write_line("WITHOUT THESE CHAINS, NOTHING IN THE BACKUP CAN BE RESTORED.")?;
     }
 
     let count = counted(lines.len() as u64, "chain");
@@ -99,7 +99,12 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
 fn select(selection: &Selection<'_>, chains: &[Chain], now: Timestamp) -> Result<Vec<ChainName>, Failure> {
     let named = |flag: &str, text: &str| {
         let found = chains.iter().map(|chain| chain.name).find(|name| name.to_string() == text);
-        found.ok_or_else(|| bad_args(format!("--{flag} takes the name of a chain, and the store has none named {text:?}; see `quorate backup list`")))
+        found.ok_or_else(|| {
+            bad_args(format!(
+                "--{flag} takes the name of a chain, and the backup location has none named \
+                 {text:?}; see `quorate backup list`"
+            ))
+        })
     };
 
     match selection {

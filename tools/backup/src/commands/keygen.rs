@@ -25,7 +25,7 @@ pub fn run(path: &str) -> Outcome {
     written.inspect_err(|_| drop(std::fs::remove_file(path))).map_err(failed)?;
 
     complain!(
-        "Wrote the private key to {path:?}. Keep a copy away from the cluster: no backup opens without it."
+        "Wrote the private key to {path:?}. Keep a copy outside the cluster, because you cannot restore a backup without it."
     );
     write_line(&public)
 }

@@ -57,7 +57,7 @@ pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
 
     let Inventory { spans, gaps, chains, later_format, .. } = store.open()?.inventory(None)?;
     if let Some(later) = later_format {
-        complain!("{later:?} has a later format, which only a newer quorate lists.");
+        complain!("{later:?} has a newer format. Use a newer quorate to list it.");
     }
 
     let rows: Vec<ChainRow> = chains.iter().map(row).collect();
@@ -71,7 +71,9 @@ pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
     }
 
     if chains.is_empty() {
-        return write_line("The store holds no backup. --from must be the URL that `run` has in --to.");
+        return write_line(
+            "The backup location holds no backup. --from must be the same URL as the backup agent's --to.",
+        );
     }
 
     let mut times: Vec<_> =
@@ -98,11 +100,12 @@ pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
     let mut problems: Vec<String> =
         rows.iter().filter_map(|row| Some(format!("{}\n", row.problem.as_ref()?))).collect();
     if rows.iter().any(|row| row.history > Some(1)) {
-        problems.push("The store holds several histories; 1 was written last, and need not be the one with your data. `quorate backup expire --history CHAIN` deletes one.\n".into());
+        problems.push("The backup location holds several timelines. Timeline 1 was written last, but another one may have your data. To delete a \
+                       timeline, use `quorate backup expire --history CHAIN`.\n".into());
     }
 
     let chains = Table {
-        headings: vec!["chain", "state", "revisions", "stored", "verified", "history", "always kept"],
+        headings: vec!["chain", "state", "revisions", "stored", "verified", "timeline", "always kept"],
         rows: rows.iter().map(cells).collect(),
     };
     write_out((times.draw() + &chains.draw() + &problems.concat()).as_bytes())
@@ -133,7 +136,8 @@ fn cells(row: &ChainRow) -> Vec<String> {
         si_size(row.stored_bytes),
         verified,
         row.history.map(|number| number.to_string()).unwrap_or_default(),
-        row.kept.unwrap_or_default().into(),
+        // The JSON's values say "history", and scripts may match them.
+        row.kept.unwrap_or_default().replace("history", "timeline"),
     ]
 }
 

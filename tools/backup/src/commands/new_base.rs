@@ -19,7 +19,7 @@ pub fn run(store: &StoreOptions<'_>) -> Outcome {
     let timeline = timelines(&chains)
         .into_iter()
         .rfind(|timeline| !timeline.is_unfinished())
-        .ok_or(Error::Target("the store holds no backup".into()))?;
+        .ok_or(Error::Target("the backup location holds no backup".into()))?;
     let present = timeline
         .chains
         .iter()
@@ -28,7 +28,8 @@ pub fn run(store: &StoreOptions<'_>) -> Outcome {
 
     archive.note(present.name, Note::BaseWanted(now))?;
     write_line(&format!(
-        "Asked for a successor of {}, whose end is {}. A running writer begins it within a minute; `quorate backup list` shows it.",
+        "Requested a new chain after {}, whose newest moment is {}. A running backup agent starts the new chain within a \
+         minute, and `quorate backup list` then shows it.",
         present.name,
         age(present.until())
     ))

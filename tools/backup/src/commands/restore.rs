@@ -70,8 +70,8 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         age(time),
     );
     if hides_history {
-        report += "WARNING: the store has older data that this state does not continue, as after hosts have come back empty. \
-                   A restore without a target shows it.\n";
+        report += "WARNING: the backup location also has older data that this state does not continue, for example because the hosts once started \
+                   empty. To see it, run a restore without a time, revision or chain.\n";
     }
 
     let voters: Vec<_> = state
@@ -93,7 +93,7 @@ pub fn explain_damage(error: &Error, part: Option<&Rebuilt>) -> String {
         part.map_or("No earlier part of it passes the checks.".to_owned(), |Rebuilt { replayed, .. }| {
             let revision = replayed.replica.revision();
             format!(
-                "The latest moment that works is {}, which --to-revision {revision} gives.",
+                "The latest moment that can be restored is {}. To restore it, add --to-revision {revision}.",
                 show(replayed.time)
             )
         });
@@ -111,11 +111,11 @@ fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64)
     let cluster: Vec<String> = voters.iter().map(|(name, url)| format!("{name}={url}")).collect();
 
     let mut text = format!(
-        "\nTo make a cluster of it, stop all members, and run this on one host. It prints the next steps.\n\n  \
+        "\nTo create a cluster from this snapshot, stop all members, and run this on one host. It prints the next steps.\n\n  \
          quorate restore --data-dir DIR --from {0} --use {0}\n\n\
          To use etcd's own procedure instead, stop all members and move their data directories (DIR) away.\n\
          If they have a --wal-dir, move that away too, and add the flag to the command.\n\n\
-         With a static list of members, copy the file to each host, and run its line there:\n\n",
+         With a static list of members, copy the file to each host, and run that host's command there:\n\n",
         argument(&file)
     );
     for (name, url) in voters {
@@ -129,8 +129,8 @@ fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64)
 
     text + &format!(
         "\nUnder auto, run this on one host only:\n\n  {restore}\n\n\
-         These flags raise the revision above all that the backup has seen, so that clients read their keys again:\n\n  {raise}\n\n\
-         Give DIR to the user that runs the member, and start all members as usual. Restart kube-apiserver, if there is one.\n"
+         These flags raise the revision above the highest one in the backup, so that clients read their keys again:\n\n  {raise}\n\n\
+         Make the member's user the owner of DIR, and start all members as usual. Restart kube-apiserver, if there is one.\n"
     )
 }
 

@@ -183,7 +183,7 @@ fn check_apart(store: &Path, options: &WriterOptions<'_>) -> Outcome {
     for (name, dir) in [(DATA_DIR.name, options.data_dir), (WAL_DIR.name, options.wal_dir)] {
         if holds_store(dir) {
             return Err(bad_args(format!(
-                "the store {store:?} lies inside --{name}, and would be lost with it"
+                "the backup location {store:?} is inside --{name}, and would be lost with it"
             )));
         }
     }
@@ -203,7 +203,7 @@ fn archive(options: &WriterOptions<'_>) -> Result<Archive, Failure> {
         (_, Some(_), _) if settings.verifies && access.identity_files.is_empty() => {
             Err(bad_args("--verify needs the private key; pass --identity"))
         }
-        (_, Some(_), true) => Err(bad_args("--unencrypted contradicts the key")),
+        (_, Some(_), true) => Err(bad_args("--unencrypted contradicts the key in --recipient or --identity")),
         (Location::Bucket { .. }, None, false) => Err(bad_args(
             "a backup holds all secrets of the cluster: pass --recipient with a key from `quorate backup keygen`, \
              or --unencrypted",

@@ -27,17 +27,26 @@ const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], 
     Command { usage, short, flags, action: Some(action), positional: Positional::Exactly(0), ..Command::NONE }
 }
 
-const KEEP_FOR: Flag =
-    Flag::string("keep-for", "7d", "keep the chains that hold any of this time; \"forever\" deletes nothing");
-const KEEP_CHAINS: Flag =
-    Flag::new("keep-chains", Kind::Uint, "2", "keep at least this many chains of a history, however old");
-const SKIP_HASH_CHECK: Flag =
-    Flag::bool("skip-hash-check", "do not compare with the hashes and revisions that the cluster had");
+const KEEP_FOR: Flag = Flag::string(
+    "keep-for",
+    "7d",
+    "keep each chain until its newest write is this old; \"forever\" deletes nothing",
+);
+const KEEP_CHAINS: Flag = Flag::new(
+    "keep-chains",
+    Kind::Uint,
+    "2",
+    "keep at least this many chains of each timeline, however old they are",
+);
+const SKIP_HASH_CHECK: Flag = Flag::bool(
+    "skip-hash-check",
+    "do not compare the result with the hashes and revisions that were recorded from the cluster",
+);
 
 const RUN: Command = Command {
-    long: "Ships a snapshot of the local member, and then every committed entry, at most 10 s behind.\n\
-           Run it on every host: one writes, and the others stand by. The member may be Go etcd 3.5 or newer.\n\
-           With authentication on, it needs the role root.\n",
+    long: "Runs the backup agent. It uploads a snapshot of the local member, and then every committed write within 10 s.\n\
+           Run it on every host: one agent uploads, and the others stand by. The member may be Go etcd 3.5 or newer.\n\
+           If authentication is enabled, the agent needs the role root.\n",
     example: "  quorate backup run --data-dir /var/lib/etcd --to /mnt/backup\n  \
               quorate backup run --data-dir /var/lib/etcd --to s3://backups/etcd --recipient age1...",
     ..leaf(
@@ -47,16 +56,16 @@ const RUN: Command = Command {
             DATA_DIR,
             WAL_DIR,
             WORK_DIR,
-            Flag::string("to", "", "the store: a directory, or s3://BUCKET/PREFIX").required(),
+            Flag::string("to", "", "the backup location: a directory, or s3://BUCKET/PREFIX").required(),
             Flag::new("recipient", Kind::Strings, "", "public key to encrypt for; may be repeated"),
             Flag {
                 usage: "file with a private key to encrypt for and verify with; may be repeated",
                 ..IDENTITY
             },
             Flag::bool("verify", "restore each chain and compare hashes; on by default with --identity"),
-            Flag::bool("unencrypted", "write without a key, to a bucket or after an encrypted chain"),
+            Flag::bool("unencrypted", "allow an unencrypted backup in a bucket, or after an encrypted chain"),
             INSTANCE,
-            Flag::string("base-interval", "24h", "begin a new chain after this time"),
+            Flag::string("base-interval", "24h", "start a new chain after this time"),
             KEEP_FOR,
             KEEP_CHAINS,
             Flag::bool("write-only", "never list, read or delete; every host then writes its own chains"),
@@ -65,7 +74,10 @@ const RUN: Command = Command {
                 "",
                 "file with the password of --user; a changed password needs no restart",
             ),
-            Flag::bool("keep-trying", "never exit; open the member and the store again instead"),
+            Flag::bool(
+                "keep-trying",
+                "never exit after an error; reconnect to the member and the backup location instead",
+            ),
             Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382"),
         ],
         Action::Run,
@@ -73,12 +85,12 @@ const RUN: Command = Command {
 };
 
 const RESTORE: Command = Command {
-    long: "Writes a snapshot of the latest state, or of an earlier one, and prints how to make a cluster of it.\n\
-           It changes neither the backup nor any cluster. The exit code for a damaged backup is 3.\n",
+    long: "Writes a snapshot of the latest state, or of an earlier one, and prints how to create a cluster from it.\n\
+           It changes neither the backup nor any cluster. The exit code is 3 if the backup is corrupted.\n",
     example: "  quorate backup restore --from /mnt/backup --output etcd.db --to-time \"10m ago\"",
     ..leaf(
         "restore --from URL --output FILE [options]",
-        "Writes a snapshot of any moment",
+        "Writes a snapshot file of any moment in the backup",
         &[
             FROM.required(),
             Flag::string("output", "", "the snapshot to write; it must not exist").short('o').required(),
@@ -104,7 +116,7 @@ const SEED: Command = Command {
         "Restores a cluster under auto if all its hosts are empty",
         &[
             FROM.required(),
-            Flag::string("data-dir", "", "this host's data directory, which also holds its log").required(),
+            Flag::string("data-dir", "", "this host's data directory, which also holds its WAL").required(),
             Flag::string("name", "", "this host's name").required(),
             Flag::string("peer-url", "", "this host's advertised peer URL").required(),
             HOSTS.required(),
@@ -121,18 +133,18 @@ const SEED: Command = Command {
 };
 
 const VERIFY: Command = Command {
-    long: "Restores the newest chain into a temporary file, and compares it with the hashes that the cluster had.\n\
-           The exit code for a damaged backup is 3.\n",
+    long: "Restores the newest chain into a temporary file, and compares it with the hashes that were recorded from the cluster.\n\
+           The exit code is 3 if the backup is corrupted.\n",
     usage_code: cobra::exit::BAD_ARGS,
     ..leaf(
         "verify --from URL [options]",
-        "Restores a chain for real, and compares hashes",
+        "Makes a test restore, and compares hashes",
         &[
             FROM.required(),
             IDENTITY,
             INSTANCE,
             CHAIN,
-            Flag::bool("all", "verify every chain, and that a restore needs no --chain"),
+            Flag::bool("all", "verify every chain, and check that a restore needs no --chain"),
             Flag::string(
                 "max-age",
                 "",
@@ -143,7 +155,7 @@ const VERIFY: Command = Command {
                 "record",
                 Kind::Bool,
                 "true",
-                "note the result in the store, for `list`, retention and metrics",
+                "record the result in the backup location, for `list`, retention and metrics",
             ),
         ],
         Action::Verify,
@@ -151,19 +163,19 @@ const VERIFY: Command = Command {
 };
 
 const EXPIRE: Command = Command {
-    long: "Shows the chains that retention would delete in each history, and deletes them with --apply. That keeps the last\n\
-           chain of each history. --chain and --history delete what they name, whatever its age.\n",
+    long: "Shows the expired chains of each timeline, and deletes them if you add --apply. The last chain of a timeline never\n\
+           expires. --chain and --history select a chain or a whole timeline, whatever its age.\n",
     ..leaf(
         "expire --from URL [options]",
-        "Deletes old chains, or a whole history",
+        "Deletes old chains, or a whole timeline",
         &[
             FROM.required(),
             INSTANCE,
             KEEP_FOR,
             KEEP_CHAINS,
             Flag::string("chain", "", "delete only this chain"),
-            Flag::string("history", "", "delete all chains of the history that has the chain of this name"),
-            Flag::bool("apply", "delete; without it, nothing is changed"),
+            Flag::string("history", "", "delete the whole timeline that contains this chain"),
+            Flag::bool("apply", "delete the chains; without this flag, nothing is changed"),
         ],
         Action::Expire,
     )
@@ -186,7 +198,7 @@ pub static COMMAND: Command = Command {
         EXPIRE,
         leaf(
             "new-base --from URL [options]",
-            "Asks the writer to begin a new chain",
+            "Asks the backup agent to start a new chain",
             &[FROM.required(), INSTANCE],
             Action::NewBase,
         ),

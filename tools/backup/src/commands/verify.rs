@@ -22,8 +22,8 @@ use crate::{
     replay::{Replay, Replayed},
 };
 
-const UNCONFIRMED: &str = "No majority of the members has confirmed these hashes: too few answered the writer, or it did not \
-    ask. `quorate doctor --compare` compares the members.";
+const UNCONFIRMED: &str = "No majority of the members has confirmed these hashes: too few members answered the backup \
+    agent, or the agent did not ask them. To compare the members, run `quorate doctor --compare`.";
 
 struct Verifier<'a> {
     archive: &'a Archive,
@@ -91,13 +91,13 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         Some(age_max) if listed.duration_since(time).abs() > age_max => Err(Failure::new(
             exit::ERROR,
             format!(
-                "the backup's newest moment is {}, and --max-age is {age_max:#}; check the writers",
+                "the backup's newest moment is {}, and --max-age is {age_max:#}; check the backup agents",
                 age(time)
             ),
         )),
         None if selector.is_empty() && listed.duration_since(time).abs() > STALE_AGE => {
             cobra::complain!(
-                "Warning: the backup's newest moment is {}. To fail for that, add --max-age.",
+                "Warning: the backup's newest moment is {}. To make that an error, add --max-age.",
                 age(time)
             );
             Ok(())
@@ -127,7 +127,7 @@ impl Verifier<'_> {
         let branch = match choose(self.archive, self.chains, Target::Latest, selector) {
             Err(Error::Choice(candidates)) if selector.is_empty() && !candidates.is_empty() => {
                 complain!(
-                    "The store holds several histories, so a restore will need --chain. Verifying the one that was written last."
+                    "The backup location holds several timelines, so a restore will need --chain. Verifying the one that was written last."
                 );
                 return self.verify(&candidates[0].selector());
             }
@@ -175,7 +175,9 @@ impl Verifier<'_> {
         self.record_success(chain, &branch, content.to_string()).map_err(|error| {
             Failure::new(
                 exit::ERROR,
-                format!("{name} is sound, but {error}; --record=false verifies without a note in the store"),
+                format!(
+                    "{name} is intact, but {error}; --record=false verifies without recording the result"
+                ),
             )
         })?;
 
@@ -185,7 +187,7 @@ impl Verifier<'_> {
         let rest =
             if proved_revision < revision { "; after it, only the revisions were compared" } else { "" };
         write_line(&format!(
-            "The hashes prove the keys up to revision {proved_revision}{rest}. The end is {}.",
+            "The hashes confirm the keys up to revision {proved_revision}{rest}. The newest moment is {}.",
             age(time)
         ))?;
         if !branch.is_agreed {
@@ -251,7 +253,7 @@ impl Verifier<'_> {
             && exists()
             && let Err(error) = self.archive.note(chain.name, Note::Unsound(Timestamp::now()))
         {
-            complain!("The writer will not learn of this failure: {error}");
+            complain!("The backup agent cannot be told of this failure: {error}");
         }
     }
 }

@@ -63,7 +63,9 @@ fn settings(flags: &Flags) -> Result<Settings, Failure> {
     let needs_reading =
         ["keep-for", "keep-chains", "verify", IDENTITY.name].into_iter().find(|name| flags.changed(name));
     if is_write_only && let Some(name) = needs_reading {
-        return Err(bad_args(format!("--{name} needs to read the store, which --write-only forbids")));
+        return Err(bad_args(format!(
+            "--{name} needs to read the backup location, which --write-only forbids"
+        )));
     }
 
     Ok(Settings {

@@ -52,7 +52,7 @@ impl Keys {
     /// Adds a public key. The error does not repeat the text, which may be a private key.
     pub fn add_recipient(&mut self, text: &str) -> Result<(), String> {
         let refusal =
-            "a --recipient is no public key; `quorate backup keygen` prints one, which begins with age1";
+            "a --recipient is not a public key; `quorate backup keygen` prints one, which begins with age1";
         self.recipients.push(text.trim().parse().map_err(|_| refusal)?);
         Ok(())
     }
@@ -74,7 +74,7 @@ impl Keys {
             if !line.is_empty() && !line.starts_with('#') {
                 let identity: Identity = line
                     .parse()
-                    .map_err(|_| format!("line {number} is no private key (AGE-SECRET-KEY-1…)"))?;
+                    .map_err(|_| format!("line {number} is not a private key (AGE-SECRET-KEY-1…)"))?;
                 self.recipients.push(identity.to_public());
                 self.identities.push(identity);
             }

@@ -78,7 +78,9 @@ impl Source {
         let mut outcome = self.replay_among(&chains, target, selector, checks_hash, scratch, interrupt);
 
         if let Err(Error::Choice(candidates)) = &mut outcome {
-            complain!("The store holds several histories. Counting their keys; Ctrl-C skips that.");
+            complain!(
+                "The backup location holds several timelines. Counting their keys; press Ctrl-C to skip that."
+            );
             for candidate in candidates.iter_mut().take(CANDIDATES_COUNTED) {
                 let replay = |scratch| {
                     self.replay_among(&chains, target, &candidate.selector(), false, scratch, interrupt).ok()

@@ -73,7 +73,7 @@ impl Settings {
             PROVIDERS.into_iter().find(|known| known.scheme == scheme)
         else {
             return Err(format!(
-                "unknown kind of store {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"
+                "unknown kind of backup location {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"
             ));
         };
 

@@ -249,7 +249,7 @@ fn a_later_format_stops_no_writer_and_is_not_passed_over() {
     world.start(0);
     world.run(30, 1);
     assert!(world.now().duration_since(world.restore(Target::Latest, &chain).unwrap().time).as_secs() < 10);
-    assert!(world.refusal(Target::Latest).contains("has a later format"));
+    assert!(world.refusal(Target::Latest).contains("has a newer format"));
 }
 
 #[test]

@@ -144,7 +144,7 @@ fn chains_without_notes_are_one_history_only_if_they_overlap() {
     world.run(60, 1);
     strip(&world);
     assert_eq!(histories(&world.chains()).len(), 2);
-    assert!(world.refusal(Target::Latest).contains("two different histories"));
+    assert!(world.refusal(Target::Latest).contains("two different timelines"));
 }
 
 #[test]

@@ -91,7 +91,7 @@ fn a_writer_that_may_not_list_records_the_choice_against_a_hidden_history() {
     world.run(90, 1);
     let chosen = world.chains().into_iter().filter(Chain::is_restorable).max_by_key(Chain::end).unwrap().name;
     litter(&mut world, 12);
-    assert!(world.refusal(Target::Latest).contains("two different histories"));
+    assert!(world.refusal(Target::Latest).contains("two different timelines"));
     world.adopt(&world.restore(Target::Latest, &chosen.to_string()).unwrap());
     world.is_write_only = true;
     world.start(0);
