@@ -96,7 +96,7 @@ quorate_is_installed() {
     is "$(inside bash -c '. /usr/share/bash-completion/completions/quorate
         COMP_WORDS=(quorate member st) COMP_CWORD=2 && __quorate_complete; echo "${COMPREPLY[*]}"')" stoppable "the completion"
     inside systemd-run --quiet --unit=quorate --service-type=notify quorate --name member --data-dir /srv/quorate
-    inside quorate --endpoints localhost:2379 cluster keep | grep 'has no rival' || fail "the tool does not reach the member"
+    inside quorate --endpoints localhost:2379 cluster keep | grep 'has detected no split brain' || fail "the tool does not reach the member"
     inside systemctl stop quorate
     inside quorate dump-db hash /srv/quorate
 }

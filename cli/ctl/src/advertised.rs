@@ -22,10 +22,12 @@ pub fn check_advertised(config: &Config, url: &str) -> Result<(), &'static str> 
     if matches!(config.login, Login::Anonymous) {
         Ok(())
     } else if !has_tls(&advertised) && given().all(|endpoint| has_tls(&endpoint)) {
-        Err("it advertises a URL without TLS, which gets your login only as one of --endpoints")
+        Err(
+            "it advertises a URL without TLS, and your login is sent there only if you add that URL to --endpoints",
+        )
     } else if is_local(&advertised) && !given().any(|endpoint| is_local(&endpoint)) {
         Err(
-            "it advertises a URL that leads to your own host, which gets your login only as one of --endpoints",
+            "it advertises a URL that leads to your own host, and your login is sent there only if you add that URL to --endpoints",
         )
     } else {
         Ok(())

@@ -137,7 +137,7 @@ impl Session {
         match self.printer.format {
             _ if self.printer.style.hex => Err(Failure::new(
                 exit::BAD_ARGS,
-                "this tool has no use for --hex; -w json has the exact bytes",
+                "this tool does not take --hex; -w json has the exact bytes",
             )),
             Format::Simple | Format::Table => Ok(false),
             Format::Json => Ok(true),

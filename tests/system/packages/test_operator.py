@@ -209,7 +209,7 @@ def replace(old, new, healthy):
     new.run(start)
 
     code, printed = healthy.finish(process)
-    assert code == 0 and "promoted: it votes now" in printed, printed
+    assert code == 0 and "promoted: it is now a voting member" in printed, printed
     new.run(start_writer)
     new.run(Section("deploy.md", "Start a cluster with systemd").blocks[-2])
 

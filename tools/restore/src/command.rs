@@ -22,15 +22,16 @@ use crate::{
 
 pub static COMMAND: Command<()> = Command {
     usage: "restore --data-dir DIR [--from SOURCE]... [options]",
-    short: "Brings a cluster back from whatever is left of it",
-    long: "Compares the sources, the data in DIR and the members that still run, and makes the one that contains all others a member\n\
-           of a new cluster. It asks first, keeps the old data aside, and prints the next steps. It can be repeated or corrected.\n\n\
+    short: "Restores a cluster from its surviving members, snapshots or backups",
+    long: "Compares the sources, the data in DIR and the members that are still running. It then creates a new cluster of one member\n\
+           from the source that contains the writes of all others. It asks first, moves the old data to DIR/aside, and prints the\n\
+           next steps. If it was interrupted, or a flag was wrong, run it again.\n\n\
            A source is a continuous backup, a snapshot, a database file, or the data directory of a stopped member.\n\
            The member's settings come from the flags, from --config-file or ETCD_* variables, or from the old data.\n",
     example: "  quorate restore --data-dir /var/lib/etcd/default --from s3://backups/etcd --identity backup.key\n  \
               quorate restore --data-dir /var/lib/etcd/default --join --endpoints 10.0.0.1:2379",
     flags: &[
-        Flag::string("data-dir", "", "the member's data directory; it may be damaged, empty or missing")
+        Flag::string("data-dir", "", "the member's data directory; it may be corrupted, empty or missing")
             .values(Values::Directories),
         WAL_DIR,
         Flag::new(
@@ -39,7 +40,11 @@ pub static COMMAND: Command<()> = Command {
             "",
             "a source: a file, a directory, or s3://BUCKET/PREFIX; may be repeated",
         ),
-        Flag::string("use", "", "take this source, as the table names it, in place of the newest"),
+        Flag::string(
+            "use",
+            "",
+            "use this source instead of the newest one; give its name from the table of sources",
+        ),
         TO_TIME,
         TO_REVISION,
         CHAIN,
@@ -53,12 +58,13 @@ pub static COMMAND: Command<()> = Command {
         Flag::string("peer-urls", "", "the member's advertised peer URLs"),
         Flag::string("config-file", "", "the member's configuration file"),
         Flag::bool("join", "make this host a member of the restored cluster at --endpoints"),
-        Flag::bool("copy", "make a second cluster, at --peer-urls, that has no tie to the original"),
+        Flag::bool("copy", "create a second cluster at --peer-urls, independent of the original"),
         Flag::bool("dry-run", "show what would happen, and change nothing"),
-        Flag::bool("yes", "do not ask").short('y'),
+        Flag::bool("yes", "do not ask for confirmation").short('y'),
         Flag::bool(
             "force",
-            "go on beside unknown processes at the old peer URLs, or after a failed name lookup; with --join, give up data that the restore has not seen",
+            "continue even if an unknown process listens at an old peer URL, or a name lookup fails; with --join, discard \
+             data that the restore has not seen",
         ),
         WORK_DIR,
         // The rest is for the Helm chart; `unattended` has the rules.
@@ -92,7 +98,9 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     check_mode(&run.flags)?;
     let host = settings::host(&mut run.flags)?;
     if run.flags.bool("copy") && host.peer_urls.is_empty() {
-        return Err(bad_args("a copy takes no address of the original; give its own --peer-urls"));
+        return Err(bad_args(
+            "a copy must not use an address of the original cluster; give the copy its own --peer-urls",
+        ));
     }
 
     let mut session = Session::open(&mut run)?;

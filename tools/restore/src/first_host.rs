@@ -94,12 +94,11 @@ pub fn choose(
     };
     let at = match choice {
         Ok(Some(at)) if !is_point_in_time || sources[at].kind == Kind::Backup => at,
-        Ok(Some(_)) => return fail(&sources, bad_args("only a continuous backup has earlier moments")),
+        Ok(Some(_)) => {
+            return fail(&sources, bad_args("only a continuous backup can be restored to an earlier moment"));
+        }
         Ok(None) => {
-            return fail(
-                &sources,
-                bad_args("--use must name a source of this table, and one that has intact data"),
-            );
+            return fail(&sources, bad_args("--use must name a source from this table that has intact data"));
         }
         Err(error) => return fail(&sources, refused(report::choice_error(error, &sources, flag))),
     };
@@ -138,8 +137,8 @@ fn check_needed_here(plan: &Plan, options: &Options<'_>) -> Outcome {
     running::check_minority(
         plan.data(),
         &survivors,
-        "But if one of them has come back empty or was restored, they may have different pasts. Then, or to restore all \
-         the same, stop them, and name the source with --use.",
+        "But if one of them has started empty or was restored, their logs may have diverged. In that case, or to restore \
+         anyway, stop them, and name the source with --use.",
     )?;
 
     match plan.data() {
@@ -160,7 +159,8 @@ fn redirect_to_survivor(survivor: &Survivor, options: &Options<'_>) -> String {
     let member =
         survivor.peer(survivor.member_id).map_or_else(|| notation::hex(survivor.member_id), report::label);
     format!(
-        "the chosen data is that of {member}. Stop that member, and run on its host:\n  {}\nCopy any files that it names there first.",
+        "the chosen data is on the member {member}. Stop that member, and run on its host:\n  \
+         {}\nFirst copy any files that this command names to that host.",
         Shell::of_caller(options.connection).again(&words)
     )
 }
@@ -169,7 +169,7 @@ pub fn write(host: &Host, plan: Plan) -> Outcome {
     let restored = plan.data().last_write().old_revision;
     let new = plan.write(host, REVISION_MARGIN)?;
     write_line(&format!(
-        "Restored revision {restored} as the new cluster {:x}. It goes on at revision {}, so that watchers read their keys again.\n",
+        "Restored revision {restored} as the new cluster {:x}. Its revision was raised to {}, so that watchers read their keys again.\n",
         new.cluster_id, new.revision
     ))
 }

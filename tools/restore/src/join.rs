@@ -66,7 +66,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
     let id = match joined {
         Some(member) if !member.is_learner => {
             let urls = name(member.peer_ur_ls.join(","));
-            let finding = format!("{} is a voter of this cluster already, at {urls}.", host.label());
+            let finding = format!("{} is already a voting member of this cluster, at {urls}.", host.label());
             return match has_moved(member) {
                 true => Err(refused(format!(
                     "{finding} To move it, use `etcdctl member update {:x}`.",
@@ -99,7 +99,7 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
 
             let urls = name(host.peer_urls.join(","));
             write_line(&format!(
-                "{} joins the cluster {cluster_id:x}, at {urls}. Any old data is kept aside.",
+                "{} joins the cluster {cluster_id:x}, at {urls}. Any old data is kept in the directory aside.",
                 host.label()
             ))?;
             if !confirm("Join?", options.confirmation)? {
@@ -109,7 +109,10 @@ pub fn run(mut host: Host, options: &Options<'_>, session: &Session) -> Outcome 
         }
     };
 
-    write_line(&format!("Start {} now, as usual. Waiting for it, to give it its vote ...", host.label()))?;
+    write_line(&format!(
+        "Start {} now, as usual. Waiting for it to catch up and become a voting member ...",
+        host.label()
+    ))?;
     Handle::current().block_on(cluster.changes(&host).promote_when_ready(id.0))
 }
 
@@ -132,7 +135,7 @@ fn check_not_corrupt(facts: &Survivor) -> Outcome {
         return Ok(());
     }
     Err(refused(
-        "a member at --endpoints was outvoted, or the alarm CORRUPT is raised. Run `quorate doctor` first.",
+        "the data of a member at --endpoints differs from the majority's, or the CORRUPT alarm is raised. Run `quorate doctor` first.",
     ))
 }
 
@@ -177,7 +180,7 @@ impl<'a> Cluster<'a> {
         for Source { name, damage, .. } in own {
             if let Some(damage) = damage {
                 write_line(&format!(
-                    "{} is damaged, and may have had later writes: {}",
+                    "{} is corrupted, and may have had later writes: {}",
                     argument(name),
                     damage.text
                 ))?;
@@ -213,17 +216,17 @@ impl<'a> Cluster<'a> {
             if is_guess && matches!(loss, Loss::Unproven { .. }) {
                 return Err(refused(format!(
                     "{} seems to be only behind, but no member's data has confirmed the restored source.\n\
-                     If the old cluster was never taken back or started empty after that source was written, add --force.\n\
-                     Otherwise stop the restored cluster, and repeat the restore on this host; that gives up the writes since the restore.",
+                     If the old cluster was neither rolled back nor started empty after that source was written, add --force.\n\
+                     Otherwise stop the restored cluster, and repeat the restore on this host. That discards the writes since the first restore.",
                     argument(name)
                 )));
             }
             if loss > Loss::Overruled {
                 let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
                 return Err(refused(format!(
-                    "{} has newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
-                     To keep it, stop the restored cluster, and repeat the restore on this host; that gives up the writes since \
-                     the restore.\nTo set it aside instead, add --force.",
+                    "{} has newer or different data than the restored cluster, and no restore has listed it. It is at revision {}, and the restored \
+                     data is at {}.\nTo keep it, stop the restored cluster, and repeat the restore on this host. That discards the writes since the \
+                     first restore.\nTo join anyway, and move this data to the directory aside, add --force.",
                     argument(name),
                     data.revision(),
                     restored.old_revision
@@ -237,7 +240,7 @@ impl<'a> Cluster<'a> {
     fn add_and_seed(&self, host: &Host, cluster_id: u64) -> Result<MemberId, Failure> {
         let id = self.add_learner(host)?;
         let unfinished = |_: &Failure| {
-            complain!("The learner {id:x} stays in the cluster. Run this command again to go on.")
+            complain!("The learner {id:x} stays in the cluster. Run this command again to continue.")
         };
         let (snapshot, _copy) = self.snapshot().inspect_err(unfinished)?;
         Handle::current().block_on(host.check_stopped(self.options.is_forced)).inspect_err(unfinished)?;
@@ -265,7 +268,7 @@ impl<'a> Cluster<'a> {
                 (Some(other), _) => {
                     if awaited.replace(other.id) != Some(other.id) {
                         complain!(
-                            "Waiting until the learner at {} votes. If it never will, run `etcdctl member remove {:x}`.",
+                            "Waiting until the learner at {} is promoted. If it never will, run `etcdctl member remove {:x}`.",
                             name(other.peer_ur_ls.join(",")),
                             other.id
                         );
@@ -292,7 +295,7 @@ impl<'a> Cluster<'a> {
             Some(_) => {
                 Err(refused("a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/members.md)"))
             }
-            None => Err(refused("the cluster's snapshot is damaged")),
+            None => Err(refused("the cluster's snapshot is corrupted")),
         }
     }
 

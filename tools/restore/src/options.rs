@@ -148,7 +148,7 @@ pub fn check_mode(flags: &Flags) -> Outcome {
     refuse(
         flags.bool("join"),
         &[&["from", "use"][..], &BACKUP_FLAGS].concat(),
-        "is of no use to --join, which takes the data of the cluster at --endpoints",
+        "cannot be combined with --join, which takes the data of the cluster at --endpoints",
     )
 }
 

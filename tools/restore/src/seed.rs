@@ -76,7 +76,9 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     if wal::Wal::exists(&RealDisk, &layout.wal_dir).map_err(|error| failed(error.to_string()))? {
         return skip("this host has data".into());
     } else if has_folder && !is_interrupted {
-        return skip(format!("{output:?} has a folder \"member\" without a log; to restore, move it away"));
+        return skip(format!(
+            "{output:?} has a directory \"member\" without a WAL; to restore, move it away"
+        ));
     }
 
     if last.name != name {

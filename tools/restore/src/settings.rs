@@ -45,7 +45,7 @@ fn peer_urls(text: &str) -> Result<Vec<String>, Failure> {
         return urls(text);
     }
     Err(bad_args(format!(
-        "the peer URLs {text:?} are of no use to other hosts; give --peer-urls such as https://10.0.0.1:2380"
+        "other hosts cannot reach the peer URLs {text:?}; give --peer-urls such as https://10.0.0.1:2380"
     )))
 }
 

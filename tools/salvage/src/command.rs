@@ -18,8 +18,8 @@ use crate::{finds::Finds, rebuild, rows::Rows};
 
 pub static COMMAND: Command<()> = Command {
     usage: "salvage FILE --output SNAPSHOT [options]",
-    short: "Saves what is left of a torn or damaged database",
-    long: "Makes a snapshot from the intact pages of a torn or damaged database, and reports what is lost or doubtful.\n\
+    short: "Saves what is left of a torn or corrupted database",
+    long: "Makes a snapshot from the intact pages of a torn or corrupted database, and reports what is lost or doubtful.\n\
            Use it only if no intact copy exists. FILE is not changed.\n",
     example: "  quorate salvage copy/member/snap/db --output salvaged.db",
     flags: &[

@@ -60,7 +60,7 @@ impl Report {
             &format!("Lost: any write after revision {revision}, and the earlier versions of all keys.\n");
         if let Some(first) = self.lost.first() {
             text += &format!(
-                "Lost: writes at {}. Their keys are missing, outdated, or back from a deletion.\n",
+                "Lost: writes at {}. Their keys are missing, outdated, or present although they were deleted.\n",
                 revisions(&self.lost)
             );
             text +=
@@ -75,7 +75,7 @@ impl Report {
             match condition {
                 Condition::Incomplete => text += &format!("Lost: an unknown number of {noun}s.\n"),
                 Condition::Unproved if count > 0 => {
-                    text += &format!("Doubtful: the {noun}s may be of another moment than the keys.\n")
+                    text += &format!("Doubtful: the {noun}s may be from a different moment than the keys.\n")
                 }
                 _ => {}
             }

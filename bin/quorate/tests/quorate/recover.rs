@@ -107,7 +107,7 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
     let flags = "--initial-cluster-state auto --quorate-replace-after 1s --bcrypt-cost 4";
     for (winner, losers) in [(1, &[2, 3][..]), (2, &[1])] {
         let mut site = Site::electing(3, flags);
-        site.expect("cluster keep @1", 0, "has no rival");
+        site.expect("cluster keep @1", 0, "has detected no split brain");
         site.prepare(&[
             "user add root:secret",
             "user add guest:secret",
@@ -124,7 +124,7 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
             site.until(&format!("cluster keep {ROOT} @{n}"), 0, "Revisions that only it has");
         }
         let comparison = site.until(&format!("cluster keep {ROOT} @{winner}"), 0, "(original)");
-        assert!(comparison.contains("a later cluster with the same ID"), "{comparison}");
+        assert!(comparison.contains("any later cluster with the same ID"), "{comparison}");
         let id = comparison.split("Cluster ").nth(1).and_then(|rest| rest.split(' ').next()).expect("an ID");
         site.until(&format!("cluster keep {id} {ROOT} @{}", losers[0]), 1, "belongs to cluster");
         site.until(&format!("cluster keep {id} --user guest:secret @{winner}"), 1, "needs the role root");
@@ -137,7 +137,7 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
         [&[winner], losers].concat().into_iter().for_each(|n| site.start(n, flags));
         for n in 1..=3 {
             site.until(&format!("get side {ROOT} @{n}"), 0, &format!("from-{winner}"));
-            site.until(&format!("cluster keep {ROOT} @{n}"), 0, "has no rival");
+            site.until(&format!("cluster keep {ROOT} @{n}"), 0, "has detected no split brain");
             assert_eq!(site.dir().join(format!("m{n}/aside/1")).exists(), losers.contains(&n));
         }
     }

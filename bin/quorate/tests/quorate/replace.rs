@@ -71,7 +71,7 @@ fn a_replacement_survives_the_loss_of_each_response() {
     relay.cut();
     relay.cut();
 
-    wait_for_output(&site, "it votes now");
+    wait_for_output(&site, "it is now a voting member");
     assert!(tool.wait().unwrap().success());
     assert_eq!(site.until("member list @1", 0, "localhost:13, false").lines().count(), 2);
     site.until("lease list @1", 0, "found 0 leases");

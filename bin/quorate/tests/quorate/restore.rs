@@ -44,7 +44,7 @@ fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
     restore(&site, line, 1, "add --yes");
     restore(&site, &format!("{line} --dry-run --yes"), 0, "nothing was changed");
     assert!(!site.dir().join("m1").exists());
-    restore(&site, &format!("{line} --yes"), 0, "goes on at revision 1000000002");
+    restore(&site, &format!("{line} --yes"), 0, "was raised to 1000000002");
     let table = restore(&site, &format!("{line} --yes"), 0, "restored already");
     let own = table.lines().find(|row| row.starts_with("m1 ")).unwrap();
     assert_eq!(own.split_whitespace().collect::<Vec<_>>()[3..5], ["2", "1"], "the revision and the keys");
@@ -85,13 +85,13 @@ fn a_salvaged_snapshot_is_a_source() {
     fs::rename(site.dir().join("m1"), site.dir().join("whole")).unwrap();
     assert_eq!(command("quorate", site.dir(), "salvage file --output salvaged").run().code, Some(0));
     let line = "--data-dir m1 --from salvaged --yes --peer-urls";
-    restore(&site, &format!("{line} http://0.0.0.0:2380"), 128, "of no use to other hosts");
+    restore(&site, &format!("{line} http://0.0.0.0:2380"), 128, "other hosts cannot reach");
     restore(&site, &format!("{line} unix://localhost:21"), 0, "If it was salvaged");
     site.start(1, "");
     site.until("get key @1", 0, "precious");
     let join =
         "--data-dir whole --join --dry-run --peer-urls unix://localhost:22 --endpoints unix://localhost:11";
-    restore(&site, join, 1, "than what was restored");
+    restore(&site, join, 1, "than the restored cluster");
     fs::write(site.dir().join("whole/member/snap/db"), [1; 9000]).unwrap();
     restore(&site, join, 0, "may have had later writes");
 }
@@ -105,9 +105,13 @@ fn a_member_that_came_back_empty_does_not_pass_for_the_newest() {
     site.start(1, "");
     site.prepare(&["put key other", "put key more", "snapshot save unused"]);
     site.kill(&[1]);
-    restore(&site, "--data-dir m1 --from backup --yes", 1, "different pasts");
-    let said =
-        restore(&site, "--data-dir m1 --from backup --use backup --yes", 0, "You give up other data in m1");
+    restore(&site, "--data-dir m1 --from backup --yes", 1, "may have diverged");
+    let said = restore(
+        &site,
+        "--data-dir m1 --from backup --use backup --yes",
+        0,
+        "The restore discards diverged data in m1",
+    );
     let aside =
         said.split_whitespace().find(|word| word.starts_with("m1/aside/")).unwrap().trim_end_matches('.');
     restore(&site, &format!("--data-dir x --name m1 --from {aside} --dry-run"), 0, "after revision 3");
@@ -189,7 +193,7 @@ fn an_abandoned_past_is_a_doubt_although_it_is_compacted() {
         keep_as(&mut site, "abandoned");
         let member = "--name m1 --initial-advertise-peer-urls unix://localhost:21 --initial-cluster m1=unix://localhost:21";
         site.expect(&format!("snapshot restore older --data-dir m1 {member} {bump}"), 0, "restored snapshot");
-        restore(&site, "--data-dir m1 --from safety --yes", 1, "taken back on purpose");
+        restore(&site, "--data-dir m1 --from safety --yes", 1, "rolled back on purpose");
         site.start(1, "");
         site.prepare(&["put good 1"]);
         keep_as(&mut site, "survivor");
@@ -199,14 +203,17 @@ fn an_abandoned_past_is_a_doubt_although_it_is_compacted() {
             &site,
             &format!("{line} --from safety --yes"),
             1,
-            "--use survivor\n      You give up other data in safety",
+            "--use survivor\n      The restore discards diverged data in safety",
         );
-        assert!(said.contains("--use safety\n      You give up other data in survivor"), "{said}");
-        assert!(!restore(&site, &format!("{line} --yes"), 0, "older is older").contains("give up"));
+        assert!(
+            said.contains("--use safety\n      The restore discards diverged data in survivor"),
+            "{said}"
+        );
+        assert!(!restore(&site, &format!("{line} --yes"), 0, "older is older").contains("discards"));
 
         site.start(1, "");
         site.until("get good @1", 0, "good");
-        assert!(!restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "joins").contains("give up"));
+        assert!(!restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "joins").contains("discards"));
         restore(&site, &format!("--data-dir abandoned {JOIN}"), 1, "no restore has listed it");
     }
 }
@@ -224,12 +231,12 @@ fn consent_covers_only_what_was_listed_and_outlasts_later_restores() {
 
     run(&mut site, "--from first --from second --use first");
     restore(&site, &format!("--data-dir third {JOIN}"), 1, "no restore has listed it");
-    restore(&site, &format!("--data-dir third {JOIN} --force"), 0, "You give up");
+    restore(&site, &format!("--data-dir third {JOIN} --force"), 0, "The restore discards");
     site.kill(&[1]);
     run(&mut site, "--from third --use m1");
     keep_as(&mut site, "later");
     run(&mut site, "--from later --from first");
-    restore(&site, &format!("--data-dir third {JOIN}"), 0, "You give up");
+    restore(&site, &format!("--data-dir third {JOIN}"), 0, "The restore discards");
 }
 
 #[test]
@@ -240,8 +247,8 @@ fn a_corrected_command_starts_from_the_data_that_the_first_has_found() {
     let line = "--data-dir m1 --name m1 --from file --yes";
 
     restore(&site, &format!("{line} --use file --peer-urls unix://localhost:29"), 0, "Restored revision 2 ");
-    restore(&site, &format!("{line} --use file --wal-dir log"), 0, "You give up");
-    restore(&site, &format!("{line} --wal-dir log"), 1, "taken back on purpose");
+    restore(&site, &format!("{line} --use file --wal-dir log"), 0, "The restore discards");
+    restore(&site, &format!("{line} --wal-dir log"), 1, "rolled back on purpose");
     for _ in 0..2 {
         restore(
             &site,
@@ -263,9 +270,9 @@ fn outvoted_data_is_restored_only_by_name() {
     site.kill(&[1]);
     fs::write(site.dir().join("m1/member/differs"), "").unwrap();
 
-    restore(&site, "--data-dir m1 --from file --yes", 1, "outvoted");
+    restore(&site, "--data-dir m1 --from file --yes", 1, "data differs from the majority");
     restore(&site, "--data-dir m1 --from file --yes", 1, "agrees with doubtful data");
-    site.expect("cluster recover --data-dir m1", 1, "outvoted");
+    site.expect("cluster recover --data-dir m1", 1, "data differs from the majority");
     restore(&site, "--data-dir m1 --from file --yes --use m1", 0, "Restored revision 3 ");
 }
 
@@ -311,17 +318,17 @@ fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
         &site,
         "--data-dir survivor --from file --yes",
         1,
-        "--use file\n      The result lacks 1 write of survivor",
+        "--use file\n      The restored data lacks 1 write of survivor",
     );
     restore(
         &site,
         "--data-dir m1 --name m1 --from other --from early --yes",
         0,
-        "The result lacks 1 write of early",
+        "The restored data lacks 1 write of early",
     );
     site.start(1, "");
     site.until("get hot @1", 0, "hot");
-    restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "The result lacks 1 write of survivor");
+    restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "The restored data lacks 1 write of survivor");
 }
 
 /// Renews a key until the revision `last`, and compacts there.
@@ -344,8 +351,9 @@ fn a_lossless_restore_and_join_warn_of_no_loss() {
     said += &restore(&site, &format!("{line} --yes"), 0, "Restored revision 8 ");
     site.start(1, "");
     site.until("get heartbeat @1", 0, "alive");
-    said += &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "1 key that the result has changed");
-    assert!(["lacks", "give up", "lost"].iter().all(|word| !said.contains(word)), "{said}");
+    said +=
+        &restore(&site, &format!("--data-dir behind {JOIN}"), 0, "1 key that the restored data has changed");
+    assert!(["lacks", "discards", "lost"].iter().all(|word| !said.contains(word)), "{said}");
 }
 
 #[test]
@@ -387,11 +395,16 @@ fn a_rollback_covers_a_host_that_has_stopped_earlier() {
     beat(&site, 1, 7);
     site.kill(&[1]);
 
-    restore(&site, "--data-dir m1 --from night --use night --yes", 0, "You give up 4 later revisions");
+    restore(
+        &site,
+        "--data-dir m1 --from night --use night --yes",
+        0,
+        "The restore discards 4 later revisions",
+    );
     site.start(1, "");
     for last in [1_000_000_008, 1_000_000_009] {
         site.until("get config @1", 0, "config");
-        let said = restore(&site, &format!("--data-dir first {JOIN}"), 0, "You give up");
+        let said = restore(&site, &format!("--data-dir first {JOIN}"), 0, "The restore discards");
         assert!(!said.contains("revision 2 on") && !said.contains("revision 3 on"), "{said}");
         beat(&site, 1, last);
     }
@@ -451,7 +464,7 @@ fn a_source_that_is_corrected_to_an_older_one_is_not_passed_over() {
 
     for _ in 0..3 {
         restore(&site, &format!("{line} new"), 0, "Restored revision 3 ");
-        restore(&site, &format!("{line} old"), 1, "--use old\n      You give up");
+        restore(&site, &format!("{line} old"), 1, "--use old\n      The restore discards");
     }
     restore(&site, &format!("{line} old --use old"), 0, "Restored revision 2 ");
 }

@@ -247,7 +247,7 @@ fn the_tools_recover_a_member_that_quorate_has_started() {
             .env("ETCDCTL_DIAL_TIMEOUT", "1m")
     };
     let connected = |line: &str| patient(line).env("ETCDCTL_ENDPOINTS", ENDPOINT);
-    expect(patient(&format!("--endpoints {ENDPOINT} cluster keep")).run(), 0, "has no rival");
+    expect(patient(&format!("--endpoints {ENDPOINT} cluster keep")).run(), 0, "has detected no split brain");
     expect(connected("cluster recover --dry-run").run(), 1, "`quorate member replace`");
     expect(connected("member replace nobody --peer-urls unix://localhost:3").run(), 1, "nothing was changed");
     let mut dry_run = connected("member replace member --name next --peer-urls unix://localhost:3 --dry-run");

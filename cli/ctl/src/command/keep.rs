@@ -41,7 +41,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         match answer.as_deref() {
             Ok([]) => errors.push(format!("{endpoint}: invalid response: it lists no cluster")),
             // Another endpoint may have met a rival that this one has not.
-            Ok([own]) => no_rival = Some(format!("Cluster {} has no rival.", hex(own.cluster_id))),
+            Ok([own]) => {
+                no_rival = Some(format!("Cluster {} has detected no split brain.", hex(own.cluster_id)))
+            }
             Ok(sides) => return write_line(&comparison(sides, &Shell::of_caller(&run.flags))),
             Err(error) => errors.push(format!("{endpoint}: {error}")),
         }
@@ -69,7 +71,9 @@ async fn ask<T: DeserializeOwned>(
     match page.status {
         200 => serde_json::from_str(reason).map_err(|error| format!("invalid response: {error}")),
         401 | 403 if method == "POST" => Err(format!("{reason}; this command needs the role root")),
-        404 => Err("it is Go etcd, a proxy or an older Quorate, which knows no rivals".to_owned()),
+        404 => {
+            Err("it is Go etcd, a proxy or an older Quorate, which cannot detect a split brain".to_owned())
+        }
         409 => Err(format!("{reason}; give --endpoints of the cluster to keep")),
         _ => Err(reason.to_owned()),
     }
@@ -83,7 +87,7 @@ fn joined(list: &[String]) -> String {
 fn kept(winner: u64, answer: &Kept) -> String {
     let losers: Vec<String> = answer.defeated.iter().copied().map(hex).collect();
     format!(
-        "Cluster {winner:x} is kept. The members of {} set their data aside and join it, now or when they return.\n\
+        "Cluster {winner:x} is kept. The members of {} move their data to the directory aside and join it, now or when they return.\n\
          Restart the clients that have used them and cache keys.",
         losers.join(" and ")
     )
@@ -91,9 +95,10 @@ fn kept(winner: u64, answer: &Kept) -> String {
 
 fn comparison(sides: &[Side], shell: &Shell) -> String {
     let mut lines = vec![
-        "These clusters continue the same data. Only the writes of the one that you keep stay.".to_owned(),
-        "Members of the others that are down now may have further writes, and give those up too.".to_owned(),
-        "So does a later cluster with the same ID. Give each later `etcdutl snapshot restore` a new --initial-cluster-token.".to_owned(),
+        "These clusters continue the same data (a split brain). Only the writes of the cluster that you keep will remain.".to_owned(),
+        "Members of the other clusters that are down now may have further writes, which are discarded too.".to_owned(),
+        "So are the writes of any later cluster with the same ID, so give each later `etcdutl snapshot restore` a new \
+         --initial-cluster-token.".to_owned(),
     ];
 
     for side in sides {
@@ -118,8 +123,8 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
         // The first side is the cluster of the member that has answered.
         let is_stranger = side.is_stranger || sides[1..].iter().all(|rival| rival.is_stranger);
         lines.push(match side.has_leader {
-            _ if is_stranger => "  No restore has recorded a common past. To keep it, stop each member of the other cluster, and run\n  \
-                                 `quorate restore --join` there, which compares the keys (docs/restore.md)."
+            _ if is_stranger => "  No restore has recorded that the clusters share their data. To keep this one, stop each member of the other \
+                                 cluster, and run\n  `quorate restore --join` there, which compares the keys (docs/restore.md)."
                 .to_owned(),
             true => {
                 let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();

@@ -121,7 +121,7 @@ async fn plan(options: &Options<'_>, session: &Session) -> Result<Plan, Failure>
         if source.damage.is_some() || source.data.is_none() {
             let cause = source.damage.map_or("there is no log and no database.".into(), |damage| damage.text);
             return Err(refused(format!(
-                "{}: {cause}\nIf it is damaged, name its member in --lost, or use `quorate restore`.",
+                "{}: {cause}\nIf it is corrupted, name its member in --lost, or use `quorate restore`.",
                 argument(&source.name)
             )));
         }

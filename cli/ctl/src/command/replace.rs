@@ -116,7 +116,7 @@ impl<'a> Replacement<'a> {
 
         write_line(&planner.describe(&steps))?;
         if planner.old.is_none() && self.options.name.is_empty() && steps.contains(&Step::Add) {
-            complain!("The old member is gone already. To give its successor another name, add --name.");
+            complain!("The old member is gone already. To give its replacement another name, add --name.");
         }
         self.check(&steps, members, is_dry_run).await.map_err(refused)?;
         if is_dry_run {
@@ -253,7 +253,7 @@ impl<'a> Replacement<'a> {
         write_line(&format!(
             "etcd --name {name} --initial-advertise-peer-urls {urls} --listen-peer-urls {urls} \
              --initial-cluster {cluster} --initial-cluster-state existing\n\
-             (and the flags of its predecessor for clients, certificates and data)\n\
+             (and the old member's flags for clients, certificates and data)\n\
              A host that runs with --initial-cluster-state=auto keeps its flags.\n"
         ))
     }
@@ -274,7 +274,7 @@ impl<'a> Replacement<'a> {
                 check_quota(&successor, &voter).map_err(|cause| {
                     Failure::new(
                         exit::ERROR,
-                        format!("the new member gets no vote: {cause}, and run this command again"),
+                        format!("the new member cannot be promoted: {cause}, and run this command again"),
                     )
                 })?;
                 if voter.raft_index.saturating_sub(successor.raft_applied_index) <= LAG_ENTRIES_MAX {
@@ -315,7 +315,7 @@ impl<'a> Replacement<'a> {
                 return Err(refusal);
             }
         }
-        write_line(&format!("Member {id:x} promoted: it votes now"))
+        write_line(&format!("Member {id:x} promoted: it is now a voting member"))
     }
 
     async fn call<Req, Resp>(&self, method: &method::Unary<Req, Resp>, request: Req) -> Result<Resp, Failure>

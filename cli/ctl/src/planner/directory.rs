@@ -90,7 +90,7 @@ impl Directory {
         });
 
         let advice = "Correct that, and run the same command again. It must run as root or as the owner of the data, \
-                      and needs free space for a copy of the database and the log.";
+                      and needs free space for a copy of the database and the WAL.";
         let prepared = prepared
             .map_err(|error| format!("nothing was changed: {}: {error}.\n{advice}", argument(&self.data)))?;
         prepared.commit(&RealDisk).map_err(|error| interrupted(&error))

@@ -64,7 +64,7 @@ impl Host {
 
         if self.peer_urls.is_empty() {
             let mut text =
-                "it is not known which member this host runs. Add its name and peer URLs".to_owned();
+                "cannot tell which member runs on this host. Add its name and peer URLs".to_owned();
             text += if members.is_empty() {
                 ":\n  --name NAME --peer-urls URL"
             } else {

@@ -75,27 +75,29 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     Some(match (loss, u64::try_from(last - chosen.revision())) {
         (Loss::Nothing, _) => return None,
         (Loss::Unproven { missing: count, .. }, _) => format!(
-            "The result lacks {} of {name}. They are lost unless later ones have replaced them, and compaction has removed the proof.",
+            "The restored data lacks {} of {name}. They are lost unless later writes have replaced them, which cannot be \
+             checked after a compaction.",
             counted(count, "write")
         ),
         (Loss::Overruled, _) => format!(
-            "You give up the entries after revision {} in {name}. They are not known to be committed, and a later leader has others.",
+            "The restore discards the entries after revision {} in {name}. They are not known to be committed, and a later \
+             leader has different entries.",
             other.facts.revision
         ),
         (Loss::Later, _)
             if !other.is_member() && matches!(choice::loss(other, chosen), Loss::Unproven { .. }) =>
         {
-            format!("You give up later or abandoned data in {name}, up to revision {last}.")
+            format!("The restore discards later or abandoned data in {name}, up to revision {last}.")
         }
         (Loss::Later, Ok(count @ 1..)) if other.point.spans(chosen.revision()) => {
-            format!("You give up {} in {name}.", counted(count, "later revision"))
+            format!("The restore discards {} in {name}.", counted(count, "later revision"))
         }
-        (Loss::Later, _) => format!("You give up later changes in {name}, up to revision {last}."),
+        (Loss::Later, _) => format!("The restore discards later changes in {name}, up to revision {last}."),
         (Loss::Other, _) => {
             let divergence = choice::divergence(chosen, other)
                 .map(|first| format!(" It differs from revision {first} on, at the latest."));
             format!(
-                "You give up other data in {name}, up to revision {last}.{}",
+                "The restore discards diverged data in {name}, up to revision {last}.{}",
                 divergence.unwrap_or_default()
             )
         }
@@ -107,7 +109,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
 pub fn outcome(chosen: &Data, name: &str, other: &Data, loss: Loss, is_guess: bool) -> Option<String> {
     match loss {
         Loss::Unproven { missing, is_related: true } if !is_guess && !other.is_from_etcdutl => Some(format!(
-            "By its log, {} is an earlier state. It has {} that the result has changed or does not have.",
+            "According to its log, {} is an earlier state. It has {} that the restored data has changed or does not have.",
             argument(name),
             counted(missing, "key")
         )),
@@ -123,20 +125,21 @@ pub fn choice_error(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) 
         }
         ChoiceError::Damaged(at) => {
             return format!(
-                "a damaged source may have later writes. If you cannot mend it, take the newest state that works, by adding:\n  {}",
+                "a corrupted source may have later writes. If you cannot repair it, add this flag to restore the newest usable state:\n  \
+                 {}",
                 flag(&sources[at].name)
             );
         }
         ChoiceError::Suspect => {
-            "a source was outvoted by its cluster's majority, or is under the alarm CORRUPT"
+            "a source's data differs from the majority of its cluster, or has the CORRUPT alarm"
         }
         ChoiceError::Guess => {
             "compaction has left no proof that one source continues the others.\nThe highest revision is the newest, unless the \
-             cluster was taken back or started empty in between"
+             cluster was rolled back or started empty in between"
         }
         ChoiceError::NewerAlreadyRestored => "an earlier command has restored newer data than this one names",
         ChoiceError::Unrelated => {
-            "the data may be of different clusters, have different pasts, or be taken back on purpose"
+            "the data may be of different clusters, may have diverged, or may have been rolled back on purpose"
         }
     };
 
@@ -179,7 +182,7 @@ pub fn disputed(source: &Source) -> Option<String> {
     let count = source.data.as_ref()?.remains.as_ref()?.disputed;
     (count > 0).then(|| {
         format!(
-            "You give up {count} requests in {}. etcd 3.7 forbids them, but an older Go etcd may have accepted them.\n\
+            "The restore discards {count} requests in {}. etcd 3.7 forbids them, but an older Go etcd may have accepted them.\n\
              To keep those that this member knows to be committed, first run that Go etcd on this data for ten seconds.\n\
              Do that on each host, also before its --join.",
             argument(&source.name)
@@ -193,13 +196,14 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     let mut lines = Vec::new();
     if plan.is_point_in_time && !plan.is_copy {
         lines.push(format!(
-            "You give up the later writes in {chosen}, and those on all hosts of that cluster."
+            "The restore discards the later writes in {chosen}, and those on all hosts of that cluster."
         ));
         // An old member under `auto` is judged by its revision, which these changes do not raise.
         if candidates(&plan.sources).any(|it| it.data.may_be_auto()) {
             lines.push(
-                "You give up that cluster's later changes of users, roles and leases, and its unapplied writes, even future ones.\n\
-                 So if you go back to that cluster, move this result aside. Under auto, its members may otherwise yield to it."
+                "The restore discards that cluster's later changes of users, roles and leases, and its unapplied writes, even future ones.\n\
+                 If you decide to keep that cluster instead, move the restored directory away. Otherwise, under auto, its members may join the \
+                 restored cluster."
                     .into(),
             );
         }
@@ -212,11 +216,14 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     for source in &plan.sources {
         let name = argument(&source.name);
         if source.damage.is_some() {
-            lines.push(format!("{name} is damaged, and may have had later writes."));
+            lines.push(format!("{name} is corrupted, and may have had later writes."));
         }
         lines.extend(disputed(source));
         if source.backup.as_ref().is_some_and(|backup| backup.has_other_history) {
-            lines.push(format!("You give up any other history in {name}. `quorate backup list` shows them."));
+            lines.push(format!(
+                "The restore discards the writes of any other timeline in {name}. `quorate backup list` \
+                 shows the timelines."
+            ));
         }
     }
 
@@ -228,7 +235,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     {
         // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(
-            "Members on other hosts are judged by the end of their log. If any has run from a volume snapshot or an etcdutl restore,\n\
+            "Members on other hosts are compared only by their last log entry. If one was started from a volume snapshot or an etcdutl restore,\n\
              its writes since then may be lost. Stop such a member, also under auto, and use --join, which compares the keys.\n\
              Its changes of users, roles and leases may be lost in any case, also on this host."
                 .into(),
@@ -273,7 +280,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
         .any(|it| !it.source.kind.is_given() && it.data.is_member() && !it.data.is_just_restored());
     if !plan.is_copy && !knows_current_members {
         lines.push(
-            "Members that were added after these sources may still have a quorum. Name any in --endpoints."
+            "Members that were added after these sources may still have a quorum. If there are any, name them in --endpoints."
                 .into(),
         );
     }
@@ -282,7 +289,8 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     let unseen: Vec<String> = other_voters(host, plan).into_iter().filter(is_unseen).map(label).collect();
     if !unseen.is_empty() {
         lines.push(format!(
-            "Not compared: {}. Make sure that they are down, and not just cut off. If one still has data, compare a --dry-run there.",
+            "Not compared: {}. Make sure that they are down, and not just unreachable. If one still has data, run this \
+             command there with --dry-run, and compare.",
             unseen.join(", ")
         ));
     }
@@ -316,13 +324,13 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
     let mut steps = Vec::new();
     if plan.is_copy {
         steps.push(
-            "Give the copy its own --initial-cluster-token, list of hosts and backup store.".to_owned(),
+            "Give the copy its own --initial-cluster-token, list of hosts and backup location.".to_owned(),
         );
     }
     steps.push(format!("Start {} as usual. It serves clients at once.", host.label()));
     if plan.data().facts.has_alarm {
         steps.push(format!(
-            "An alarm of the old cluster still refuses writes. Lift it:{}",
+            "An alarm of the old cluster still blocks writes. Disarm it:{}",
             line("etcdctl alarm disarm")
         ));
     }
@@ -336,10 +344,10 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
         identities.iter().map(|identity| line(&format!("{restore} --join {identity}"))).collect();
     steps.extend([
         format!(
-            "On each other host, stop the member and run its line, which says when to start it.\n\
-             Correct the line if that host has a new address or other directories.\n\
-             Never start one on its old data. Under auto, just start an empty host, and skip one that still runs.\n\
-             Such a host joins by itself, unless the doctor names it as a rival.{joins}"
+            "On each other host, stop the member and run that host's command below, which tells you when to start the member.\n\
+             Correct the command if that host has a new address or different directories. Never start a member on its old data.\n\
+             Under auto, an empty host that you start and a member that is still running both join by themselves.\n\
+             If such a member fails to join, the doctor reports a split brain (rival-cluster).{joins}"
         ),
         format!("Check the cluster:{}", line("quorate doctor")),
         "Restart the clients that cache keys, such as kube-apiserver and its controllers.".to_owned(),

@@ -26,7 +26,8 @@ use super::{
 };
 use crate::{program, session::Session};
 
-const STOP_AND_COMPARE: &str = "Stop that member, and run this command again. If its data may be newer, first compare a --dry-run on its host.";
+const STOP_AND_COMPARE: &str = "Stop that member, and run this command again. If its data may be newer, first run this \
+    command on its host with --dry-run, and compare.";
 
 const ADD_TLS: &str =
     "To ask it, add --secret-file, or --cacert, --cert and --key. Otherwise stop that process.";
@@ -136,7 +137,7 @@ pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, is_forced: bool, ses
             return Err(has_quorum(endpoint, MemberId(metrics.member_id().unwrap_or(0)), revision, sources));
         }
         return Err(refused(format!(
-            "{} does not tell the end of its log. {STOP_AND_COMPARE}",
+            "{} does not report its last log entry. {STOP_AND_COMPARE}",
             name(endpoint)
         )));
     };
@@ -155,9 +156,10 @@ fn has_quorum(endpoint: &str, id: MemberId, revision: i64, sources: &[Source]) -
     let is_ahead = |facts: &Survivor| facts.peer(id).is_some() && facts.revision > revision;
     if let Some(Candidate { source, data, .. }) = candidates(sources).find(|it| is_ahead(&it.data.facts)) {
         return refused(format!(
-            "the cluster at {} still has a quorum, but lacks data of {}: it is at revision {revision}, against {}.\n\
+            "the cluster at {} still has a quorum, but lacks data of {}: it is at revision {revision}, and that source is at {}.\n\
              If that member is only catching up, try again in a few seconds.\n\
-             Otherwise its hosts have come back empty, or were taken back. Keep this data, stop them, and run this command again.\n{COPY}",
+             Otherwise, empty or rolled-back hosts have formed that cluster. Keep this data, stop their members, and run this command again.\n\
+             {COPY}",
             name(endpoint),
             terminal::argument(&source.name),
             data.facts.revision
@@ -166,7 +168,7 @@ fn has_quorum(endpoint: &str, id: MemberId, revision: i64, sources: &[Source]) -
 
     refused(format!(
         "the cluster still has a quorum, since {} has a leader. If members have only just failed, try again in a few seconds.\n\
-         If its hosts have come back empty, stop them. To bring one member back, use `{} member replace`.\n\
+         If empty hosts have formed that cluster, stop them. To bring one member back, use `{} member replace`.\n\
          To replace the cluster's data, stop all members first.\n{COPY}",
         name(endpoint),
         program::name()
@@ -247,7 +249,7 @@ pub async fn find(
             Err(refused(format!("a member may run at {}.\n{ADD_TLS}", name(url))))
         }
         Some(Listener { url, .. }) => Err(refused(format!(
-            "a member that no source knows may run at {}, so the cluster may still have a quorum.\n\
+            "a member that no source lists may run at {}, so the cluster may still have a quorum.\n\
              Name its client URL in --endpoints. If it has nothing to do with this cluster, add --force.\n{COPY}",
             name(url)
         ))),
@@ -291,7 +293,7 @@ async fn ask_members(
             Occupant::Unresolved(cause) => unresolved(&url, &cause),
             Occupant::Member => {
                 format!(
-                    "a member runs at {shown}, and does not tell the end of its log.\n{STOP_AND_COMPARE}\n{COPY}"
+                    "a member runs at {shown}, and does not report its last log entry.\n{STOP_AND_COMPARE}\n{COPY}"
                 )
             }
             Occupant::Unidentified if lacks_tls => format!("a member may run at {shown}.\n{ADD_TLS}"),
@@ -299,8 +301,10 @@ async fn ask_members(
                 "a member may run at {shown}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
             ),
             Occupant::OtherCluster => format!(
-                "another cluster runs at {shown}.\nIf that is the restored one, use --join on this host. If its hosts have come back \
-                 empty, stop them. If it has nothing to do with this cluster, add --force.\n{COPY}"
+                "another cluster runs at {shown}.\n\
+                 If that is the restored one, use --join on this host. If empty hosts have formed that cluster, stop them. If it has nothing to do \
+                 with this cluster, add --force.\n\
+                 {COPY}"
             ),
         }));
     }

@@ -232,7 +232,7 @@ impl Source {
                 let remedy = match database_alone(directory) {
                     Ok(data) => {
                         source.data = Some(data);
-                        "Its database is intact, and counts without the log. If the log is elsewhere, give its --wal-dir.".to_owned()
+                        "Its database is intact, and is used without the WAL. If the WAL is elsewhere, give its --wal-dir.".to_owned()
                     }
                     Err(error @ recover::Error::InUse) => return Err(busy(error, "Stop that member first.")),
                     Err(_) if !layout.backend().exists() => "No database was found.".to_owned(),
@@ -297,6 +297,6 @@ pub fn candidates(sources: &[Source]) -> impl Iterator<Item = Candidate<'_>> {
 pub fn salvage_advice(file: &Path) -> String {
     let file = argument(file.display().to_string());
     format!(
-        "If nothing better is left, `quorate salvage {file} --output salvaged.db` makes a source of its intact pages."
+        "If nothing better is left, `quorate salvage {file} --output salvaged.db` builds a snapshot from its intact pages."
     )
 }

@@ -27,8 +27,11 @@ impl fmt::Display for Rejoin {
         f.write_str(match self {
             Rejoin::Removed => "the cluster has replaced or removed this member",
             Rejoin::Recovered => "the cluster was recovered from the data of another member",
-            Rejoin::Defeated => "an operator has kept a rival cluster; the writes that only this cluster acknowledged are given up",
-            Rejoin::FoundingFailed => "the cluster that this member founded can never elect a leader",
+            Rejoin::Defeated => {
+                "an operator has kept the other cluster of a split brain; the writes that only this cluster \
+                 acknowledged are discarded"
+            }
+            Rejoin::FoundingFailed => "the cluster that this member bootstrapped can never elect a leader",
             Rejoin::Cloned => "the data is a copy of another running member's",
         })
     }

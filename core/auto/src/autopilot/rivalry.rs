@@ -32,7 +32,7 @@ use units::{MemberId, Time, quorum};
 /// Why an operator cannot keep the cluster with this ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeepRefusal {
-    #[error("cluster {0:x} has met no rival")]
+    #[error("cluster {0:x} has detected no split brain")]
     NoRival(u64),
     #[error(
         "cluster {0:x} has no leader; start a majority of its members first, or recover it (docs/restore.md)"

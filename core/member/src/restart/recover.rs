@@ -48,7 +48,7 @@ pub const LABEL_KEY: &[u8] = b"quorateRestoredFrom";
 pub enum Error {
     #[error("the data is in use by another process")]
     InUse,
-    #[error("there is no log in {0}")]
+    #[error("there is no WAL in {0}")]
     NoLog(PathBuf),
     #[error("an interrupted recovery has not been finished")]
     Unfinished,

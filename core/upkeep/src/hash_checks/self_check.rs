@@ -272,7 +272,8 @@ impl SelfCheck {
         if !peers.is_empty() {
             log::error!(
                 peers, revision = poll.revision, "compact-revision" = poll.compact_revision, hash = own_hash,
-                action = "every member keeps its data; `quorate doctor --compare` shows which keys differ, and how to keep either side",
+                action = "every member keeps its data; `quorate doctor --compare` shows which keys differ, and how to keep \
+                          either copy of the data",
                 see = "docs/recovery.md"; "this member's keys differ from a peer's"
             );
         }

@@ -133,7 +133,7 @@ impl UnknownCallers {
             self.next_report_at = cx.now + REPORT_INTERVAL_MS;
             log::error!(
                 "remote-peer-ids" = ids.join(","), see = "docs/recovery.md",
-                action = "compare the keys of both sides; stop the side that you do not need, and move its data aside";
+                action = "compare the keys of both clusters; stop the cluster that you do not need, and move its data aside";
                 "members that this cluster has never had keep calling with its cluster ID; two clusters may be serving"
             );
         }

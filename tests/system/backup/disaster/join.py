@@ -185,7 +185,7 @@ class Joins:
             else:
                 raise terminal.dead_end(host, said)
 
-        terminal.printed("(it votes now)", host, said)
+        terminal.printed("(it is now a voting member)", host, said)
         site.meet("--join")
         self.admit(host)
         return True

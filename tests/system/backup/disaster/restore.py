@@ -94,7 +94,7 @@ class Restore:
 
     def follow_refusal(self, said: str, *, is_mistaken: bool) -> None:
         site = self.site
-        if elsewhere := re.search(r"(?:that of|Keep) (m\d)\b.* run on its host:\n +(.*)", said):
+        if elsewhere := re.search(r"(?:on the member|Keep) (m\d)\b.* run on its host:\n +(.*)", said):
             site.meet("sent to a survivor's host")
             self.host = site.host(elsewhere[1])
             self.line = elsewhere[2]
@@ -107,7 +107,7 @@ class Restore:
             self.overrule_majority(said)
         elif "try again in a few seconds" in said:
             time.sleep(2)
-        elif occupied := re.search(r"(?:runs?|answers|listens) at (\S+:2380)|(\S+:2379) does not tell", said):
+        elif occupied := re.search(r"(?:runs?|answers|listens) at (\S+:2380)|(\S+:2379) does not report", said):
             self.stop_occupant(site.host(occupied[1] or occupied[2]), said)
         elif "Add its name and peer URLs" in said:
             self.line += f" {self.host.identity}"
@@ -123,7 +123,7 @@ class Restore:
 
         if flag == "--use" and not (is_mistaken or self.has_gone_back or CHOICE.search(self.line)):
             # A source that is a whole compaction behind a file or a backup cannot be told from one of another past.
-            is_far_behind = re.search(r"The result lacks .*? of data|compaction has left no proof", said)
+            is_far_behind = re.search(r"The restored data lacks .*? of data|compaction has left no proof", said)
             assert is_far_behind or not self.is_ordinary(said), "an ordinary night needs --use"
         self.line += f" {offer}"
 
@@ -142,7 +142,7 @@ class Restore:
             # A running member shows only the end of its log, so the refusal must warn of that.
             pasts = sorted((contents.writes for contents in survivors if contents.era is not None), key=len)
             is_one_past = all(past <= pasts[-1] for past in pasts)
-            assert is_one_past or "different pasts" in said, "survivors with different pasts count as a majority"
+            assert is_one_past or "may have diverged" in said, "survivors with different pasts count as a majority"
         self.site.stop_all()
 
     def stop_occupant(self, occupant: Host, said: str) -> None:

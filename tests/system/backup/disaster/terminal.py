@@ -12,8 +12,8 @@ from .site import Host, Site
 
 QUESTION = re.compile(r"\[y/N\]|^Writing ", re.MULTILINE)
 # The indented lines under an offered choice do not match, since they describe no decision.
-GIVEN_UP = re.compile(r"^(?:You give up .*? in|The result lacks .*? of) (\S+?)[.,](?: |$)", re.MULTILINE)
-DAMAGED = re.compile(r"^(\S+) is damaged, and may have had later writes", re.MULTILINE)
+GIVEN_UP = re.compile(r"^(?:The restore discards .*? in|The restored data lacks .*? of) (\S+?)[.,](?: |$)", re.MULTILINE)
+DAMAGED = re.compile(r"^(\S+) is corrupted, and may have had later writes", re.MULTILINE)
 
 
 def run(site: Site, host: Host, line: str, *, is_mistaken: bool = False) -> str:

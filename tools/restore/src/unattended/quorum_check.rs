@@ -144,13 +144,13 @@ impl<'a> QuorumCheck<'a> {
                 let body = page.map_err(|error| Obstacle::Host(error.to_string()))?.body;
                 serde_json::from_str(&body)
                     .map(Some)
-                    .map_err(|_| Obstacle::Host("it does not tell the end of its log".into()))
+                    .map_err(|_| Obstacle::Host("it does not report its last log entry".into()))
             }
             HostState::Empty => Ok(None),
             HostState::Unclear(reason) => Err(Obstacle::Host(reason.into())),
             HostState::Damaged if is_named => Ok(None),
             HostState::Damaged => {
-                Err(Obstacle::Host("it is damaged; to give up its data, name it as lost".into()))
+                Err(Obstacle::Host("it is corrupted; to discard its data, name it as lost".into()))
             }
             HostState::Silent(_) if is_named => self.check_down(host).await.map(|()| None),
             HostState::Silent(error) => {

@@ -38,7 +38,7 @@ pub const MEMBER: Command = Command {
 };
 
 const REPLACE: Command = Command {
-    long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its successor as a\n\
+    long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its replacement as a\n\
            learner, prints the command to start it, and promotes it once it has caught up.\n\
            To resume an interrupted replacement, run the same command again.\n",
     ..leaf(
@@ -58,9 +58,9 @@ const REPLACE: Command = Command {
 };
 
 const STOPPABLE: Command = Command {
-    long: "Asks whether a member is safe to stop (not in Go's etcdctl). The exit code is 0 only for yes.\n\
-           A yes is a reservation: no other member gets one until this member has restarted, or the\n\
-           reservation has expired. The default is the member at the endpoint, if there is only one endpoint.\n",
+    long: "Asks whether a member is safe to stop (not in Go's etcdctl). The exit code is 0 only if it is.\n\
+           After the command succeeds, no other member may stop until this member has restarted, or until\n\
+           its reservation has expired. The default is the member at the endpoint, if there is only one endpoint.\n",
     usage_code: cobra::exit::BAD_ARGS,
     ..leaf(
         "stoppable [memberID|name] [options]",
@@ -73,7 +73,12 @@ const STOPPABLE: Command = Command {
 const RELEASE: Command = Command {
     long: "Ends the wait of --quorate-stop-wait for the member at the only endpoint, as a second signal does.\n\
            The cluster may lose its quorum. A member that has not been told to stop is left alone.\n",
-    ..leaf("release", "Lets a member stop that waits until that is safe", &[], Action::MemberRelease)
+    ..leaf(
+        "release",
+        "Lets a waiting member stop at once, even if that is not safe",
+        &[],
+        Action::MemberRelease,
+    )
 };
 
 const STOPPABLE_FLAGS: [Flag; 4] = [
@@ -118,27 +123,27 @@ pub const CLUSTER: Command = Command {
     group: group::MAINTENANCE,
     children: &[
         Command {
-            long: "Chooses between two clusters that continue the same data, after a recovery whose \"lost\" members came\n\
-               back (not in Go's etcdctl). Without an ID it compares the clusters and changes nothing. With an ID,\n\
-               the members of the other cluster set their data aside and join this one, also those that start later.\n\
-               One endpoint must belong to the cluster that is kept. It needs --initial-cluster-state=auto.\n",
+            long: "Resolves a split brain, in which the \"lost\" members have come back after a restore (not in Go's etcdctl).\n\
+                   Without an ID, it compares the two clusters and changes nothing. With an ID, it keeps that cluster. The members\n\
+                   of the other cluster then move their data to the directory aside and join it, even if they start later.\n\
+                   One endpoint must belong to the cluster that is kept. It needs --initial-cluster-state=auto.\n",
             example: "  PROGRAM cluster keep\n  PROGRAM cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
             ..leaf(
                 "keep [clusterID]",
-                "Chooses the winner after a recovery by mistake",
+                "Chooses the cluster to keep in a split brain",
                 &[],
                 Action::ClusterKeep,
             )
         },
         Command {
-            long: "Re-forms a cluster whose majority is lost for good (not in Go's etcdctl). Compares the survivors'\n\
-               logs, and turns the most up-to-date one into a new cluster with one member. The old data is kept.\n\
-               Begin with --dry-run, which prints the next commands.\n",
+            long: "Recovers a cluster that has permanently lost its quorum (not in Go's etcdctl). Compares the survivors'\n\
+                   logs, and turns the most up-to-date one into a new cluster with one member. The old data is kept.\n\
+                   Begin with --dry-run, which prints the next commands.\n",
             example: "  PROGRAM cluster recover --dry-run --endpoints 10.0.0.1:2379,10.0.0.2:2379\n  \
                   PROGRAM cluster recover --dry-run --data-dir /var/lib/etcd",
             ..leaf(
                 "recover [options]",
-                "Re-forms a cluster that has lost its majority",
+                "Recovers a cluster from its surviving members",
                 &RECOVER_FLAGS,
                 Action::ClusterRecover,
             )
@@ -159,6 +164,8 @@ pub mod quorate {
         ..Command::NONE
     };
 
-    pub static CLUSTER: Command =
-        Command { short: "Recovers a cluster that has lost its majority", ..super::CLUSTER };
+    pub static CLUSTER: Command = Command {
+        short: "Recovers a cluster that has lost its quorum, or resolves a split brain",
+        ..super::CLUSTER
+    };
 }

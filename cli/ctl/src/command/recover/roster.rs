@@ -59,7 +59,7 @@ impl<'a> Roster<'a> {
         for (source, facts) in plan.sources.iter().filter_map(|it| Some((it, &it.data.as_ref()?.facts))) {
             if facts.cluster_id != newest.cluster_id || newest.peer(facts.member_id).is_none() {
                 return Err(refused(format!(
-                    "{} belongs to cluster {:x}, and is no member of the cluster {:x} as the newest survivor knows it.\n\
+                    "{} belongs to cluster {:x}, and is not in the newest survivor's member list of the cluster {:x}.\n\
                      Leave it out. If that survivor is recovered already, add the others to it.",
                     name(&source.name),
                     facts.cluster_id,

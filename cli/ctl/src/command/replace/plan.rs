@@ -149,7 +149,7 @@ impl<'a> ReplacementPlanner<'a> {
             }
             true if self.options.shares_url_with(old) => {
                 return Err(format!(
-                    "member {target} is running at {}; stop it first, or give its successor other peer URLs",
+                    "member {target} is running at {}; stop it first, or give its replacement other peer URLs",
                     old.peer_ur_ls.join(",")
                 ));
             }
@@ -157,7 +157,7 @@ impl<'a> ReplacementPlanner<'a> {
             // URLs.
             true if self.successor.is_none() && old.name == self.name() => {
                 return Err(format!(
-                    "member {target} is running; stop it first, or give its successor another --name"
+                    "member {target} is running; stop it first, or give its replacement another --name"
                 ));
             }
             true if is_sole_voter => steps.len(),
@@ -171,7 +171,7 @@ impl<'a> ReplacementPlanner<'a> {
         let name = terminal::line(self.name());
         let urls = self.options.urls.join(",");
         if steps.is_empty() {
-            return format!("The member at {urls} votes: nothing is left to do");
+            return format!("The member at {urls} is a voting member: nothing is left to do");
         }
 
         let lines = (1..).zip(steps).map(|(number, step): (u32, _)| match step {
@@ -179,7 +179,7 @@ impl<'a> ReplacementPlanner<'a> {
                 format!("\n  {number}. remove the learner of the earlier command (ID {id:x})")
             }
             Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.options.target),
-            Step::Add => format!("\n  {number}. add {name} at {urls}, without a vote"),
+            Step::Add => format!("\n  {number}. add {name} at {urls}, as a learner"),
             Step::CatchUp => format!("\n  {number}. wait until you have started {name} and it has caught up"),
             Step::Promote => format!("\n  {number}. give {name} its vote"),
         });

@@ -169,7 +169,7 @@ fn if_both_sides_were_kept_a_third_command_decides() {
     let theirs = recovered();
     let mut first = Rivalry::default();
     let mut second = Rivalry::new(theirs.lineage.clone());
-    assert!(first.keep(&ours).unwrap_err().to_string().contains("no rival"));
+    assert!(first.keep(&ours).unwrap_err().to_string().contains("no split brain"));
     meet(&mut first, &ours, &[&theirs], 0);
     assert!(first.keep(&old(2, 12, 12)).unwrap_err().to_string().contains("no leader"));
     assert_eq!((first.keep(&ours), second.keep(&theirs)), (Ok(vec![NEW]), Ok(vec![OLD])));
