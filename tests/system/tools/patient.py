@@ -10,7 +10,7 @@ from kit.cluster import Cluster
 
 PASSWORD = "never-printed"
 # The conditions that do not hold in the staged troubles. All others do.
-ALTERNATIVES = ("If its data is lost", "If they run", "If they are gone", "To see")
+ALTERNATIVES = ("If its data is lost", "If they are running", "If they are gone", "To see")
 
 
 def command(step: str) -> str | None:

@@ -284,7 +284,7 @@ def test_slow_disk(cluster: Patient) -> None:
 
     until("the syncs are slow", write)
     # The restart ends the tracing, as if the member had got a faster disk.
-    assert f"% of {slow.name}'s log syncs" in cluster.cure("slow-sync", 1).text
+    assert f"% of {slow.name}'s WAL fsyncs" in cluster.cure("slow-sync", 1).text
 
 
 def test_partial_view(cluster: Patient) -> None:

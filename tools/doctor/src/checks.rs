@@ -102,7 +102,9 @@ fn gaps(survey: &Survey, report: &mut Report) {
             report.skip(
                 "status",
                 Some(member),
-                format!("{reason}; the metrics stand in, but before 3.6 they lack the alarms"),
+                format!(
+                    "{reason}; the metrics are used instead, but before etcd 3.6 they do not show the alarms"
+                ),
             );
         }
 
@@ -110,7 +112,8 @@ fn gaps(survey: &Survey, report: &mut Report) {
             report.skip(
                 "metrics",
                 Some(member),
-                format!("{reason}; latency, changes of leader, compaction and disks need them, so add any URL for HTTP to --endpoints"),
+                format!("{reason}; the checks of latency, leader changes, compaction and disks need the metrics, so add any \
+                         URL that serves HTTP to --endpoints"),
             );
         } else if let Err(reason) = &answer.last.variables {
             report.skip("flags", Some(member), reason);

@@ -47,10 +47,11 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 pub static COMMAND: Command<()> = Command {
     usage: "doctor [HOST:PORT...] [options] [-- MEMBER'S FLAGS]",
     short: "Finds what is wrong with a cluster, and prints how to fix it",
-    long: "Asks all members, and prints each finding with its figure and its fix, the worst first. It changes no key,\n\
-           and also works without a leader, and with Go etcd 3.4 or newer. With authentication, the hashes need the role root.\n\
-           The exit code is 0 without a finding, 1 with warnings, and 2 with a critical finding or without an answer.\n\
-           If a machine renews short-lived certificates, --accept certificate-expiry reports them only in their last quarter.\n",
+    long: "Checks all members, and prints each problem (a finding) with its fix, the most severe first. It changes no keys, users\n\
+           or settings, but its login and its test requests add entries to the raft log. It also works without a leader, and with\n\
+           Go etcd 3.4 or newer. If authentication is enabled, comparing the hashes needs the role root.\n\
+           The exit code is 0 without findings, 1 with warnings, and 2 with a critical finding or if no member answers.\n\
+           With --accept certificate-expiry, a certificate is reported only in the last quarter of its lifetime.\n",
     example: "  quorate doctor --backup s3://backups/etcd\n  quorate doctor --compare\n  quorate doctor --migrate\n  quorate doctor --migrate --pid $(pidof etcd)\n  \
               quorate doctor --migrate -- --config-file /etc/etcd.yaml",
     flags: &[
@@ -63,7 +64,7 @@ pub static COMMAND: Command<()> = Command {
         ACCEPT,
         Flag::bool(
             "compare",
-            "compare the members' keys at any size, and warn if that fails; Go members may pause meanwhile",
+            "compare the members' keys however large the database is, and warn if that fails; Go members may pause meanwhile",
         ),
         Flag::bool(
             "migrate",
@@ -288,7 +289,7 @@ async fn ask_store<T: Send + 'static>(
     match tokio::time::timeout(timeout, tokio::task::spawn_blocking(request)).await {
         Ok(Ok(outcome)) => outcome.map_err(|error| error.to_string()),
         Ok(Err(panic)) => Err(panic.to_string()),
-        Err(_) => Err("the store does not answer within --command-timeout".into()),
+        Err(_) => Err("the backup location does not answer within --command-timeout".into()),
     }
 }
 

@@ -113,7 +113,7 @@ fn obstacle(survey: &Survey, report: &Report) -> Option<String> {
         Some(format!("the member list is missing: {reason}"))
     } else if !unknown.is_empty() {
         Some(format!(
-            "no metrics show which program runs on {}; give their URLs in --endpoints",
+            "no metrics show whether Quorate or Go etcd runs on {}; give their URLs in --endpoints",
             unknown.join(", ")
         ))
     } else {
@@ -180,7 +180,7 @@ fn replace(
     let release = cluster_release(survey);
     let total = survey.members.len();
     if is_last_at(survey, member, release) {
-        let advice = Step::note(format!("To keep the way back open, give it {}.", cap(member, release)));
+        let advice = Step::note(format!("To keep a rollback possible, give it {}.", cap(member, release)));
         report.add(
             way_back(member, release, "if Quorate starts on it with no limit on its version").fix([advice]),
         );
@@ -189,7 +189,7 @@ fn replace(
     let mut next = Vec::new();
     if remaining == total {
         next.extend([
-            Step::note("Keep a snapshot, Go's programs and each member's settings:"),
+            Step::note("Keep a snapshot, the Go binaries and each member's settings:"),
             snapshot(survey, shell, "before-quorate.db"),
         ]);
     }
@@ -227,7 +227,7 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
     let release = cluster_release(survey);
     if is_last_at(survey, member, release) {
         let advice = Step::note(
-            "Take the next step only if you no longer need the rollback. Afterwards, only a downgrade leads back.",
+            "Take the next step only if you no longer need the rollback. Afterwards, going back needs a downgrade.",
         );
         report.add(way_back(member, release, "when it restarts without its limit").fix([advice]));
     }

@@ -118,7 +118,9 @@ pub(crate) fn unsupported_tls(place: &str, error: &str) -> Finding {
 
 fn former_notes(inspection: &Inspection) -> Vec<Step> {
     let note = |text| {
-        Step::note(format!("Quorate will log this, but keep the setting while you need the way back: {text}"))
+        Step::note(format!(
+            "Quorate will log this, but keep the setting while you may still roll back: {text}"
+        ))
     };
     inspection.former.iter().map(note).collect()
 }
@@ -129,7 +131,7 @@ pub(crate) fn check_command_line(member: &Member, report: &mut Report) -> Vec<St
     report.skip(
         "settings",
         Some(member),
-        format!("variables, a configuration file and key files are invisible from here; {ON_HOST}"),
+        format!("variables, a configuration file and key files cannot be seen from here; {ON_HOST}"),
     );
 
     let Some(arguments) = member.arguments().filter(|arguments| !arguments.names_file()) else {

@@ -36,7 +36,7 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
     }
 
     let advice = format!(
-        "Read the writer's log. If none runs, keep this running on the host of {} (docs/backup.md):",
+        "Read the backup agent's log. If no agent is running, keep this command running on the host of {} (docs/backup.md):",
         member.label()
     );
     vec![shell.run(&words, &[&answer.endpoint]).only(&advice)]
@@ -71,7 +71,7 @@ pub fn prospect(survey: &Survey, shell: &Shell, report: &mut Report) {
     }
 
     let Some(cluster_id) = survey.cluster_id else {
-        report.skip("backup", None, "no member has given the cluster's ID");
+        report.skip("backup", None, "no member has reported the cluster's ID");
         return;
     };
     let Some(own) = states.iter().position(|state| state.cluster_id == cluster_id) else {
@@ -96,14 +96,16 @@ pub fn prospect(survey: &Survey, shell: &Shell, report: &mut Report) {
 }
 
 fn unreadable(error: &str) -> Finding {
-    Finding::new("backup-unreadable", Severity::Warning, format!("cannot read the backup: {error}"))
-        .fix([Step::note("Check the URL, and this host's credentials for the store (docs/backup.md).")])
+    Finding::new("backup-unreadable", Severity::Warning, format!("cannot read the backup: {error}")).fix([
+        Step::note("Check the URL, and this host's credentials for the backup location (docs/backup.md)."),
+    ])
 }
 
 fn damaged(backup: &Backup, damage: &str) -> Finding {
     let message = format!("the newest state in {} cannot be restored: {damage}", backup.url);
     let command = format!("quorate backup new-base {}", source_flags(backup));
-    let advice = "Read the writer's log. Unless it is storing a base already, ask for one:";
+    let advice =
+        "Read the backup agent's log. Unless the agent is already uploading a base snapshot, request one:";
     Finding::new("backup-damaged", Severity::Critical, message).fix([Step::offer(advice, &command)])
 }
 
@@ -134,8 +136,8 @@ fn ahead(survey: &Survey, backup: &Backup, states: &[LatestState]) -> Option<Fin
 
 fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
     let message = format!(
-        "{} holds writes that this cluster may lack, as after a recovery from a stale member: it is not known to continue {}, \
-         which reaches revision {}; a restore needs --chain",
+        "{} holds writes that this cluster may lack, for example after a recovery from a member that was behind: the \
+         cluster is not known to continue {}, which reaches revision {}; a restore needs --chain",
         backup.url, other.chain, other.revision
     );
     Finding::new("backup-forked", Severity::Warning, message).fix(keep_or_drop(survey, backup))
@@ -143,7 +145,7 @@ fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
 
 fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
     let advice =
-        "If they are not needed, find their history, and expire it (docs/backup.md, \"Backup histories\"):";
+        "If they are not needed, find their timeline, and delete it (docs/backup.md, \"Backup histories\"):";
     [
         restore(survey, "To go back to these writes, stop the members and restore"),
         Step::offer(advice, &format!("quorate backup list {}", source_flags(backup))),
@@ -162,7 +164,7 @@ fn age(survey: &Survey, shell: &Shell, backup: &Backup, own: &LatestState) -> Op
         Finding::new("backup-old", severity, format!("{start} old"))
     } else {
         Finding::new("backup-future", severity, format!("{start} in the future, so its age is unknown"))
-            .fix([Step::note("Correct the clock of this host, or of the writer's.")])
+            .fix([Step::note("Correct the clock of this host, or of the backup agent's host.")])
     };
     Some(finding.figure(distance as f64, "seconds").fix(start_writer(survey, shell, backup)))
 }

@@ -23,7 +23,8 @@ pub fn offer(survey: &Survey, shell: &Shell, finding: Finding, sides: &[Vec<&Mem
     };
 
     let mut steps = vec![Step::note(format!(
-        "{caution} Choose the side whose keys are right, and follow only its steps (docs/recovery.md, \"The members' data differs\")."
+        "{caution} Choose the group of members whose keys are right, and follow only its steps (docs/recovery.md, \"The \
+         members' data differs\")."
     ))];
     for side in sides {
         let others = || sides.iter().filter(|other| other[0].id != side[0].id);
@@ -65,7 +66,8 @@ fn replace(survey: &Survey, shell: &Shell, kept: &[&Member], odd: &[&Member]) ->
         kept.iter().filter_map(|it| Some(it.answer.as_ref()?.endpoint.as_str())).collect();
     let stop = |it: &&Member| Step::note(format!("Stop {}, and move its data directory aside.", it.label()));
     let replace = |member: &&Member| {
-        let start = Step::note("Meanwhile start it with the settings that this command prints.");
+        let start =
+            Step::note("While this command waits, start the member with the settings that it prints.");
         [Step::offer("Then:", &replacement(shell, member, &endpoints)), start]
     };
 

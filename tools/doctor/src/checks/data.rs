@@ -51,11 +51,12 @@ pub fn revisions(survey: &Survey, _: &Shell, report: &mut Report) {
     let voters = survey.members.iter().filter(|member| !member.is_learner).count();
     if survey.positions().count() < 2 {
         if voters > 1 && survey.answering().next().is_some() {
-            report.skip("revisions", None, "fewer than two members have given their status");
+            report.skip("revisions", None, "fewer than two members have reported their status");
         }
     } else if survey.revision_sides().is_empty() {
         let names = names(survey.positions().map(|(member, _)| member));
-        report.pass("revisions", format!("the revisions of {names} fit their applied indexes"));
+        report
+            .pass("revisions", format!("the revisions of {names} are consistent with their applied indexes"));
     }
 }
 
@@ -94,8 +95,7 @@ pub fn mismatch(survey: &Survey, shell: &Shell, report: &mut Report) {
             let mut message =
                 format!("in the members' last comparison, the data of {odd} differed from a majority's");
             if groups.first().is_some_and(|(_, agreeing)| agreeing.len() == sides.iter().flatten().count()) {
-                message +=
-                    "; the keys have the same hash now, so the difference is in leases or users, or is over";
+                message += "; the keys have the same hash now, so the difference is in leases or users, or no longer exists";
             }
             Finding::new("hash-mismatch", Severity::Critical, message)
         }
@@ -193,7 +193,7 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
     } else if are_quorate(&newer) {
         vec![
             Step::restart(newer, cap(oldest)),
-            Step::note("That keeps the way back open. `quorate doctor --migrate` has the next step."),
+            Step::note("That keeps a rollback possible. `quorate doctor --migrate` prints the next step."),
         ]
     } else {
         let next = Release { minor: oldest.minor.saturating_add(1), ..oldest };

@@ -26,7 +26,7 @@ pub fn descriptors(survey: &Survey, _: &Shell, report: &mut Report) {
         let share = open / (limit - RESERVED_DESCRIPTORS).max(1.0);
         if share >= DESCRIPTORS_WARNING_SHARE {
             let message = format!(
-                "{} uses {open} of its {limit} file descriptors, and keeps the last {RESERVED_DESCRIPTORS} from clients",
+                "{} uses {open} of its {limit} file descriptors, and reserves the last {RESERVED_DESCRIPTORS} for itself",
                 member.label()
             );
             let advice = "On its host, look for a client that leaks connections (ss -tn), or raise the limit (LimitNOFILE, ulimit -n).";
@@ -49,7 +49,7 @@ pub fn past_damage(survey: &Survey, _: &Shell, report: &mut Report) {
         let message = |event, age| format!("{} {event} {} ago; check its disk", member.label(), span(age));
 
         if let Some(age) = recent_age("quorate_last_repair_timestamp_seconds") {
-            let note = Finding::new("repaired", Severity::Warning, message("repaired damaged data", age));
+            let note = Finding::new("repaired", Severity::Warning, message("repaired corrupted data", age));
             report.notes.push(note.about([member]).figure(age, "seconds"));
         }
         if let Some(age) = recent_age("quorate_last_failed_read_timestamp_seconds") {
@@ -64,7 +64,8 @@ pub fn old_data(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
         if let Some(bytes) = answer.last.metric("quorate_aside_bytes").filter(|bytes| *bytes > 0.0) {
             let message = format!(
-                "{} keeps {} in the folder aside of its data directory; delete that once you have a new backup and miss no write",
+                "{} keeps {} of old data under aside/ in its data directory; delete it once you have a new backup and are \
+                 sure that no writes are missing",
                 member.label(),
                 notation::si_size(bytes as u64)
             );

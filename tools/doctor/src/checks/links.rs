@@ -157,7 +157,7 @@ fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Find
         member.peer_urls.join(",")
     );
     let start = Step::note(
-        "Start it empty, with --initial-cluster-state=existing and the --initial-cluster that `member add` has printed.",
+        "Start it without data, with --initial-cluster-state=existing and the --initial-cluster that `member add` has printed.",
     );
     let otherwise = if survey.has_leader() {
         shell
@@ -165,7 +165,7 @@ fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Find
             .only("If it was added by mistake:")
     } else {
         Step::offer(
-            "Its removal needs a quorum. Only if no member can run at that URL, stop one that has data, and on its host:",
+            "Its removal needs a quorum. Only if no member can run at that URL, stop a member that has data, and run this on its host:",
             "quorate restore --data-dir DIR",
         )
     };
@@ -214,8 +214,11 @@ pub fn pairs(survey: &Survey, _: &Shell, report: &mut Report) {
 
     for (at, (one, answer)) in settled.iter().enumerate() {
         for (other, _) in settled[..at].iter().filter(|(it, its)| are_apart(one, answer, it, its)) {
-            let message =
-                format!("{} and {} serve, but are not connected to each other", other.label(), one.label());
+            let message = format!(
+                "{} and {} serve clients, but are not connected to each other",
+                other.label(),
+                one.label()
+            );
             let advice =
                 Step::note("Check the network between their peer ports, before another member fails.");
             report.add(

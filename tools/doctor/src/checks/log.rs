@@ -29,14 +29,14 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
         return;
     }
 
-    report.pass("log", format!("a request went through the log on {}", names(passed)));
+    report.pass("log", format!("a test request went through the raft log on {}", names(passed)));
     refusals(survey, report);
 
     for (member, error) in failed {
         let causes = ["member-cut-off", "member-refusing", "member-repairing", "member-returning"];
         if !report.names(&causes, member) {
             let message = format!(
-                "{} answers, but gets no request through the log, unlike the others ({error})",
+                "{} answers, but the test request fails on it and succeeds on other members ({error})",
                 member.label()
             );
             let advice =
@@ -85,7 +85,7 @@ fn refusals(survey: &Survey, report: &mut Report) {
 fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
     // A login goes through the log too.
     if let Some(error) = failed.first().map(|(_, error)| error.to_string()).or(survey.login_error.clone()) {
-        let message = format!("there is a leader, but no request goes through the log ({error})");
+        let message = format!("there is a leader, but no test request goes through the raft log ({error})");
         let advice = "A majority must sync each write: check the disks of the voters, and the network between them. \
                       If they are only slow, raise --command-timeout.";
         return Finding::new("writes-fail", Severity::Critical, message)
@@ -95,7 +95,7 @@ fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
 
     let (reason, advice) = match survey.answering().find_map(|(_, it)| it.passage.as_ref()?.as_ref().err()) {
         Some(refusal) => (refusal.to_string(), LOG_IN),
-        None => ("no voter answers".into(), "Add a voter's URL for gRPC to --endpoints."),
+        None => ("no voter answers".into(), "Add a voting member's gRPC URL to --endpoints."),
     };
     Finding::new(
         "writes-unknown",
@@ -116,21 +116,22 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
             Some(end) if answer.has_passed() && !answer.is_shared && end < committed.unsigned_abs() => (
                 Severity::Critical,
                 format!(
-                    "{name} has this cluster's ID, but a log of its own: it commits entry {end} after the others' {committed}"
+                    "{name} has this cluster's ID, but its log has diverged: its newest write is entry {end}, although the \
+                     others had already committed entry {committed}"
                 ),
             ),
             _ if answer.last.metric("quorate_unknown_callers") > Some(0.0) => (
                 Severity::Warning,
-                format!("members that {name} has never known call it with its cluster's ID"),
+                format!("members that {name} has never known contact it with its cluster's ID"),
             ),
             _ if answer.growth("quorate_foreign_cluster_calls_total", |_| true) > Some(0.0) => (
                 Severity::Warning,
-                format!("{name} is alone, and members of another cluster call it as their peer"),
+                format!("{name} is alone, and members of another cluster contact it as their peer"),
             ),
             _ => continue,
         };
 
-        let advice = "Find out which side has your keys, and stop the other (docs/recovery.md, \"Members have different pasts\").";
+        let advice = "Find out which cluster has your keys, and stop the other (docs/recovery.md, \"Members have different pasts\").";
         report
             .add(Finding::new("other-cluster", severity, message).about([member]).fix([Step::note(advice)]));
     }
@@ -172,7 +173,7 @@ pub fn hung_disks(survey: &Survey, _: &Shell, report: &mut Report) {
         let evidence = if member.is_unfit("hung-database") {
             "it reports that its database file does not respond"
         } else if is_still && is_fed && (waits || reports_slow_log) {
-            "requests wait for its log, and it has finished no sync"
+            "requests are waiting for its WAL, and no fsync has finished"
         } else {
             continue;
         };

@@ -55,7 +55,7 @@ pub fn refused_watchers(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
         let Some(count) = answer.last.metric(REFUSED_WATCHERS).filter(|count| *count > 0.0) else { continue };
         let message = format!(
-            "{} has refused watchers for lack of memory ({count} since its start); their limit follows from --quorate-client-memory-bytes",
+            "{} has refused watchers for lack of memory ({count} since its start); their limit depends on --quorate-client-memory-bytes",
             member.label()
         );
         let advice = Step::note(

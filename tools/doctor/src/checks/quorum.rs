@@ -70,7 +70,7 @@ fn no_answer(survey: &Survey) -> Finding {
     let rejecting = labels(all().filter(|it| it.port() == Some(PortState::Rejecting)));
     if !rejecting.is_empty() {
         let doubt = format!(
-            "A process listens at {}, and may be a healthy member. If it is a balancer, name the members' own URLs.",
+            "A process listens at {}, and may be a healthy member. If it is a load balancer, name the members' own URLs.",
             rejecting.join(", ")
         );
         return finding.fix([Step::note(doubt), Step::note(advice)]);
@@ -99,11 +99,8 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
 
     let knows_peers = survey.answering().any(|(_, it)| it.last.metric("etcd_network_known_peers").is_some());
     if !knows_peers && let Some(error) = &survey.list_error {
-        let finding = Finding::new(
-            "member-unknown",
-            Severity::Warning,
-            format!("it is unknown which members there are: {error}"),
-        );
+        let finding =
+            Finding::new("member-unknown", Severity::Warning, format!("cannot get the member list: {error}"));
         report.add(
             finding.fix([Step::note("Give a member's own URL in --endpoints, and any login that it needs.")]),
         );
@@ -114,7 +111,7 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
     let rivals =
         survey.answering().filter_map(|(_, it)| it.last.metric("quorate_rival_clusters")).fold(0.0, f64::max);
     if rivals > 0.0 {
-        let mut message = "another cluster continues the same data".to_owned();
+        let mut message = "split brain: another cluster continues the same data".to_owned();
         if !survey.rival_members.is_empty() {
             message += &format!(", on {}", survey.rival_members.join(", "));
         }
@@ -166,18 +163,19 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
                 "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
             )
         } else if member.peer_urls.is_empty() {
-            Step::note("If its data is lost, refill or replace it instead (docs/recovery.md).")
+            Step::note("If its data is lost, resync or replace it instead (docs/recovery.md).")
         } else {
             let replace = replacement(shell, member, &survey.endpoints());
             Step::offer(
-                "If its data is lost, do not just start it; refill it (docs/recovery.md), or replace it:",
+                "If its data is lost, do not just start it; resync it (docs/recovery.md), or replace it:",
                 &replace,
             )
         };
 
         let finding =
             Finding::new("member-down", Severity::critical_if(spare <= 0.0), message).about([*member]);
-        let note = member.note.as_ref().map(|note| Step::note(format!("The cluster's note on it: {note}")));
+        let note =
+            member.note.as_ref().map(|note| Step::note(format!("Its note in the member list: {note}")));
         report.add(
             finding
                 .figure(spare, "voters")
@@ -205,7 +203,7 @@ pub fn size(survey: &Survey, _: &Shell, report: &mut Report) {
         voters - 1
     );
     let advice = match learners.first() {
-        Some(learner) => format!("This lasts until the learner {} votes.", learner.label()),
+        Some(learner) => format!("This lasts until the learner {} is promoted.", learner.label()),
         None => "Add a member as a learner, and promote it (docs/members.md, \"Add a member\").".to_owned(),
     };
     report.add(
@@ -230,8 +228,7 @@ fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
     let missing = labels(down.iter().copied()).join(", ");
     let message =
         format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
-    let advice =
-        "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good";
+    let advice = "If they are running, check the peer ports. Do not restart a surviving member. Only if they are gone for good";
     let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
     finding.figure(running as f64 - needed as f64, "voters").fix(down.iter().map(|it| revive(it))).fix([
         restore(survey, advice),
@@ -257,7 +254,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
                 Finding::new(
                     "member-repairing",
                     Severity::Warning,
-                    format!("{name} repairs damaged data, at the step {step}"),
+                    format!("{name} is repairing corrupted data, and is at the step {step}"),
                 )
                 .fix([Step::note(advice)])
             }
@@ -298,7 +295,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
             }
             (None, _) if survey.is_running(member).is_none() && survey.answering().next().is_some() => {
                 let message = format!(
-                    "it is unknown whether {name} runs: {}, and no peer's metrics tell",
+                    "it is unknown whether {name} runs: {}, and no peer's metrics show it",
                     silence(member)
                 );
                 let advice = "Add its URL to --endpoints, or a URL of another member's --listen-client-http-urls or --listen-metrics-urls.";
@@ -343,7 +340,7 @@ pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
             Finding::new(
                 "learner-waiting",
                 Severity::Warning,
-                format!("the learner {name} has caught up, but has no vote"),
+                format!("the learner {name} has caught up, but has not been promoted"),
             )
             .figure(0.0, "entries")
             .fix([command("promote").only("If it is meant to vote:")])

@@ -41,7 +41,7 @@ pub fn files(survey: &Survey, _: &Shell, report: &mut Report) {
     {
         let message =
             format!("the secret file of {} is unusable, so its next start would fail", member.label());
-        let advice = Step::note("Copy the file from another member. The member's log names the fault.");
+        let advice = Step::note("Copy the file from another member. The member's log says what is wrong.");
         report.add(Finding::new("secret-file", Severity::Warning, message).about([member]).fix([advice]));
     }
 }
@@ -75,7 +75,7 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
         let who = if unseen.is_empty() { "every member" } else { "every member that reports a secret" };
         (
             format!("{who} {}; client connections: {}", first.describe(), connections(&holders)),
-            "If the old secret signs, issue the clients' files anew, and then swap the lines. If the new one signs, \
+            "If the old secret signs, issue the clients' files again, and then swap the lines. If the new one signs, \
              remove the old line once no client needs it. Clients with only a password need the new ca.crt too. Clients that \
              are not connected now are not counted (docs/secret.md).",
         )

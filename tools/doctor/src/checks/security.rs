@@ -165,10 +165,14 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
         Some(urls) => urls.split(',').collect(),
         None => {
             let cause = match member.is_quorate() {
-                Some(true) => "which Quorate tells only to root, and not before 0.4.0",
+                Some(true) => "which Quorate shows only to root, and not before 0.4.0",
                 _ => "which may be in a variable or a file",
             };
-            report.skip("ports", Some(member), format!("the advertised URLs stand in for --{flag}, {cause}"));
+            report.skip(
+                "ports",
+                Some(member),
+                format!("the advertised URLs were checked instead of --{flag}, {cause}"),
+            );
             advertised.iter().map(String::as_str).collect()
         }
     };
@@ -183,7 +187,11 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
     let demands = handshakes.find_map(|it| it.outcome.as_ref().ok()).map(|it| it.demands_certificate);
     urls.retain(|url| !is_local(url));
     if let Some(url) = urls.iter().find(|url| url.starts_with("https:") && demands.is_none()) {
-        report.skip("ports", Some(member), format!("no handshake shows whether {url} demands a certificate"));
+        report.skip(
+            "ports",
+            Some(member),
+            format!("no handshake shows whether {url} requires a certificate"),
+        );
     }
     urls.retain(|url| !url.starts_with("https:") || demands == Some(false));
     urls
@@ -214,7 +222,7 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             continue;
         } else {
             let advice = Step::note(
-                "Demand client certificates (docs/secret.md, docs/tls.md), or give each client a user (docs/users.md).",
+                "Require client certificates (docs/secret.md, docs/tls.md), or give each client a user (docs/users.md).",
             );
             let commands = ["etcdctl user add root", "etcdctl auth enable"]
                 .map(|words| shell.run(words, &survey.endpoints()).only("Once every client logs in:"));

@@ -104,8 +104,10 @@ pub fn unequal_quotas(survey: &Survey, shell: &Shell, report: &mut Report) {
     let list: Vec<String> =
         low().map(|(member, bytes)| format!("{} on {}", size(bytes), member.label())).collect();
     let others = if highest == i64::MAX { "none".into() } else { size(highest) };
-    let message =
-        format!("the quota is {}, but {others} on the others; the lowest stops all writes", list.join(", "));
+    let message = format!(
+        "the quota is {}, but {others} on the others; reaching the lowest quota stops all writes",
+        list.join(", ")
+    );
 
     let disarm =
         (is_cause && !alarms.is_empty()).then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
@@ -176,7 +178,8 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
     };
 
     if report.findings.iter().any(|it| it.id == "unequal-quotas" && it.severity == Severity::Critical) {
-        report.add(finding.about([member]).fix([Step::note("Equal quotas end this.")]));
+        report
+            .add(finding.about([member]).fix([Step::note("To fix this, give all members the same quota.")]));
         return;
     }
 
@@ -208,14 +211,14 @@ fn compact(survey: &Survey, shell: &Shell) -> [Step; 1] {
     let served = survey.answering().filter(|(member, answer)| !member.is_learner && answer.last.has_leader());
     let revision = served.filter_map(|(_, answer)| answer.last.revision()).max().unwrap_or(0);
     let command = shell.run_long(&format!("etcdctl compaction --physical {revision}"), &survey.endpoints());
-    [command.only("If you can spare the history, which `quorate undo` and watchers that lag need:")]
+    [command.only("If you no longer need the old revisions, which `quorate undo` and lagging watchers use:")]
 }
 
 /// Defragments a file that is half free, else discards history if there may be some, else defragments or raises the quota.
 fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> Vec<Step> {
     let mut defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
     if survey.members.iter().any(|member| member.answer.as_ref().is_none_or(|answer| answer.is_shared)) {
-        defragment = defragment.only("With the own URL of each member in --endpoints:");
+        defragment = defragment.only("With each member's own URL in --endpoints:");
     }
 
     let used = reading.used_bytes().unwrap_or(0);

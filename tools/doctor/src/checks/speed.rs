@@ -76,7 +76,7 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
         let name = member.label();
         let percent = share * 100.0;
         let message = format!(
-            "{percent:.0} % of {name}'s log syncs in the last {} took over {:.0} ms",
+            "{percent:.0} % of {name}'s WAL fsyncs in the last {} took over {:.0} ms",
             span(seconds),
             bound * 1000.0
         );
@@ -220,9 +220,9 @@ pub fn leader_changes(survey: &Survey, _: &Shell, report: &mut Report) {
     let most = frequent.max_by(|a, b| a.changes.total_cmp(&b.changes));
     let Some(LeaderChanges { member, changes, uptime }) = most else { return };
 
-    let message = format!("{} has seen {changes} changes of leader in {}", member.label(), span(uptime));
+    let message = format!("{} has seen {changes} leader changes in {}", member.label(), span(uptime));
     let advice = Step::note(
-        "Unless you have caused them, look for pauses of the disks, CPUs or network. To outlast such pauses:",
+        "Unless you have caused them, look for pauses of the disks, CPUs or network. To tolerate such pauses:",
     );
     let longer = timeouts(survey, 3.0 * milliseconds(member, "election-timeout", 1000.0));
 

@@ -57,7 +57,7 @@ fn a_learner_does_not_hide_an_even_size() {
     set_metrics(&mut survey, &[1, 2], LACKS_3);
 
     let text = expect(&survey, &[("learner-down", Warning), ("even-voters", Warning)]);
-    has(&text, "until the learner m3 votes");
+    has(&text, "until the learner m3 is promoted");
     assert!(!text.contains("Add a member"), "{text}");
 
     survey.members[2].note = Some("replaces m4".into());
@@ -237,10 +237,7 @@ fn the_remedy_for_a_full_database_depends_on_its_content() {
         "Restart m1 with --quota-backend-bytes=2000000\n    Then: etcdctl alarm disarm",
     );
     set_metrics(&mut survey, &[1], "etcd_debugging_mvcc_keys_total 1");
-    has(
-        &expect(&survey, &[alarm[0], ("no-compaction", Warning)]),
-        "need: etcdctl compaction --physical 100 ",
-    );
+    has(&expect(&survey, &[alarm[0], ("no-compaction", Warning)]), "use: etcdctl compaction --physical 100 ");
 }
 
 #[test]

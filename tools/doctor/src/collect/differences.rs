@@ -55,7 +55,8 @@ pub async fn find(
     };
 
     let outcome = timeout(options.compare_timeout, work).await;
-    comparison.stopped = outcome.map_or_else(|_| Some(format!("the time is up; {HINT}")), Result::err);
+    comparison.stopped =
+        outcome.map_or_else(|_| Some(format!("the time limit is reached; {HINT}")), Result::err);
     Some(comparison)
 }
 
@@ -69,7 +70,7 @@ async fn choose_revisions(
     let call = CallOptions::with_timeout(options.timeout / 3);
     let positions: Option<Vec<Position>> =
         join_all(probes.iter().map(|probe| probe.position(call))).await.into_iter().collect();
-    let positions = positions.ok_or("a member does not give its status")?;
+    let positions = positions.ok_or("a member does not report its status")?;
 
     comparison.revisions = positions.iter().map(|it| it.revision).collect();
     if survey.revision_sides().is_empty() {

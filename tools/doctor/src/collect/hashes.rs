@@ -35,8 +35,9 @@ pub async fn gather(
         return Vec::new();
     } else if bytes > options.hash_bytes_max {
         let size = notation::si_size(bytes);
-        let reason =
-            format!("reading {size} would slow the members down; `quorate doctor --compare` does it");
+        let reason = format!(
+            "reading {size} would slow the members down; `quorate doctor --compare` compares them anyway"
+        );
         return vec![Err(reason); answered.len()];
     }
 

@@ -19,7 +19,7 @@ pub fn check(survey: &Survey, shell: &Shell, report: &mut Report) {
         report.skip(
             "roles",
             None,
-            format!("{reason}; a role that can differ beside Go etcd may go unnoticed"),
+            format!("{reason}; a role that Go and Quorate members may apply differently can go unnoticed"),
         );
     }
 

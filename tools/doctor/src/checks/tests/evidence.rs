@@ -14,9 +14,9 @@ fn a_green_report_shows_its_evidence() {
     let text = expect(&cluster(3), &[]);
     [
         "m1      leader  go 3.7.5  localhost:1",
-        "through the log on m1, m2, m3",
+        "through the raft log on m1, m2, m3",
         "the same keys",
-        "fit their applied",
+        "are consistent with their applied",
     ]
     .iter()
     .for_each(|part| has(&text, part));
@@ -86,7 +86,10 @@ fn revisions_differ_only_if_no_entries_explain_it() {
     }
     let mut survey = cluster(3);
     answer(&mut survey, 3).position = Some(Position { revision: 1, indexes: 5..=5 });
-    has(&expect(&survey, &[("other-cluster", Critical)]), "m3 has this cluster's ID, but a log of its own");
+    has(
+        &expect(&survey, &[("other-cluster", Critical)]),
+        "m3 has this cluster's ID, but its log has diverged",
+    );
 }
 
 #[test]
@@ -129,7 +132,7 @@ fn two_followers_need_their_link() {
 fn a_past_repair_is_a_note_and_few_descriptors_are_a_finding() {
     let mut survey = cluster(1);
     set_metrics(&mut survey, &[1], &format!("quorate_last_repair_timestamp_seconds {}", NOW - 3 * 86_400));
-    has(&expect(&survey, &[]), "note repaired: m1 repaired damaged data 3 days ago");
+    has(&expect(&survey, &[]), "note repaired: m1 repaired corrupted data 3 days ago");
     set_metrics(&mut survey, &[1], "process_open_fds 860\nprocess_max_fds 1024");
     expect(&survey, &[("descriptors", Critical)]);
 }
@@ -144,7 +147,7 @@ fn the_cluster_state_new_is_one_note_for_all_members_that_have_it() {
     set_flags(&mut survey, &[1, 3], "--initial-cluster-state new");
     let text = expect(&survey, &[]);
     has(&text, "note cluster-state-new: --initial-cluster-state is still new on m1, m3, so");
-    has(&text, "lasts until each member's next restart\nNo findings.");
+    has(&text, "lasts until each member's next restart\n");
 }
 
 #[test]

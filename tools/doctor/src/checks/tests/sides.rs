@@ -15,7 +15,7 @@ fn either_side_can_be_kept_after_a_snapshot_of_the_other() {
     Save the data of m3: etcdctl snapshot save given-up-3.db --command-timeout 10m --endpoints localhost:3
     Stop m3, and move its data directory aside.
     Then: quorate member replace 3 --peer-urls http://localhost:23 --endpoints localhost:1,localhost:2
-    Meanwhile start it with the settings that this command prints.
+    While this command waits, start the member with the settings that it prints.
     To keep the data of m3:
     Save the data of m1: etcdctl snapshot save given-up-1.db --command-timeout 10m --endpoints localhost:1
     Stop all members, and move the data directories of m1, m2 aside.
