@@ -61,12 +61,27 @@ fn content(console: &Console) -> Markup {
             @if !report.findings.is_empty() {
                 section.card.findings aria-label="Findings" { @for one in &report.findings { (finding(one)) } }
             }
-            @for note in &report.notes { (notice(Tone::Plain, "Note:", html! { (text(&note.message)) })) }
+            @for alike in report.notes.chunk_by(|one, next| one.id == next.id) { (note(alike)) }
             (members::section(survey, report))
             (charts::section(&record.series, survey))
             div.pair { (events(&record)) (checks(&record, report, console.monitor.is_checking())) }
         }
     }
+}
+
+/// Draws notes with the same ID as one banner. After a restore, for example, each member has nearly the same note.
+fn note(alike: &[Finding]) -> Markup {
+    let Some((first, others)) = alike.split_first() else { return html! {} };
+    let body = html! {
+        (text(&first.message))
+        @if !others.is_empty() {
+            details {
+                summary { (counted(others.len() as u64, "similar note")) }
+                ul { @for other in others { li { (text(&other.message)) } } }
+            }
+        }
+    };
+    notice(Tone::Plain, "Note:", body)
 }
 
 /// Escapes a text that a member has had a say in.
