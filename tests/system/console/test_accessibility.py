@@ -66,7 +66,7 @@ def test_planted_faults(members: Members, tab: Tab) -> None:
     tab.faults.clear()
     members.revision()
     assert CREDENTIALS.search(members.tokens[ROOT]), "a token in a response would not be noticed"
-    assert any("knows of no backup" in body for body in tab.bodies), "the responses are not read"
+    assert any("No backup location was given" in body for body in tab.bodies), "the responses are not read"
 
 
 def test_theme_switch(tab: Tab) -> None:

@@ -169,7 +169,7 @@ def test_history(members: Members, tab: Tab) -> None:
     tab.sees_difference(["draft 11"], ["draft 12"], changes.first)
     tab.link(re.compile("^Older versions")).click()
     expect(changes).to_have_count(2)
-    tab.button("Look for an earlier life of this key").click()
+    tab.button("Look for versions from before an earlier deletion").click()
     tab.sees("deleted", "an earlier life", within=tab.selection)
     expect(changes).to_have_count(4)
     tab.link("View", changes.first).click()
@@ -210,7 +210,7 @@ def test_past(members: Members, tab: Tab) -> None:
     expect(keys).to_have_text(["/past/added", "/past/kept"])
 
     members.call("kv/compaction", {"revision": then + 1})
-    for revision, words in ((then, "has been compacted"), (then + 1_000_000, "does not exist yet"), ("soon", "That is no revision")):
+    for revision, words in ((then, "has been compacted"), (then + 1_000_000, "does not exist yet"), ("soon", "That is not a revision")):
         tab.open("keys", key="/past/kept", rev=revision)
         tab.sees(words)
 

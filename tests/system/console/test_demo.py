@@ -108,8 +108,8 @@ def played(demo, tab, label, name):
         tab.sees(f"{label}. Watch")
         yield
         tab.sees("Nothing is lost.", f"/demo/{name}/")
-    shown = tuple(tab.fact(fact).inner_text() for fact in ("Acknowledged writes", "Failed calls", "Slowest call"))
-    assert demo.read(r"writes: (\S+)\. Failed calls: (\S+)\. Slowest call: (\S+ ms)").groups() == shown
+    shown = tuple(tab.fact(fact).inner_text() for fact in ("Acknowledged writes", "Failed requests", "Slowest request"))
+    assert demo.read(r"writes: (\S+)\. Failed requests: (\S+)\. Slowest request: (\S+ ms)").groups() == shown
     acknowledged, failed, slowest = (int(re.sub(r"\D", "", text)) for text in shown)
 
     calls = ledger.acknowledged + ledger.failed
@@ -182,16 +182,16 @@ def test_actions(host, demo):
         until("a paused process", lambda: "T" in states())
         # A second tab may still offer the button. If this action ran, the next would not be the third, and the members would differ.
         assert tab.page.evaluate("fetch('demo', {method: 'POST', body: new URLSearchParams({position: 3})}).then(reply => reply.ok)"), "no reply"
-    with played(demo, tab, "Damage a disk", "3-damage"):
+    with played(demo, tab, "Corrupt a disk", "3-damage"):
         tab.sees("repaired itself")
     assert [b"garbage!" in file.read_bytes() for file in demo.dir.glob("m*/member/snap/damaged/db")] == [True]
     assert demo.members() == members
     with played(demo, tab, "Lose a host", "4-lose"):
         tab.sees("by m4")
     assert [name for number, name in demo.members().items() if number not in members] == ["m4"]
-    with played(demo, tab, "Delete a folder by mistake", "5-delete"):
+    with played(demo, tab, "Delete a prefix by mistake", "5-delete"):
         until("the folder is gone", lambda: not demo.keys("/shop"))
-        tab.sees("It stays away for")
+        tab.sees("The keys stay deleted for")
     assert shop and demo.keys("/shop") == shop, "the folder is not back"
     tab.audit("3 of 3 members answer")
     tab.page.screenshot(path=host.directory / "demo.png")

@@ -75,7 +75,7 @@ def test_hostile_keys(members: Members, editor: Tab) -> None:
     expect(editor.button("Convert to text")).to_be_visible()
     assert bytes.fromhex(editor.field("Value").input_value()) == first
     editor.button("Convert to text").click()
-    editor.sees("no plain text")
+    editor.sees("not plain text")
     editor.field("Value").fill("61")
     editor.button("Convert to text").click()
     expect(editor.field("Value")).to_have_value("a")

@@ -22,12 +22,12 @@ def test_overview(members: Members, tab: Tab) -> None:
         expect(tab.main.get_by_role("article").get_by_text("follower", exact=True)).to_have_count(2)
         for name, member in members.members.items():
             tab.sees(member.url, "Go etcd 3." if members.is_go else ", as 3.", "Lag", "Database", within=tab.member_card(name))
-        for title in ("Calls a second", "Latency", "Sync time of the log", "Database"):
+        for title in ("Requests per second", "Latency", "WAL fsync time", "Database"):
             # The first point of a line stands twice.
             line = tab.main.get_by_role("img", name=f"{title} over time").locator("path.first")
             expect(line).to_have_attribute("d", re.compile(r"(L[^LM]+){2}"))
             expect(line.locator("..").locator("path.trace")).to_have_count(3)
-        tab.sees(re.compile(r"Calls a second\s+[\d.,]*[1-9][\d.,]*\s+all members"))
+        tab.sees(re.compile(r"Requests per second\s+[\d.,]*[1-9][\d.,]*\s+all members"))
     tab.button("Run all checks").click()
     expect(tab.button("Run all checks")).to_be_enabled()
     tab.sees("Hashes and certificates were last read")
@@ -76,7 +76,7 @@ def test_callers(members: Members, tab: Tab) -> None:
     """The usage view names the busiest clients, prefixes and methods, or says that Go etcd does not count them."""
     if members.is_go:
         tab.open("usage")
-        tab.sees("Go etcd does not count its callers")
+        tab.sees("Go etcd does not count requests by client")
         return
     with members.under_load():
         tab.open("usage")
@@ -87,13 +87,13 @@ def test_callers(members: Members, tab: Tab) -> None:
 def test_backups(stage: Stage, members: Members, tab: Tab) -> None:
     """The backups view shows chains, gaps and the last verification, and its command restores."""
     tab.open("backups")
-    tab.sees("The console knows of no backup", "--backup")
+    tab.sees("No backup location was given", "--backup")
 
     empty = stage.directory / "no-backup"
     empty.mkdir()
     tab = stage.tab(stage.console(*members.login(), f"--backup={empty}"))
     tab.open("backups")
-    tab.sees("The store holds no backup")
+    tab.sees("The backup location holds no backup")
 
     tab = stage.tab(stage.console(*members.login(), f"--backup={stage.backup}"))
     tab.open("backups")

@@ -36,13 +36,14 @@ pub const BEYOND: Flag = Flag::bool(
 const LABEL: Flag =
     Flag::string("label", "", "the cluster's name on every page; by default, its first endpoint");
 const WRITE: Flag = Flag::bool("write", "allow editing, creating and deleting keys, and undo");
-const BACKUP: Flag = Flag::string("backup", "", "also show this backup: a directory, or s3://BUCKET/PREFIX");
+const BACKUP: Flag =
+    Flag::string("backup", "", "also show this backup location: a directory, or s3://BUCKET/PREFIX");
 
 pub static COMMAND: Command<()> = Command {
     usage: "console [options]",
     short: "Shows the cluster in a browser",
     long: "Prints a URL, at which a browser on this machine sees the cluster's health, keys, usage and backups. The URL\n\
-           holds a secret, and lets its holder do what your credentials allow. Without --write, nothing can be changed.\n",
+           holds a secret, and anyone who has it can do what your credentials allow. Without --write, nothing can be changed.\n",
     example: "  quorate console\n  quorate console --endpoints https://10.0.0.1:2379 --cacert ca.pem --user root --write",
     flags: &[LISTEN, BEYOND, LABEL, WRITE, ACCEPT, BACKUP, INSTANCE, WORK_DIR],
     action: Some(()),
@@ -132,14 +133,16 @@ fn address(flags: &Flags) -> Result<SocketAddr, Failure> {
         Ok(_) => Err(bad_args(
             "--listen must be a loopback address; from another machine, forward the port with ssh -L; in a container, add --listen-beyond-loopback",
         )),
-        Err(_) => Err(bad_args(format!("--listen {text:?} is no address and port, such as 127.0.0.1:8080"))),
+        Err(_) => {
+            Err(bad_args(format!("--listen {text:?} is not an address and port, such as 127.0.0.1:8080")))
+        }
     }
 }
 
 fn settings(mut config: Config, flags: &Flags) -> Result<Settings, Failure> {
     let timeout = flags.duration("command-timeout").to_std();
     if let Some(name) = ["write-out", "hex"].into_iter().find(|name| flags.changed(name)) {
-        return Err(bad_args(format!("the console has no use for --{name}")));
+        return Err(bad_args(format!("the console does not take --{name}")));
     } else if timeout.is_zero() {
         return Err(bad_args("--command-timeout must be positive"));
     } else if flags.bool(INSTANCE.name) && !flags.changed(BACKUP.name) {

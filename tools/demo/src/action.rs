@@ -45,31 +45,33 @@ pub static ACTIONS: [Action; 5] = [
         fault: Fault::Kill,
         word: "kill",
         label: "Kill the leader",
-        watch: "Watch another member take the lead. A call that the leader holds as it dies can fail.",
+        watch: "Watch another member become the leader. Requests that are in flight on the killed leader can fail.",
     },
     Action {
         fault: Fault::Pause,
         word: "pause",
         label: "Pause a member",
-        watch: "Watch the revision rise without it. The client sends it every third call, and those calls wait until it resumes.",
+        watch: "Watch the revision rise without it. The client sends every third request to the paused member, and those \
+                requests wait until it resumes.",
     },
     Action {
         fault: Fault::Damage,
         word: "damage",
-        label: "Damage a disk",
-        watch: "Watch the member stop serving, and return with a good copy from a peer. A call that it holds as it stops can fail.",
+        label: "Corrupt a disk",
+        watch: "Watch the member stop serving, and return with a good copy from a peer. Requests that are in flight on it can fail.",
     },
     Action {
         fault: Fault::Lose,
         word: "lose",
         label: "Lose a host",
-        watch: "Watch the list of members: an empty host joins, and takes the lost one's place. A call that the lost one holds can fail.",
+        watch: "Watch the list of members: an empty host joins, and replaces the lost member. Requests that are in flight \
+                on the lost member can fail.",
     },
     Action {
         fault: Fault::Delete,
         word: "delete",
-        label: "Delete a folder by mistake",
-        watch: "Watch the folder /shop/ in the console's Keys: it goes, and comes back from the history.",
+        label: "Delete a prefix by mistake",
+        watch: "Watch /shop/ on the console's page Keys: it disappears, and is then restored from the history.",
     },
 ];
 
@@ -126,8 +128,8 @@ impl Play<'_> {
 
         let figures = vec![
             ("Acknowledged writes", grouped(tally.acknowledged.len() as u64)),
-            ("Failed calls", grouped(tally.failed as u64)),
-            ("Slowest call", format!("{} ms", grouped(tally.slowest.as_micros().div_ceil(1000) as u64))),
+            ("Failed requests", grouped(tally.failed as u64)),
+            ("Slowest request", format!("{} ms", grouped(tally.slowest.as_micros().div_ceil(1000) as u64))),
         ];
         print(
             &figures.iter().map(|(label, value)| format!("{label}: {value}.")).collect::<Vec<_>>().join(" "),
@@ -200,7 +202,7 @@ impl Play<'_> {
         self.hosts.wait_until("the member has repaired itself", repair).await?;
         self.hosts.heal().await?;
         self.tell(format!(
-            "{name} has found the damage and repaired itself, within {:.1} s.",
+            "{name} has found the corruption and repaired itself, within {:.1} s.",
             begun.elapsed().as_secs_f64()
         ));
         Ok(())
@@ -234,7 +236,7 @@ impl Play<'_> {
         let count = counted(keys.len() as u64, "key");
         self.tell(format!("Deleted {SHOP} with {count}, at revision {revision}."));
         self.tell(format!(
-            "It stays away for {} s. Open Keys in the console, or run \"etcdctl get --prefix {SHOP}\".",
+            "The keys stay deleted for {} s. Open Keys in the console, or run \"etcdctl get --prefix {SHOP}\".",
             DELETED.as_secs()
         ));
         sleep(DELETED).await;

@@ -36,7 +36,7 @@ pub static COMMAND: Command<()> = Command {
     usage: "demo [options]",
     short: "Starts a throwaway cluster, and lets you break it",
     long: "Starts three members on free loopback ports, with sample keys, a light load, a backup and the console. In the\n\
-           console or the terminal, you can kill the leader, pause a member, damage a disk, lose a host and delete a folder.\n\
+           console or the terminal, you can kill the leader, pause a member, corrupt a disk, lose a host and delete a prefix.\n\
            The files are in a new directory below TMPDIR. Ctrl-C ends the members and removes it.\n",
     example: "  quorate demo\n  printf 'kill\\ndamage\\nquit\\n' | quorate demo\n  quorate demo --listen 0.0.0.0:8080 --listen-beyond-loopback",
     flags: &[console::LISTEN, console::BEYOND, children::GUARD],

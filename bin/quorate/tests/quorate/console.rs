@@ -134,8 +134,8 @@ fn a_write_is_refused_on_another_cluster_than_its_review() {
     site.start(1, "--initial-cluster-token other");
     site.prepare(&["put k old", "put k live"]);
     console.until("key.part?key=k", "live");
-    has(&console.post("write", &format!("{edit}&{}", field(&review, "cluster"))), "another cluster");
-    has(&console.post("undo", &format!("{undo}&{}", field(&plan, "plan"))), "another cluster");
+    has(&console.post("write", &format!("{edit}&{}", field(&review, "cluster"))), "a different cluster");
+    has(&console.post("undo", &format!("{undo}&{}", field(&plan, "plan"))), "a different cluster");
     site.expect("get k @1", 0, "live");
 }
 
@@ -182,9 +182,11 @@ fn connections_without_the_secret_give_way() {
 #[test]
 fn only_a_loopback_address_is_served() {
     let dir = tempfile::tempdir().unwrap();
-    for (flags, part) in
-        [("--listen=0.0.0.0:0", "loopback"), ("--listen=8080", "no address"), ("-w json", "no use")]
-    {
+    for (flags, part) in [
+        ("--listen=0.0.0.0:0", "loopback"),
+        ("--listen=8080", "not an address"),
+        ("-w json", "does not take"),
+    ] {
         tools::expect(command("quorate", dir.path(), &format!("console {flags}")).run(), 128, part);
     }
 }

@@ -228,9 +228,9 @@ impl Record {
 
             if repaired > known {
                 self.last_repair = self.last_repair.max(repaired);
-                texts.push(format!("{} has repaired damaged data", member.label()));
+                texts.push(format!("{} has repaired corrupted data", member.label()));
             } else if repair_step(survey, member).is_some() && repair_step(before, member).is_none() {
-                texts.push(format!("{} has begun to repair damaged data", member.label()));
+                texts.push(format!("{} has begun to repair corrupted data", member.label()));
             }
         }
         texts
@@ -250,7 +250,7 @@ impl Record {
         let mut texts = match self.position.zip(position) {
             Some((old, new)) if old.cluster_id != new.cluster_id || new.revision < old.revision => {
                 vec![format!(
-                    "The cluster has other data, as after a restore: revision {} follows {}",
+                    "The cluster's data was replaced, for example by a restore: the revision is now {}, and was {}",
                     new.revision, old.revision
                 )]
             }

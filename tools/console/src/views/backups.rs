@@ -37,20 +37,20 @@ fn content(console: &Console) -> Markup {
     let card = |content| html! { section.card { (content) } };
     let Some(store) = &console.settings.store else {
         let advice = html! {
-            p { "Name its store when you start the console:" }
+            p { "Name the backup location when you start the console:" }
             (command("quorate console --backup s3://BUCKET/PREFIX"))
         };
-        return card(empty(Icon::CLOCK, "The console knows of no backup", advice));
+        return card(empty(Icon::CLOCK, "No backup location was given", advice));
     };
 
-    let Some(listing) = store.show() else { return card(loading("Listing the store")) };
+    let Some(listing) = store.show() else { return card(loading("Listing the backup")) };
     let url = html! { span.key { (name(&store.url)) } };
     let inventory = match &listing.inventory {
         Ok(inventory) => inventory,
         Err(reason) => {
             return card(empty(
                 Icon::CROSS,
-                "The store cannot be read",
+                "The backup location cannot be read",
                 html! { p { (url) } p { (line(reason)) } },
             ));
         }
@@ -63,7 +63,7 @@ fn content(console: &Console) -> Markup {
         @if let Some(chain) = &inventory.later_format {
             (notice(
                 Tone::Warning,
-                "A chain has a later format.",
+                "A chain has a newer format.",
                 html! { "Only a newer quorate lists " (name(chain)) "." },
             ))
         }
@@ -72,7 +72,7 @@ fn content(console: &Console) -> Markup {
     if inventory.chains.is_empty() {
         let advice =
             html! { "The console looks in " (url) ". Does " code { "quorate backup run" } " write there?" };
-        return card(html! { (later) (empty(Icon::CLOCK, "The store holds no backup", advice)) });
+        return card(html! { (later) (empty(Icon::CLOCK, "The backup location holds no backup", advice)) });
     }
 
     html! {
@@ -82,8 +82,8 @@ fn content(console: &Console) -> Markup {
             @if is_foreign {
                 (notice(
                     Tone::Warning,
-                    "No chain is of this cluster.",
-                    html! { "The store has only backups of other clusters." },
+                    "No chain belongs to this cluster.",
+                    html! { "The backup location has only backups of other clusters." },
                 ))
             }
             @if inventory.other_chains > 0 {
@@ -182,7 +182,8 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
 
     html! {
         p.muted {
-            "To take the cluster back, stop all members, and run this on one host with the wanted time. An encrypted backup also needs "
+            "To roll the cluster back, stop all members, and run this on one host with the time that you want. An encrypted \
+             backup also needs "
             code { "--identity" } "."
         }
         (command(&format!("quorate restore --data-dir DIR --from {url}{instance} --to-time {time}")))
@@ -231,7 +232,7 @@ fn chains(chains: &[ChainSummary], is_foreign: bool) -> Markup {
             header {
                 h2 { "Chains" }
                 span.muted {
-                    "Each is a base snapshot and the log after it."
+                    "A chain is a base snapshot and the writes that follow it."
                     @if chains.len() > ROWS_MAX { " These are the newest " (ROWS_MAX) "." }
                 }
             }

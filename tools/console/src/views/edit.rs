@@ -75,7 +75,7 @@ impl Draft {
             return Ok(self.clone().in_hex(self.text.as_bytes()));
         }
         let text = self.clone().holding(&from_hex(&self.text).ok_or(NOT_HEX)?);
-        if text.is_hex { Err("These bytes are no plain text.") } else { Ok(text) }
+        if text.is_hex { Err("These bytes are not plain text.") } else { Ok(text) }
     }
 
     /// The script gives the page this address, so that the browser can come back to it.
@@ -294,8 +294,8 @@ fn difference(draft: &Draft, preview: &Preview) -> Markup {
         }
         @if preview.has_lease {
             (notice(Tone::Warning, "The key has a lease.", html! {
-                @if draft.is_deletion { "If it is a lock, another client takes it while its holder goes on." }
-                @else { "It keeps that lease, and ends with it." }
+                @if draft.is_deletion { "If it is a lock, another client can acquire it while its holder is still working." }
+                @else { "It keeps that lease, and expires with it." }
             }))
         }
         @if !preview.difference.is_empty() { (code::whole_difference(&preview.difference)) }

@@ -76,8 +76,8 @@ pub fn page(console: &Console, params: &Params) -> Reply {
         @if params.has("rev") && params.number("rev").is_none() {
             (notice(
                 Tone::Warning,
-                "That is no revision.",
-                html! { "A revision is a whole number. This is the present." },
+                "That is not a revision.",
+                html! { "A revision is a whole number. The page shows the current state." },
             ))
         } @else if revision(params) > 0 {
             (notice(

@@ -53,7 +53,7 @@ async fn table(cluster: &Cluster, from: u64) -> Result<Markup, Error> {
         return Ok(empty(
             Icon::CLOCK,
             "There are no leases",
-            html! { "A key with a lease ends when its client stops renewing that." },
+            html! { "A key with a lease is deleted when its client stops renewing the lease." },
         ));
     }
 

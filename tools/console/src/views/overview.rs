@@ -132,7 +132,7 @@ fn summary(console: &Console, health: &Health) -> String {
         }
         _ if report.has(&["alarm-nospace"]) => "Reads and deletions still work.".into(),
         None => "It is unknown whether a majority runs.".into(),
-        Some(0) if survey.members.len() == 1 => "No other member can stand in for it.".into(),
+        Some(0) if survey.members.len() == 1 => "No other member can take over if it fails.".into(),
         Some(0) => "One more failure stops the cluster.".into(),
         Some(spare) => format!("The cluster survives the loss of {}.", counted(spare as u64, "voter")),
     };
@@ -207,13 +207,13 @@ fn checks(record: &Record, report: &Report, is_checking: bool) -> Markup {
             }
             @if !report.passed.is_empty() {
                 details {
-                    summary { "Proofs: " (report.passed.len()) }
+                    summary { "Checks that passed: " (report.passed.len()) }
                     ul.muted { @for proof in &report.passed { li { strong { (proof.check) } ": " (text(&proof.message)) } } }
                 }
             }
             @if !report.unchecked.is_empty() {
                 details {
-                    summary { "Checks that lacked their facts: " (report.unchecked.len()) }
+                    summary { "Checks that were skipped: " (report.unchecked.len()) }
                     ul.muted {
                         @for gap in &report.unchecked {
                             li {

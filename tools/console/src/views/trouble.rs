@@ -83,6 +83,6 @@ pub fn staleness(cluster: &keys::Cluster) -> Markup {
 }
 
 pub fn other_cluster() -> Markup {
-    let body = html! { "The endpoint now leads to another cluster, or to other data, than at the review." };
+    let body = html! { "The endpoint now leads to a different cluster, or to different data, than when you reviewed the change." };
     notice(Tone::Bad, "Nothing was written.", body)
 }

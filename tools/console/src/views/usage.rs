@@ -70,7 +70,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
             (region(&sizes_link(params), loading("Measuring")))
         }
         section.card {
-            header { h2 { "Who calls most" } } (region(&Link::to("load.part"), loading("Asking the members")))
+            header { h2 { "Which clients send the most requests" } } (region(&Link::to("load.part"), loading("Asking the members")))
         }
     };
     frame::page(console, Tab::Usage, "Usage", content)
@@ -269,7 +269,7 @@ pub async fn load(console: &Console) -> Part {
         let advice = html! {
             "Quorate counts them by client, prefix and method. " a href="./" { "The overview" } " has the total."
         };
-        return Part::from(empty(Icon::INFO, "Go etcd does not count its callers", advice))
+        return Part::from(empty(Icon::INFO, "Go etcd does not count requests by client", advice))
             .then(LOAD_MS, link);
     }
 
@@ -288,15 +288,15 @@ fn callers(load: &Load) -> Markup {
         @for it in &load.unseen { p.muted { "Not counted: " (name(&it.member)) ": " (line(&it.reason)) } }
     };
     if load.members.is_empty() {
-        return empty(Icon::LOCK, "No member has given its counters", unseen);
+        return empty(Icon::LOCK, "No member has reported its counters", unseen);
     }
 
     let prefix =
         |prefix: &terminal::Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
     html! {
         p.muted {
-            (rate(load.total.calls_per_second)) " calls a second over the last " (format!("{:.0}", load.seconds))
-            " s, the console's own among them. "
+            (rate(load.total.calls_per_second)) " requests per second over the last " (format!("{:.0}", load.seconds))
+            " s, including the console's own. "
             (counted(load.watchers as u64, "watcher")) ", " (counted(load.leases as u64, "lease")) "."
         }
         (unseen)
@@ -310,7 +310,7 @@ fn callers(load: &Load) -> Markup {
 fn ranking<N>(heading: &str, rows: &[Named<N>], show: impl Fn(&N) -> String) -> Markup {
     html! {
         table {
-            thead { tr { th.grow { (heading) } th.number { "Calls/s" } th.number { "Bytes/s" } } }
+            thead { tr { th.grow { (heading) } th.number { "Requests/s" } th.number { "Bytes/s" } } }
             tbody {
                 @for Named { name, rates } in rows {
                     tr {
@@ -322,7 +322,7 @@ fn ranking<N>(heading: &str, rows: &[Named<N>], show: impl Fn(&N) -> String) -> 
                         td.number { (si_size((rates.bytes_in_per_second + rates.bytes_out_per_second) as u64)) }
                     }
                 }
-                @if rows.is_empty() { tr { td.muted colspan="3" { "No calls." } } }
+                @if rows.is_empty() { tr { td.muted colspan="3" { "No requests." } } }
             }
         }
     }

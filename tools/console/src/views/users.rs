@@ -74,7 +74,7 @@ async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Resul
     }
 
     Ok(html! {
-        @for (noun, count, detail, rows) in [("user", users.len(), "Roles", user_rows), ("role", roles.len(), "May", role_rows)] {
+        @for (noun, count, detail, rows) in [("user", users.len(), "Roles", user_rows), ("role", roles.len(), "Permissions", role_rows)] {
             h2 { (counted(count as u64, noun)) }
             @if !rows.is_empty() {
                 table.listing.names { thead { tr { th { "Name" } th { (detail) } } } tbody { @for row in rows { (row) } } }

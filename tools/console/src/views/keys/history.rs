@@ -58,7 +58,7 @@ pub async fn recent(
         } @else if history.compact_revision > 0 {
             p.muted { "The versions before this one have been compacted." }
         } @else if oldest > 2 {
-            (search(params, oldest - 1, "Look for an earlier life of this key"))
+            (search(params, oldest - 1, "Look for versions from before an earlier deletion"))
         }
     })
 }

@@ -41,25 +41,25 @@ pub fn section(series: &Charted, survey: &Survey) -> Markup {
         .any(|it| it < doctor::survey::Release { major: 3, minor: 7 });
 
     let calls = Chart {
-        title: "Calls a second",
+        title: "Requests per second",
         lines: &[(Figure::CallsPerSecond, "all members")],
         show: rate,
         limit: None,
-        excuse: "No member has given its metrics.",
+        excuse: "No member has reported its metrics.",
     };
     let latency = Chart {
         title: "Latency",
         lines: &[(Figure::LatencyMean, "mean"), (Figure::LatencyP99, "99 % within")],
         show: duration,
         excuse: if is_old {
-            "No call was timed. This release may need --metrics=extensive."
+            "No request was timed. This release may need --metrics=extensive."
         } else {
-            "No call so far."
+            "No request so far."
         },
         ..calls
     };
     let syncs = Chart {
-        title: "Sync time of the log",
+        title: "WAL fsync time",
         lines: &[(Figure::SyncMean, "mean"), (Figure::SyncP99, "99 % within")],
         excuse: "No write so far.",
         ..latency
