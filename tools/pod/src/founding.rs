@@ -13,7 +13,7 @@ use crate::api::Api;
 
 /// The pause between two requests. For this long after its first run, a cluster could be founded again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-const STILL_ALLOWED: &str = "Founding is still allowed";
+const STILL_ALLOWED: &str = "A new bootstrap is still allowed";
 
 pub struct Args<'a> {
     stateful_set: &'a str,
@@ -46,7 +46,7 @@ pub fn end(args: &Args<'_>) -> Outcome {
 
     let patch = json!({ "data": { "ETCD_QUORATE_FOUNDING": "false" } });
     retry(STILL_ALLOWED, || api.patch_config_map(args.config_map, &patch));
-    write_line("The cluster runs. Empty pods no longer found another.")?;
+    write_line("The cluster is running. Empty pods can no longer bootstrap a new one.")?;
 
     // This step comes last, because it deletes this pod, and tells a waiting Helm that the record exists.
     if let Some(deployment) = args.deployment {

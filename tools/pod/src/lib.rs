@@ -22,7 +22,7 @@ pub enum Action {
 
 const END_FOUNDING: Command<Action> = Command {
     usage: "end-founding --stateful-set NAME --config-map NAME",
-    short: "Forbids a second founding, once the cluster runs",
+    short: "Forbids a second bootstrap, once the cluster is running",
     long: "Waits until the StatefulSet has ready pods, and then sets ETCD_QUORATE_FOUNDING to false in the ConfigMap.\n\
            The pod's service account must be allowed to get the StatefulSet, and to patch the ConfigMap.\n",
     flags: &[

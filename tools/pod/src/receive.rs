@@ -30,7 +30,7 @@ pub fn run(output: &str) -> Outcome {
     let revision = match Replica::open_file(&received.path(), Scratch::new(dir).map_err(failed)?) {
         Ok(replica) => replica.revision(),
         Err(follow::Error::File { reason, .. }) => {
-            return Err(failed(format!("the standard input is no intact snapshot: {reason}")));
+            return Err(failed(format!("the standard input is not an intact snapshot: {reason}")));
         }
         Err(error) => return Err(failed(error)),
     };

@@ -93,7 +93,7 @@ fn usage(flags: &Flags) -> Result<Usage, String> {
     let user = flags.string("user");
     let hosts = flags.strings("member").to_vec();
     match (flags.changed("user"), flags.changed("member")) {
-        (true, true) => Err("a member acts as no user; give either --user or --member".into()),
+        (true, true) => Err("a member's certificate has no user; give either --user or --member".into()),
         (true, false) if user.is_empty() => {
             Err("--user is empty; leave it out for a certificate without a user".into())
         }

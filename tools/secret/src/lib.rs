@@ -23,7 +23,7 @@ pub enum Action {
 
 pub static COMMAND: Command<Action> = Command {
     usage: "secret <subcommand>",
-    short: "Makes the one secret for a cluster's TLS, and issues certificates from it",
+    short: "Creates a cluster's TLS secret, and issues certificates from it",
     children: &[NEW, ISSUE],
     strict: true,
     ..Command::NONE
@@ -31,7 +31,7 @@ pub static COMMAND: Command<Action> = Command {
 
 const NEW: Command<Action> = Command {
     usage: "new --output FILE",
-    short: "Makes a secret for the members' --quorate-secret-file",
+    short: "Creates a secret for the members' --quorate-secret-file",
     flags: &[Flag::string("output", "", "the file to create (required)").required()],
     action: Some(Action::New),
     positional: Positional::Exactly(0),

@@ -29,7 +29,7 @@ enum Action {
 }
 
 const DESCRIPTION: &str = "\
-Quorate's tools, and its member of an etcd cluster.
+Quorate's tools and its etcd server, in one binary.
 
 With flags alone, or with no argument, quorate starts a member, as etcd does.
 Use \"quorate member-flags\" for a list of a member's flags.

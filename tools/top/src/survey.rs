@@ -87,7 +87,9 @@ async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<Rep
         .await
         .map_err(|error| error.to_string())?;
     match page.status {
-        200 => serde_json::from_str(&page.body).map_err(|error| format!("its report is unreadable: {error}")),
+        200 => {
+            serde_json::from_str(&page.body).map_err(|error| format!("its report cannot be read: {error}"))
+        }
         401 | 403 => Err(format!("{}; only the role root sees the counters", page.body.trim())),
         404 => Err("it keeps no counters: it is Go etcd, an earlier Quorate, or a proxy".into()),
         status => Err(format!("HTTP {status}: {}", page.body.trim())),

@@ -40,13 +40,18 @@ pub static COMMAND: Command<()> = Command {
     short: "Replays a live member's traffic on Quorate, and compares the results",
     long: "Replays a live member's traffic on Quorate's state machine, and compares the hashes of the keys. Run it\n\
            beside Go etcd 3.5 or newer. It never joins the cluster, and never writes to it. End it with Ctrl-C.\n\
-           The exit code is 0 without a difference, 3 with one, and 1 if it compared no write or left a part out.\n",
+           The exit code is 0 if there is no difference, 3 if there is one, and 1 if it compared no writes or skipped some.\n",
     example: "  quorate trial --data-dir /var/lib/etcd --duration 24h",
     flags: &[
         DATA_DIR,
         WAL_DIR,
         WORK_DIR,
-        Flag::new("duration", Kind::DurationWithDays, "0", "end after this time; by default, at a signal"),
+        Flag::new(
+            "duration",
+            Kind::DurationWithDays,
+            "0",
+            "end after this time; by default, run until interrupted",
+        ),
         Flag::new(
             "compare-interval",
             Kind::DurationWithDays,

@@ -103,8 +103,8 @@ impl Coverage {
 
     pub fn text(&self) -> String {
         let revisions = match (self.member_lost, self.revisions_not_followed) {
-            (true, 0) => "an unknown number of revisions, as the member was lost".into(),
-            (true, count) => format!("at least {count} revisions, as the member was lost"),
+            (true, 0) => "an unknown number of revisions, because contact with the member was lost".into(),
+            (true, count) => format!("at least {count} revisions, because contact with the member was lost"),
             (false, count) => format!("{count} revisions"),
         };
         format!(

@@ -95,7 +95,7 @@ impl Verdict {
         );
         if self.snapshots > 1 {
             text += &format!(
-                "The member's log broke off, so the trial took {} snapshots and left entries out.\n",
+                "The trial could not follow the member's WAL without a gap, so it took {} snapshots and skipped some entries.\n",
                 self.snapshots
             );
         }
@@ -121,14 +121,16 @@ impl Difference {
         let kind = kind.map(|kind| format!(" ({kind})")).unwrap_or_default();
         let place = match (*since_entry, *entry) {
             (Some(since), Some(entry)) if since < entry => {
-                format!("The first entry is one of {since} to {entry}{kind}.")
+                format!("The first entry that differs is between {since} and {entry}{kind}.")
             }
-            (Some(since), None) => format!("The first entry is {since}, or one after it."),
+            (Some(since), None) => format!("The first entry that differs is {since}, or a later one."),
             (None, Some(entry)) if !kind.is_empty() => {
-                format!("The first entry is {entry}{kind}, or one before it.")
+                format!("The first entry that differs is {entry}{kind}, or an earlier one.")
             }
-            (_, Some(entry)) => format!("The first entry is {entry}{kind}."),
-            (None, None) => "It lies before the entries that the trial still knows.".into(),
+            (_, Some(entry)) => format!("The first entry that differs is {entry}{kind}."),
+            (None, None) => {
+                "The first entry that differs is older than the entries that the trial remembers.".into()
+            }
         };
 
         format!(

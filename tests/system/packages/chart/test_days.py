@@ -212,7 +212,7 @@ def test_snapshot(r: Release) -> None:
     r.lose_volumes(0, 1, 2)
     r.await_forbidden_founding(2)
     upload = f"kubectl --namespace {r.namespace} exec -i my-etcd-2 -- quorate pod receive --output {remote}"
-    expect("no intact snapshot", run("sh", "-c", f"head -c 9000 {local} | {upload}", check=False))
+    expect("not an intact snapshot", run("sh", "-c", f"head -c 9000 {local} | {upload}", check=False))
     run("sh", "-c", f"{upload} <{local}")
     r.upgrade("restore.enabled=true", f"restore.url={remote}")
     r.await_voters(3)

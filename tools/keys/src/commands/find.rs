@@ -22,18 +22,18 @@ use crate::{
 
 const VALUES: Flag = Flag::bool("values", "search the values too, which reads all of them");
 const KEYS_MAX: Flag =
-    Flag::new("keys-max", Kind::Uint, "1000000", "the most keys to search; 0 searches all");
+    Flag::new("keys-max", Kind::Uint, "1000000", "the maximum number of keys to search; 0 searches all");
 
 pub static COMMAND: Command<()> = Command {
     usage: "find WORD [PREFIX] [options]",
     short: "Lists the keys that contain a word",
     long: "Lists the keys that begin with PREFIX and contain WORD, in any case of ASCII letters. It reads the keys in\n\
-           pages at one revision, and rests after each for as long as it took.\n",
+           pages at one revision, and pauses after each page for as long as it took to read.\n",
     example: "  quorate find coredns\n  quorate find 10.0.0.7 /registry/services/ --values",
     flags: &[
         VALUES,
         Flag { usage: "with --values: search the values of Kubernetes' Secrets too", ..SHOW_SECRETS },
-        Flag::new("limit", Kind::Int, "100", "the most keys to print; 0 prints all"),
+        Flag::new("limit", Kind::Int, "100", "the maximum number of keys to print; 0 prints all"),
         KEYS_MAX,
         Flag { usage: "begin after this key", ..AFTER },
         REV,
@@ -83,7 +83,7 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
         if let Some(last) = &found.continue_after {
             let next =
                 key_argument(&last.0).map_or("--limit 0 --keys-max 0".into(), |key| format!("--after {key}"));
-            complain!("Not searched: {}. To go on, add {next}", counted(found.remaining_keys, "key"));
+            complain!("Not searched: {}. To continue, add {next}", counted(found.remaining_keys, "key"));
         } else if found.keys.is_empty() {
             complain!("None of {} has {}.", counted(found.searched_keys, "key"), name(search.word));
         }

@@ -23,7 +23,7 @@ use crate::{
     writes::{Question, Write, Writes, writes},
 };
 
-const DELETED: Flag = Flag::bool("deleted", "for a folder: count and list only deletions");
+const DELETED: Flag = Flag::bool("deleted", "for a prefix: count and list only deletions");
 const INCOMPLETE: &str =
     "Changes may be missing: before 3.5.13, etcd cannot confirm the end of a deleted key's history.\n";
 
@@ -40,7 +40,7 @@ pub static COMMAND: Command<()> = Command {
     short: "Prints the versions of a key, or the writes under a prefix",
     long: "Prints the versions and deletions of a key since the last compaction, oldest first, each with the lines\n\
            that it changed. The key need not exist now. Kubernetes' objects are compared as YAML.\n\
-           For a folder, it prints one line for each revision that has created, changed or deleted keys in it.\n",
+           For a prefix, it prints one line for each revision that has created, changed or deleted keys under it.\n",
     example: "  quorate history /registry/configmaps/default/settings\n  quorate history /registry/ --deleted",
     flags: &[
         Flag::new("limit", Kind::Int, "20", "print only this many of the newest changes; 0 prints all"),

@@ -23,7 +23,11 @@ pub static COMMAND: Command<()> = Command {
     long: "Lists the keys and folders that begin with PREFIX, at one revision. A folder is the part of a key up to the\n\
            next slash. Its keys are counted, not read. The final slash of PREFIX may be left out.\n",
     example: "  quorate ls\n  quorate ls /registry/pods",
-    flags: &[AFTER, Flag::new("limit", Kind::Int, "1000", "the most entries to print; 0 prints all"), REV],
+    flags: &[
+        AFTER,
+        Flag::new("limit", Kind::Int, "1000", "the maximum number of entries to print; 0 prints all"),
+        REV,
+    ],
     action: Some(()),
     positional: Positional::Any,
     ..Command::NONE

@@ -52,7 +52,8 @@ const NAMESPACE: Flag = Flag::string(
 const DELETE_NEW: Flag = Flag::bool("delete-new", "also delete the keys that did not exist then");
 const EXACT: Flag = Flag::bool("exact", "take PREFIX as one whole key");
 const ALL_KEYS: Flag = Flag::bool("all-keys", "allow an empty PREFIX, which selects all keys");
-const OTHER_HISTORY: Flag = Flag::bool("allow-other-history", "apply a backup of another cluster or history");
+const OTHER_HISTORY: Flag =
+    Flag::bool("allow-other-history", "apply a backup of another cluster or timeline");
 const UNCHANGED_SINCE: Flag = Flag::int(
     "if-unchanged-since",
     "skip keys that have changed after this revision; by default, after the start",
@@ -77,11 +78,14 @@ pub static COMMAND: Command<()> = Command {
         },
         REV,
         REVISION,
-        Flag { usage: "a snapshot file, or a backup: a directory, or s3://BUCKET/PREFIX", ..FROM },
+        Flag { usage: "a snapshot file, or a backup location: a directory, or s3://BUCKET/PREFIX", ..FROM },
         TO_TIME,
         IDENTITY,
         INSTANCE,
-        Flag { usage: "use only this chain, as \"quorate backup list\" or an error names it", ..CHAIN },
+        Flag {
+            usage: "use only this chain; \"quorate backup list\" and error messages show the names",
+            ..CHAIN
+        },
         WORK_DIR,
         APPLY,
         DELETE_NEW,
@@ -92,7 +96,12 @@ pub static COMMAND: Command<()> = Command {
         OTHER_HISTORY,
         UNCHANGED_SINCE,
         DIFF,
-        Flag::new("limit", Kind::Int, "20", "the most keys to list for each kind of change; 0 lists all"),
+        Flag::new(
+            "limit",
+            Kind::Int,
+            "20",
+            "the maximum number of keys to list for each kind of change; 0 lists all",
+        ),
         SHOW_SECRETS,
         SHOW_MANAGED,
     ],
@@ -240,7 +249,7 @@ fn taken_back(flags: &Flags) -> Result<Option<RangeInclusive<i64>>, Failure> {
         [REV, TO_REVISION, FROM, UNCHANGED_SINCE, DELETE_NEW].iter().find(|it| flags.changed(it.name))
     {
         return Err(bad_args(format!(
-            "--revision takes back a write in the cluster's history, and has no use for --{}",
+            "--revision takes back a write in the cluster's history, and cannot be combined with --{}",
             flag.name
         )));
     }
@@ -321,7 +330,7 @@ impl Run<'_> {
             self.print(&report.draw_next_step(undo, has_time, is_refused))?;
         } else if is_refused {
             let advice =
-                "the backup is not of this cluster's history; to apply it, add --allow-other-history";
+                "the backup is not from this cluster's timeline; to apply it, add --allow-other-history";
             outcome = Err(Failure::new(exit::ERROR, advice));
         } else {
             let mut applied = apply(

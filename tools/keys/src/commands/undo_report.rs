@@ -100,10 +100,10 @@ impl Report {
 
         let warning = if self.is_other_cluster {
             format!(
-                "Warning: the backup is of another cluster, {cluster_id}. A restored cluster has a new ID too."
+                "Warning: the backup is from another cluster, {cluster_id}. A restored cluster has a new ID too."
             )
         } else if self.plan.is_other_history {
-            "Warning: the backup is of another history. This cluster never had that state.".to_owned()
+            "Warning: the backup is from another timeline. This cluster never had that state.".to_owned()
         } else {
             return source;
         };
@@ -179,7 +179,7 @@ fn draw_way_back(applied: &Applied, undo: Undo<'_>, shell: &Shell) -> String {
         // The command for one run would keep a key that a later run has written again.
         [(first, _), .., (_, last)] if runs.len() > RUNS_MAX || applied.written_twice > 0 => {
             format!(
-                "To take this undo back, with what others wrote there meanwhile: {}\n",
+                "To take this undo back, together with what other clients wrote to those keys meanwhile: {}\n",
                 command(&(*first, *last))
             )
         }

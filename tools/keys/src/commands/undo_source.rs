@@ -67,7 +67,7 @@ pub fn open(
 
     if let Some(path) = snapshot_path(origin.location) {
         if let Some(name) = origin.store_flag {
-            return Err(bad_args(format!("--{name} needs a backup's store, and {path:?} is a file")));
+            return Err(bad_args(format!("--{name} needs a continuous backup, and {path:?} is a file")));
         }
         return open_snapshot(
             cluster,

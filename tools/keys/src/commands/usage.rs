@@ -35,7 +35,7 @@ pub static COMMAND: Command<()> = Command {
     example: "  quorate usage\n  quorate usage /registry/events/\n  quorate usage --snapshot etcd.db",
     flags: &[
         DEPTH,
-        Flag::new("limit", Kind::Int, "20", "the most rows to print, up to 1000"),
+        Flag::new("limit", Kind::Int, "20", "the maximum number of rows to print, up to 1000"),
         SNAPSHOT,
         LIVE_ONLY,
         WORK_DIR,
@@ -86,7 +86,7 @@ fn question<'a>(args: &'a [Arg], flags: &Flags) -> Result<Question<'a>, Failure>
         return Err(bad_args(format!("usage takes at most one prefix, not {}", args.len())));
     }
     if flags.changed(SNAPSHOT.name) && (flags.bool(LIVE_ONLY.name) || flags.changed(WORK_DIR.name)) {
-        return Err(bad_args("--snapshot has no use for --live-only and --work-dir"));
+        return Err(bad_args("--snapshot cannot be combined with --live-only or --work-dir"));
     }
 
     let prefix = args.first().map_or(&[][..], Vec::as_slice);

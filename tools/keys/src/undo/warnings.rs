@@ -84,7 +84,7 @@ impl Signs {
         let mut warnings = Vec::new();
         if has_own_key && let Some(key) = self.sibling {
             let message = format!(
-                "{} also selects {}. End it with a slash to select only that folder.",
+                "{} also selects {}. End it with a slash to select only the keys below it.",
                 name(prefix),
                 name(key)
             );
@@ -106,8 +106,8 @@ impl Signs {
 
         for ((provider, key_name), key) in self.ciphers {
             let message = format!(
-                "{} is encrypted with the key {} of {}, which no present value was seen to use. If the API server has lost that key, \
-                 every list of this kind fails.",
+                "{} is encrypted with the key {} of {}, which none of the current values that were read uses. If the API \
+                 server has lost that key, every list of this kind fails.",
                 name(&key),
                 name(&key_name),
                 name(&provider)

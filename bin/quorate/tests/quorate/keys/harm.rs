@@ -74,12 +74,12 @@ fn a_snapshot_is_a_source_if_it_is_whole_and_ours() {
     fixture.expect(&format!("{line} --to-revision 2"), 0, "+ one");
     fixture.expect(&format!("{line} --to-revision 4"), 1, "has the revisions 1 to 3");
     fixture.expect(&format!("{line} --to-time 10:00"), 128, "is a file");
-    Fixture::new("--initial-cluster-token=other").expect(&line, 1, "of another cluster");
+    Fixture::new("--initial-cluster-token=other").expect(&line, 1, "from another cluster");
     let path = fixture.dir().join("s.db");
     let mut bytes = fs::read(fixture.dir().join("s.db")).unwrap();
     bytes[9000] ^= 1;
     for (length, part) in
-        [(bytes.len(), "checksum is wrong"), (5000, "cut short"), (8192, "cannot use the snapshot")]
+        [(bytes.len(), "checksum is wrong"), (5000, "truncated"), (8192, "cannot use the snapshot")]
     {
         fs::write(&path, &bytes[..length]).unwrap();
         fixture.expect(&line, 1, part);
@@ -182,6 +182,10 @@ fn find_is_bounded_and_keeps_secrets() {
     fixture.expect("find value-33 --values", 0, "/a/33\n");
     fixture.expect("find hunter --values", 0, "None of 41 keys");
     fixture.expect("find hunter --values --show-secrets", 0, "/n/s\n");
-    fixture.expect("find 7 --limit 2", 0, "/a/07\n/a/17\nNot searched: 23 keys. To go on, add --after /a/17");
+    fixture.expect(
+        "find 7 --limit 2",
+        0,
+        "/a/07\n/a/17\nNot searched: 23 keys. To continue, add --after /a/17",
+    );
     fixture.expect("find 7 --after /a/17 --keys-max 12", 0, "/a/27\nNot searched: 11 keys");
 }

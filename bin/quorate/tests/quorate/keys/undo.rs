@@ -140,7 +140,7 @@ fn a_backup_has_what_a_compaction_has_removed() {
     assert_eq!(fixture.ctl("get --prefix /"), "/a/1\none\n/a/2\ntwo\n");
 
     for (flags, warning) in
-        [("", "of another history"), ("--initial-cluster-token=other", "of another cluster")]
+        [("", "from another timeline"), ("--initial-cluster-token=other", "from another cluster")]
     {
         let other = Fixture::new(flags);
         other.put("/a/1", "own");
@@ -152,7 +152,7 @@ fn a_backup_has_what_a_compaction_has_removed() {
     let other = Fixture::new("");
     other.put("/a/3", "first");
     other.put("/a/3", "second");
-    other.expect(&line, 1, "of another history");
+    other.expect(&line, 1, "from another timeline");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn doubtful_arguments_are_refused() {
         ("--from store", "give --to-revision"),
         ("--revision 1", "from 2 up"),
         ("--revision 3-2", "FIRST-LAST"),
-        ("--revision 2 --rev 1", "no use for --rev"),
+        ("--revision 2 --rev 1", "cannot be combined with --rev"),
         ("--to-revision 0", "at least 1"),
         ("--to-time 10:00", "--to-time needs a backup"),
         ("--to-revision 1 --identity key", "--identity needs a backup"),
