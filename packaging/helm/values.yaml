@@ -20,7 +20,7 @@ image:
 
 # -- The number of members.
 replicaCount: 3
-# -- Whether pods that are all empty found a new cluster. Unset: until the cluster has first run, or always without persistence.
+# -- Whether the pods bootstrap a new cluster if all of them are empty. Unset: until the cluster has first run, or always without persistence.
 founding:
 # -- The highest cluster version, such as "3.5", or "latest". Unset: as installed, so that Go etcd can take its data back.
 clusterVersion:
@@ -82,7 +82,7 @@ backup:
   url: ""
   # -- A claim that all pods can mount at once.
   existingClaim: ""
-  # -- A Secret with the store's variables, such as AWS_ACCESS_KEY_ID.
+  # -- A Secret with the backup location's variables, such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
   # -- The public key from `quorate backup keygen`.
   recipient: ""
@@ -104,7 +104,7 @@ restore:
   extraArgs: []
 
 recover:
-  # -- After the loss of a majority: runs `quorate restore` once, at the next start of this pod. It does nothing beside a quorum.
+  # -- After the loss of a majority: runs `quorate restore` once, at the next start of this pod. It does nothing if the cluster has a quorum.
   pod: ""
   # -- Any text, such as the date. A later recovery needs another.
   id: ""
@@ -204,7 +204,7 @@ serviceAccount: {create: true, name: "", annotations: {}}
 # -- For a member, a restore and the backup's verification. This memory fits a medium cluster; docs/tuning.md#memory has other sizes.
 # A member sizes its caches and queues by `limits.memory`, or without that by the node's memory.
 resources: {requests: {cpu: 100m, memory: 512Mi}}
-# -- For the pod that records the founding, and for `helm test`. By default, 10m to 500m of CPU, and 32Mi to 128Mi of memory.
+# -- For the pod that forbids a second bootstrap, and for `helm test`. By default, 10m to 500m of CPU, and 32Mi to 128Mi of memory.
 jobResources: {}
 # -- Checks that the peer port is open.
 livenessProbe: {enabled: true, periodSeconds: 10, failureThreshold: 6}

@@ -50,13 +50,13 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No majority of the members responds, so writes fail. See docs/recovery.md.
+          summary: The cluster has lost its quorum, so writes fail. See docs/recovery.md.
       - alert: EtcdHostCannotJoin
         expr: sum by (job, instance) (quorate_auto_waiting{job="etcd", for!="spare"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Host {{ $labels.instance }} can neither found nor join a cluster. Its /readyz says why.
+          summary: Host {{ $labels.instance }} can neither bootstrap a cluster nor join one. Its /readyz says why.
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m
@@ -77,23 +77,23 @@ groups:
         expr: max by (job) (quorate_hash_undecided{job="etcd"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: The members' keys differ, and nobody can tell which are right. Delete no data. See docs/recovery.md.
+          summary: The members' keys differ, and no majority has the same keys. Delete no data. See docs/recovery.md.
       - alert: EtcdUnknownCallers
         expr: quorate_unknown_callers{job="etcd"} > 0
         labels: {severity: critical}
         annotations:
-          summary: Members of another cluster with the same ID call {{ $labels.instance }}. Two clusters may be serving. See docs/recovery.md.
+          summary: Members of another cluster with the same ID are contacting {{ $labels.instance }}. This may be a split brain. See docs/recovery.md.
       - alert: EtcdRivalCluster
         expr: quorate_rival_clusters{job="etcd"} > 0
         labels: {severity: critical}
         annotations:
-          summary: Another cluster continues the same data as {{ $labels.instance }}. Choose one with quorate cluster keep.
+          summary: Split brain after a restore. Another cluster continues the same data as {{ $labels.instance }}. Choose the cluster to keep with quorate cluster keep.
       - alert: EtcdRepairStuck
         expr: max by (job, member_id) (quorate_member_repairing{job="etcd"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.member_id }} is damaged, and its repair does not finish. Its log says why.
+          summary: Member {{ $labels.member_id }} has corrupted data, and its repair does not finish. Its log says why.
       - alert: EtcdSnapshotsRepeat
         expr: max by (job, member_id) (quorate_member_snapshots_in_a_row{job="etcd"}) > 2
         labels: {severity: warning}
@@ -103,7 +103,7 @@ groups:
         expr: (quorate_last_repair_timestamp_seconds{job="etcd"} > 0) > time() - 3600
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.instance }} has repaired damaged data. Check its disk.
+          summary: Member {{ $labels.instance }} has repaired corrupted data. Check its disk.
       - alert: EtcdReadFailed
         expr: (quorate_last_failed_read_timestamp_seconds{job="etcd"} > 0) > time() - 3600
         labels: {severity: warning}
@@ -119,7 +119,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The 99th percentile of log syncs on {{ $labels.instance }} is {{ $value | printf "%.1f" }} s.
+          summary: The p99 latency of WAL fsyncs on {{ $labels.instance }} is {{ $value | printf "%.1f" }} s.
       - alert: EtcdProposalsFail
         expr: increase(etcd_server_proposals_failed_total{job="etcd"}[15m]) > 5
         labels: {severity: warning}
@@ -164,7 +164,7 @@ groups:
         expr: increase(quorate_audit_lines_dropped_total{job="etcd"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: The audit log of {{ $labels.instance }} lacks lines, because its file is slow or cannot be written.
+          summary: The audit log of {{ $labels.instance }} is missing lines, because its file is slow or cannot be written.
       - alert: EtcdCertificateExpiresSoon
         expr: quorate_certificate_days_left{job="etcd"} < 30
         labels: {severity: warning}

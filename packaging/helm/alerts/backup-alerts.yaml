@@ -8,7 +8,7 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: No host runs the backup.
+          summary: No backup agent is running, or Prometheus cannot scrape any.
       - alert: EtcdBackupBehind
         expr: min by (job) (quorate_backup_last_shipped_age_seconds{job="etcd-backup"}) > 60
         for: 5m
@@ -20,7 +20,7 @@ groups:
         for: 2h
         labels: {severity: warning}
         annotations:
-          summary: No restore of the backup was verified in two days.
+          summary: The backup has not been verified for two days.
       # `increase` misses a count from before the first scrape, so any count of a young process fires too.
       - alert: EtcdBackupFails
         expr: >-
@@ -37,10 +37,10 @@ groups:
           and on (job, instance) time() - process_start_time_seconds < 3600
         labels: {severity: warning}
         annotations:
-          summary: The backup has a gap, which {{ $labels.instance }} could not close.
+          summary: The backup agent on {{ $labels.instance }} has found a gap in the backup. You cannot restore to a moment inside the gap.
       # A writer that dies during each new base keeps the backup current, while its unfinished chains fill the store.
       - alert: EtcdBackupRestarts
         expr: changes(process_start_time_seconds{job="etcd-backup"}[1h]) > 4
         labels: {severity: warning}
         annotations:
-          summary: The backup on {{ $labels.instance }} keeps restarting.
+          summary: The backup agent on {{ $labels.instance }} keeps restarting.

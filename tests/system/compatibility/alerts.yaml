@@ -29,12 +29,12 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
       - eval_time: 39m
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
 
   - name: five members tolerate two failures
     interval: 1m
@@ -56,7 +56,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
 
   - name: a spare is no member, whether it runs or has died
     interval: 1m
@@ -100,7 +100,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
 
   - name: a learner has a target, and its death counts only after its promotion
     interval: 1m
@@ -133,12 +133,12 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
       - eval_time: 16m
         alertname: EtcdHostCannotJoin
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: b}
-            exp_annotations: {summary: "Host b can neither found nor join a cluster. Its /readyz says why."}
+            exp_annotations: {summary: "Host b can neither bootstrap a cluster nor join one. Its /readyz says why."}
 
   - name: half of the members are no majority
     interval: 1m
@@ -150,7 +150,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
 
   - name: a single member fails, then leaves service discovery
     interval: 1m
@@ -163,7 +163,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "No majority of the members responds, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
       - {eval_time: 19m, alertname: EtcdNotMonitored, exp_alerts: []}
       - eval_time: 23m
         alertname: EtcdNotMonitored
@@ -235,7 +235,7 @@ tests:
         alertname: EtcdDiskSlow
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "The 99th percentile of log syncs on a is 1.0 s."}
+            exp_annotations: {summary: "The p99 latency of WAL fsyncs on a is 1.0 s."}
 
   - name: one disk fills up, and another has no known size
     interval: 1m
@@ -324,12 +324,12 @@ tests:
         alertname: EtcdDataUndecided
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The members' keys differ, and nobody can tell which are right. Delete no data. See docs/recovery.md."}
+            exp_annotations: {summary: "The members' keys differ, and no majority has the same keys. Delete no data. See docs/recovery.md."}
       - eval_time: 1m
         alertname: EtcdUnknownCallers
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "Members of another cluster with the same ID call a. Two clusters may be serving. See docs/recovery.md."}
+            exp_annotations: {summary: "Members of another cluster with the same ID are contacting a. This may be a split brain. See docs/recovery.md."}
       - {eval_time: 2m, alertname: EtcdUnknownCallers, exp_alerts: []}
 
   - name: a read fails once
@@ -355,7 +355,7 @@ tests:
         alertname: EtcdAuditLinesDropped
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: a}
-            exp_annotations: {summary: "The audit log of a lacks lines, because its file is slow or cannot be written."}
+            exp_annotations: {summary: "The audit log of a is missing lines, because its file is slow or cannot be written."}
       - {eval_time: 16m, alertname: EtcdAuditLinesDropped, exp_alerts: []}
 
   - name: a cluster has a rival until an operator keeps one
@@ -368,7 +368,7 @@ tests:
         alertname: EtcdRivalCluster
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "Another cluster continues the same data as a. Choose one with quorate cluster keep."}
+            exp_annotations: {summary: "Split brain after a restore. Another cluster continues the same data as a. Choose the cluster to keep with quorate cluster keep."}
       - {eval_time: 2m, alertname: EtcdRivalCluster, exp_alerts: []}
 
   - name: a member needs a third snapshot, and then catches up
@@ -396,14 +396,14 @@ tests:
         alertname: EtcdRepairStuck
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, member_id: b1}
-            exp_annotations: {summary: "Member b1 is damaged, and its repair does not finish. Its log says why."}
+            exp_annotations: {summary: "Member b1 has corrupted data, and its repair does not finish. Its log says why."}
       - {eval_time: 8m, alertname: EtcdRepairStuck, exp_alerts: []}
       - {eval_time: 6m, alertname: EtcdMemberRepaired, exp_alerts: []}
       - eval_time: 8m
         alertname: EtcdMemberRepaired
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd, instance: b}
-            exp_annotations: {summary: "Member b has repaired damaged data. Check its disk."}
+            exp_annotations: {summary: "Member b has repaired corrupted data. Check its disk."}
       - {eval_time: 70m, alertname: EtcdMemberRepaired, exp_alerts: []}
 
   - name: a certificate expires and is renewed
@@ -464,13 +464,13 @@ tests:
         alertname: EtcdBackupGap
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd-backup, instance: a}
-            exp_annotations: {summary: "The backup has a gap, which a could not close."}
+            exp_annotations: {summary: "The backup agent on a has found a gap in the backup. You cannot restore to a moment inside the gap."}
       - {eval_time: 29m, alertname: EtcdBackupNotRunning, exp_alerts: []}
       - eval_time: 34m
         alertname: EtcdBackupNotRunning
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd-backup}
-            exp_annotations: {summary: "No host runs the backup."}
+            exp_annotations: {summary: "No backup agent is running, or Prometheus cannot scrape any."}
 
   - name: the backup's verification fails
     interval: 1m
@@ -490,7 +490,7 @@ tests:
         alertname: EtcdBackupUnverified
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd-backup}
-            exp_annotations: {summary: "No restore of the backup was verified in two days."}
+            exp_annotations: {summary: "The backup has not been verified for two days."}
 
   - name: a target vanishes beside a spare and a learner of another job, and its member is removed later
     interval: 1m
@@ -527,7 +527,7 @@ tests:
         alertname: EtcdBackupGap
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd-backup, instance: a}
-            exp_annotations: {summary: "The backup has a gap, which a could not close."}
+            exp_annotations: {summary: "The backup agent on a has found a gap in the backup. You cannot restore to a moment inside the gap."}
       - eval_time: 11m
         alertname: EtcdBackupFails
         exp_alerts:
@@ -547,5 +547,5 @@ tests:
         alertname: EtcdBackupRestarts
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd-backup, instance: a}
-            exp_annotations: {summary: "The backup on a keeps restarting."}
+            exp_annotations: {summary: "The backup agent on a keeps restarting."}
       - {eval_time: 80m, alertname: EtcdBackupRestarts, exp_alerts: []}

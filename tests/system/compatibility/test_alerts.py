@@ -26,8 +26,8 @@ RATES = {
 # The only series that the first query of each panel returns.
 EXPECTED = {
     "Proposals": ("{}", 7),
-    "Calls": ('{grpc_method="Put"}', 4),
-    "Failed calls": ('{grpc_method="Put",grpc_code="NotFound"}', 1),
+    "Requests": ('{grpc_method="Put"}', 4),
+    "Failed requests": ('{grpc_method="Put",grpc_code="NotFound"}', 1),
 }
 
 

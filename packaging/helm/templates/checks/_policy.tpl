@@ -39,7 +39,7 @@
     (and $policy.egress (not $s.policy))
   "networkPolicy.clientsFrom and networkPolicy.ingress have no effect while networkPolicy.enabled is false"
     (and (not $s.policy) (or $policy.ingress (and $v.complete $policy.clientsFrom)))
-  "the policy keeps the pods from the backup's store: add a rule to networkPolicy.egress, or to networkPolicy.extraEgress beside Bitnami's values"
+  "the policy keeps the pods from the backup location: add a rule to networkPolicy.egress, or to networkPolicy.extraEgress beside Bitnami's values"
     (and (or $v.complete $hasBitnamiValues) (contains "://" (print $v.backup.url $v.restore.url)) (not $mayReachStore))
   "networkPolicy.extraIngress needs networkPolicy.allowExternal or networkPolicy.clientsFrom"
     (and $s.policy $policy.extraIngress (not $s.statesIngress))

@@ -114,7 +114,7 @@ def test_complete_values(chart) -> None:
         assert 'ETCD_QUORATE_FOUNDING: "false"' in texts[0] or "end-founding" in texts[0]
     error = render(example("bitnami-8"), "auth.rbac.create=false", "networkPolicy.enabled=true", "backup.url=s3://a", check=False)
     expect("keepOpenCluster", error)
-    expect("keeps the pods from the backup's store", error)
+    expect("keeps the pods from the backup location", error)
     unused = [example("new"), "networkPolicy.enabled=false"]
     expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
 
