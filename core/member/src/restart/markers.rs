@@ -73,9 +73,9 @@ mod tests {
 
         for (row, (name, way)) in rows.iter().zip(ALL) {
             let words = match way {
-                OnRestore::SetAside => "sets it aside",
+                OnRestore::SetAside => "moves it to `aside`",
                 OnRestore::Deleted => "deletes it",
-                OnRestore::Rewritten => "writes it anew",
+                OnRestore::Rewritten => "rewrites it",
                 OnRestore::Kept => "keeps it",
             };
             assert!(row.starts_with(&format!("| `{name}` |")), "{row}");
