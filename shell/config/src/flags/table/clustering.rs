@@ -29,7 +29,7 @@ pub const ROWS: &[Row] = &[
         "new",
         Clustering,
         "Bootstrap a cluster (new) or join one (existing); ignored once the member has data. With auto, \
-         the hosts found, join and repair their cluster themselves.",
+         the hosts bootstrap, join and repair their cluster automatically.",
     ),
     row(
         "initial-cluster-token",

@@ -122,27 +122,37 @@ pub const ROWS: &[Row] = &[
     row("quorate-hash-check-interval", Kind::Duration, "1h", Quorate, "Time between two comparisons of this member's keys with its peers'; 0 for never.").unit("duration"),
     row("quorate-cluster-size", Kind::Uint, "", Quorate, "With --initial-cluster-state=auto: the number of voters. Required without --initial-cluster."),
     row("quorate-cluster-size-file", Kind::Text, "", Quorate, "With auto: a file with the number of voters, which is read again every second.").unit("path"),
-    row("quorate-founding", Kind::Bool, "true", Quorate, "With auto: hosts that are all empty found a new cluster. Set it to false once the cluster exists."),
-    row("quorate-peers-dns", Kind::Text, "", Quorate, "With auto: a peer URL whose name has the addresses of all hosts.").unit("URL"),
+    row("quorate-founding", Kind::Bool, "true", Quorate, "With auto: bootstrap a new cluster if all hosts are empty. Set it \
+        to false once the cluster exists."),
+    row("quorate-peers-dns", Kind::Text, "", Quorate, "With auto: a peer URL whose host name resolves to the addresses of \
+        all hosts.").unit("URL"),
     row("quorate-peers-file", Kind::Text, "", Quorate, "With auto: a file that lists the hosts, as URL or name=URL.").unit("path"),
     row("quorate-peers-command", Kind::Text, "", Quorate, "With auto: a shell command that prints the hosts, as URL or name=URL."),
     row("quorate-replace-after", Kind::Duration, "5m", Quorate, "With auto: how long a member must be unreachable before it is replaced; 0 for never.").unit("duration"),
-    row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long a yes from `quorate member stoppable` stays reserved for its member.").unit("duration"),
+    row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long no other member may stop after `quorate \
+        member stoppable` has succeeded, unless the stopped member returns sooner.").unit("duration"),
     row("quorate-stop-wait", Kind::Duration, "0s", Quorate, "After SIGTERM or SIGINT, keep serving for up to this long, until the member is safe to stop. A second signal ends the wait.").unit("duration"),
-    row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a damaged log or database from the other members. If false, a damaged member exits."),
-    row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that is damaged again after this many repairs within an hour exits."),
+    row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a corrupted WAL or database from the other members. If \
+        false, a corrupted member exits."),
+    row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that finds corruption again after this many \
+        repairs within an hour exits."),
     row("quorate-scrub-interval", Kind::Duration, "24h", Quorate, "How often the checksums of all database pages are verified on the disk; 0 for never.").unit("duration"),
     row("quorate-avoid-leading", Kind::Bool, "false", Quorate, "Lead only while no other member can, for example because this member is far from the clients."),
     row("quorate-handover", Kind::Bool, "true", Quorate, "Hand over the leadership if this member's disk is slow or nearly full, or if its network is slow."),
-    row("quorate-defrag", Kind::Bool, "true", Quorate, "Defragment the database in the background if much of it is free, or if its pages lack checksums. If false, only a follower or a new leader with a nearly full file does so."),
-    row("quorate-disarm", Kind::Bool, "true", Quorate, "End this member's NOSPACE alarm when its database has been below 90 % of the quota for a minute."),
+    row("quorate-defrag", Kind::Bool, "true", Quorate, "Defragment the database in the background if much of it is free, or \
+        if its pages lack checksums. If false, the member still defragments a nearly full file while it is a follower or a \
+        new leader."),
+    row("quorate-disarm", Kind::Bool, "true", Quorate, "Disarm this member's NOSPACE alarm when its database has been below \
+        90 % of the quota for a minute."),
     row("quorate-reclaim", Kind::Duration, "0s", Quorate, "Compact history older than this when the database nears its quota; 0 for never.").unit("duration"),
     row("quorate-secret-file", Kind::Text, "", Quorate, "Use mutual TLS on both ports, with certificates from the secret in this file; `quorate secret new` makes one.").unit("path"),
     row("quorate-secret-hosts", Kind::TextSet, "", Quorate, "More DNS names and IP addresses for those certificates, such as a load balancer's.").unit("hosts"),
     row("quorate-root-password-file", Kind::Text, "", Quorate, "Unless authentication was ever enabled, create root with this password and enable it before serving clients.").unit("path"),
-    row("quorate-audit-log", Kind::Text, "", Quorate, "Write a JSON line for each write, login, refusal and administrative call to this file; it rotates by --log-rotation-config-json.").unit("path"),
+    row("quorate-audit-log", Kind::Text, "", Quorate, "Write a JSON line for each write, login, refusal and administrative \
+        request to this file; it rotates by --log-rotation-config-json.").unit("path"),
     row("quorate-audit-reads", Kind::Bool, "false", Quorate, "Write reads and watchers to the audit log too."),
-    row("quorate-audit-exclude", Kind::TextSet, "", Quorate, "Prefixes of keys whose successful calls stay out of the audit log.").unit("prefixes"),
+    row("quorate-audit-exclude", Kind::TextSet, "", Quorate, "Prefixes of keys whose successful requests are left out of \
+        the audit log.").unit("prefixes"),
     row("config-file", Kind::Text, "", Hidden, "").unit("path").no_yaml(),
     row("version", Kind::Bool, "false", Hidden, "").no_yaml(),
     ignored("cluster-active-size"),
