@@ -53,8 +53,9 @@ const EARLY_RESETS_MAX: usize = 10_000;
 /// Limit on the frames that h2 answers with a reset, such as late ones for a call that has ended. A member allows 10,000 in
 /// a burst. h2 counts them over a connection's whole life, and allows 1,024.
 const ERROR_RESETS_MAX: usize = 100_000;
-/// The bytes of a stream that h2 holds for a client that does not read, as in grpc-go.
-const SEND_BUFFER_BYTES: usize = 64 << 10;
+/// The bytes of a stream that h2 holds for a client that is behind; grpc-go holds 64 KiB. h2 needs some hundred bytes more for
+/// each frame, and no total counts those. So a backlog belongs in the stream's [`outbox`].
+const SEND_BUFFER_BYTES: usize = 8 << 10;
 
 /// The settings for accepted connections.
 #[derive(Clone, Debug)]
