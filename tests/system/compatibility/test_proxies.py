@@ -153,13 +153,13 @@ def test_replaced_member(host, cluster, kind):
 
 
 def start_nginx(cluster, endpoints):
-    """Starts nginx with its default limits. Its access log has each request's number on its connection."""
+    """Starts nginx with its default limits. When a request ends, the access log gets its path and its number on its connection."""
     directory = cluster.directory.parent
     temporary = " ".join(f"{kind}_temp_path {cluster.directory};" for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
     (directory / "nginx.conf").write_text(f"""
         daemon off; master_process off; pid nginx.pid; error_log stderr info; events {{}}
         http {{
-            log_format numbers $connection_requests; access_log requests.log numbers; {temporary}
+            log_format numbers '$uri $connection_requests'; access_log requests.log numbers; {temporary}
             upstream etcd {{ {" ".join(f"server {endpoint};" for endpoint in endpoints)} }}
             server {{ listen {BALANCER} http2; location / {{ grpc_pass grpc://etcd; }} }}
         }}""")
@@ -200,7 +200,7 @@ def test_balancer(host, cluster, path):
         until(f"each watch has the value {value}", lambda: len(set(re.findall(rf"{value}-\d+", events.read_text()))) == watches)
 
     check_events("before")
-    until("nginx ends an idle stream", lambda: "timed out" in (host.directory / "nginx.log").read_text())
+    until("nginx ends an idle stream", lambda: "/etcdserverpb.Watch/Watch" in (host.directory / "requests.log").read_text())
     check_events("after")
 
     def count_goaways():
