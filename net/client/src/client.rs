@@ -34,7 +34,7 @@ use crate::error::{Error, EtcdError};
 use crate::method::{self, Bidirectional, Rpc, ServerStreaming, Unary};
 use crate::raw::Raw;
 use crate::retry::{self, Retry};
-use crate::stream::{Receiver, Sender};
+use crate::stream::{Receiver, Sender, removal};
 use crate::unsent::Unsent;
 
 /// The maximum number of attempts for one unary call.
@@ -207,14 +207,16 @@ impl Client {
     {
         self.log_in(call).await?;
 
-        let open = |mut grpc: Grpc<Channel>, first: Unsent<Req>| async move {
+        let open = |mut grpc: Grpc<Channel>, first: Unsent<Req>, is_removed: watch::Receiver<bool>| async move {
             let (queue, requests) = mpsc::unbounded_channel();
             let request = self.request(call, first.chain(UnboundedReceiverStream::new(requests)));
-            Ok((queue, grpc.streaming(request, path(method.path), ProstCodec::<Req, Resp>::default()).await?))
+            let response = tokio::select! {
+                response = grpc.streaming(request, path(method.path), ProstCodec::<Req, Resp>::default()) => response?,
+                status = removal(is_removed.clone()) => return Err(status),
+            };
+            Ok((Sender(queue), Receiver::new(call, response.into_inner()).until(is_removed)))
         };
-
-        let (is_removed, (queue, response)) = self.send(call, first, open).await?;
-        Ok((Sender(queue), Receiver::new(call, response.into_inner()).until(is_removed)))
+        self.send(call, first, open).await
     }
 
     /// Opens a stream of responses.
@@ -228,11 +230,11 @@ impl Client {
         Req: Message + Clone + Default + 'static,
         Resp: Message + Default + 'static,
     {
-        let open = |mut grpc: Grpc<Channel>, request| async move {
+        let open = |mut grpc: Grpc<Channel>, request, _| async move {
             grpc.streaming(self.request(call, request), path(method.path), ProstCodec::<Req, Resp>::default())
                 .await
         };
-        let (_, response) = self.send(call, request, open).await?;
+        let response = self.send(call, request, open).await?;
         Ok(Receiver::new(call, response.into_inner()))
     }
 
@@ -249,7 +251,7 @@ impl Client {
         Box::pin(async move {
             self.check_size(&request)?;
 
-            let unary = |mut grpc: Grpc<Channel>, request| async move {
+            let unary = |mut grpc: Grpc<Channel>, request, _| async move {
                 grpc.client_streaming(
                     self.request(call, request),
                     path(at),
@@ -257,19 +259,19 @@ impl Client {
                 )
                 .await
             };
-            let (_, response) = self.send(call, request, unary).await?;
+            let response = self.send(call, request, unary).await?;
             Ok(response.into_inner())
         })
     }
 
-    /// Starts a call with `start`, and tries the next connection while no server can have processed `message`. Also
-    /// returns [`Picked::is_removed`] of the endpoint that has taken the call.
+    /// Starts a call with `start`, and tries the next connection while no server can have processed `message`. `start`
+    /// also gets [`Picked::is_removed`] of the endpoint.
     async fn send<Req: Clone, T, F>(
         &self,
         call: CallOptions,
         message: Req,
-        start: impl Fn(Grpc<Channel>, Unsent<Req>) -> F,
-    ) -> Result<(watch::Receiver<bool>, T), Error>
+        start: impl Fn(Grpc<Channel>, Unsent<Req>, watch::Receiver<bool>) -> F,
+    ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Status>>,
     {
@@ -278,8 +280,8 @@ impl Client {
             let Picked { channel, is_removed } = call.bound(self.inner.balancer.pick()).await?;
             let grpc = channel.into_grpc().max_decoding_message_size(self.inner.config.recv_limit());
             let unsent = Unsent::new(message.clone());
-            let status = match call.bound(start(grpc, unsent.share())).await? {
-                Ok(started) => return Ok((is_removed, started)),
+            let status = match call.bound(start(grpc, unsent.share(), is_removed)).await? {
+                Ok(started) => return Ok(started),
                 Err(status) => status,
             };
 

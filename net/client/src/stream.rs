@@ -3,17 +3,27 @@
 use std::pin::Pin;
 
 use tokio::sync::{mpsc, watch};
-use tonic::{Code, Streaming};
+use tonic::{Status, Streaming};
 
 use crate::call::CallOptions;
 use crate::error::Error;
+
+/// Resolves to the failure of a bidirectional stream once its endpoint is removed. A member that has missed its own removal
+/// would keep the stream open, and silent.
+pub(crate) async fn removal(mut is_removed: watch::Receiver<bool>) -> Status {
+    // A stream may outlive its client.
+    if is_removed.wait_for(|is_removed| *is_removed).await.is_err() {
+        std::future::pending().await
+    }
+    Status::unavailable("the endpoint was removed")
+}
 
 /// The receiving half of a stream.
 pub struct Receiver<Resp> {
     call: CallOptions,
     inner: Streaming<Resp>,
     /// Completes when the stream should move to another endpoint.
-    must_move: Pin<Box<dyn Future<Output = ()> + Send + Sync>>,
+    must_move: Pin<Box<dyn Future<Output = Status> + Send + Sync>>,
 }
 
 impl<Resp> Receiver<Resp> {
@@ -21,15 +31,8 @@ impl<Resp> Receiver<Resp> {
         Receiver { call, inner, must_move: Box::pin(std::future::pending()) }
     }
 
-    /// Fails the stream once its endpoint is removed. A member that has missed its own removal would keep it open, and silent.
-    pub(crate) fn until(self, mut is_removed: watch::Receiver<bool>) -> Self {
-        let must_move = async move {
-            // A stream may outlive its client.
-            if is_removed.wait_for(|is_removed| *is_removed).await.is_err() {
-                std::future::pending().await
-            }
-        };
-        Receiver { must_move: Box::pin(must_move), ..self }
+    pub(crate) fn until(self, is_removed: watch::Receiver<bool>) -> Self {
+        Receiver { must_move: Box::pin(removal(is_removed)), ..self }
     }
 
     /// Returns the next response, or `None` if the server ended the stream with status OK. Cancel safe.
@@ -40,9 +43,9 @@ impl<Resp> Receiver<Resp> {
         tokio::select! {
             biased;
             message = self.call.bound(self.inner.message()) => message?.map_err(|status| self.call.error(&status)),
-            () = &mut self.must_move => {
-                self.must_move = Box::pin(std::future::ready(()));
-                Err(Error::Status { code: Code::Unavailable, message: "the endpoint was removed".to_owned() })
+            status = &mut self.must_move => {
+                self.must_move = Box::pin(std::future::ready(status.clone()));
+                Err(Error::from_status(&status))
             }
         }
     }

@@ -179,6 +179,21 @@ async fn a_watch_leaves_a_removed_endpoint_that_stays_silent() {
 }
 
 #[tokio::test]
+async fn a_stream_that_is_still_opening_leaves_a_removed_endpoint() {
+    let frozen = FakeServer::start(|_| Reply::Hang).await;
+    let new =
+        FakeServer::start(|_| Reply::message(&pb::LeaseKeepAliveResponse { ttl: 9, ..Default::default() }))
+            .await;
+    let client = client(&frozen).await;
+    let remove = async {
+        frozen.wait_for_calls(1).await;
+        client.set_endpoints(std::slice::from_ref(&new.address));
+    };
+    let (renewed, ()) = tokio::join!(client::lease::keep_alive_once(&client, with_timeout(), 1), remove);
+    assert_eq!(renewed.unwrap().ttl, 9);
+}
+
+#[tokio::test]
 async fn calls_take_turns_and_an_endpoint_that_stays_keeps_its_connection() {
     let first = FakeServer::start(|_| Reply::message(&())).await;
     let second = FakeServer::start(|_| Reply::message(&())).await;
