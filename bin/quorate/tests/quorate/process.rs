@@ -61,6 +61,7 @@ fn send(pid: u32, signal: Signal) {
     kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
 }
 
+#[expect(clippy::disallowed_macros, reason = "the harness captures only the macros")]
 fn has_containers() -> bool {
     let probe = std::process::Command::new(CONTAINER[0]).args(&CONTAINER[1..]).arg("true").status();
     let has_containers = probe.is_ok_and(|status| status.success());
