@@ -10,8 +10,8 @@ use tokio::task::JoinSet;
 
 /// It only turns a hang into a failure.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// A value of which a few dozen fill a client's window, its socket and its queue in the proxy.
-const LARGE: usize = 500_000;
+/// The events of each [`put_many`]. Two dozen of those fill a client's window and its queue in the proxy.
+const MANY: usize = 100;
 
 type Watch = (Sender<pb::WatchRequest>, Receiver<pb::WatchResponse>);
 
@@ -100,6 +100,20 @@ async fn put(client: &Client, key: &str, bytes: usize) -> i64 {
     client.call(&method::PUT, call(), put).await.unwrap().header.unwrap().revision
 }
 
+fn puts(count: usize, bytes: usize) -> pb::TxnRequest {
+    let put = |key| pb::PutRequest {
+        key: format!("k/{key}").into(),
+        value: vec![1; bytes].into(),
+        ..Default::default()
+    };
+    let success = (0..count).map(|key| pb::RequestOp { request: Some(Request::RequestPut(put(key))) });
+    pb::TxnRequest { success: success.collect(), ..Default::default() }
+}
+
+async fn put_many(client: &Client) -> i64 {
+    client.call(&method::TXN, call(), puts(MANY, 5000)).await.unwrap().header.unwrap().revision
+}
+
 async fn compact(client: &Client, revision: i64) {
     client.call(&method::COMPACT, call(), pb::CompactionRequest { revision, physical: true }).await.unwrap();
 }
@@ -149,13 +163,10 @@ fn a_client_that_keeps_reading_gets_all_of_a_burst_of_events() {
         let member = pair.member().await;
         let mut writers = JoinSet::new();
         for _ in 0..WRITERS {
-            let put = |key| pb::PutRequest { key: format!("k/{key}").into(), ..Default::default() };
-            let success = (0..PUTS).map(|key| pb::RequestOp { request: Some(Request::RequestPut(put(key))) });
-            let txn = pb::TxnRequest { success: success.collect(), ..Default::default() };
             let member = member.clone();
             writers.spawn(async move {
                 for _ in 0..transactions / WRITERS {
-                    member.call(&method::TXN, call(), txn.clone()).await.unwrap();
+                    member.call(&method::TXN, call(), puts(PUTS, 0)).await.unwrap();
                 }
             });
         }
@@ -196,19 +207,19 @@ fn a_stopped_client_holds_up_nobody_and_misses_nothing() {
         pair.expect_upstream_watchers(2.0).await;
 
         for _ in 0..40 {
-            let revision = put(&member, "k/", LARGE).await;
-            expect_events(&mut healthy, revision..=revision, 1).await;
+            let revision = put_many(&member).await;
+            expect_events(&mut healthy, revision..=revision, MANY).await;
         }
         let other = put(&member, "other/", 1).await;
         pair.expect_upstream_watchers(1.0).await;
 
         let mut seen = [Vec::new(), Vec::new()];
-        while seen[0].len() + seen[1].len() < 41 {
+        while seen[0].len() + seen[1].len() <= 40 * MANY {
             let response = next(&mut stopped).await;
             let revisions = response.events.into_iter().map(|event| event.kv.unwrap().mod_revision);
             seen[response.watch_id as usize].extend(revisions);
         }
-        assert_eq!(seen, [Vec::from_iter(2..other), vec![other]]);
+        assert_eq!(seen, [Vec::from_iter((2..other).flat_map(|revision| [revision; MANY])), vec![other]]);
 
         // The two clients share a watch again.
         for _ in 0..2 {
@@ -221,6 +232,55 @@ fn a_stopped_client_holds_up_nobody_and_misses_nothing() {
 }
 
 #[test]
+fn a_member_sends_a_slow_clients_events_about_once() {
+    const REVISIONS: i64 = 80;
+    let pair = Pair::start(&[]);
+    run(async {
+        let member = pair.member().await;
+        let mut slow = watch(&pair.proxy().await, "k/", 0).await;
+        for _ in 0..REVISIONS {
+            put_many(&member).await;
+        }
+
+        let sent = || {
+            pair.cluster.members[0]
+                .metrics()
+                .unwrap()
+                .value("etcd_network_client_grpc_sent_bytes_total")
+                .unwrap()
+        };
+        let before = sent();
+        for revision in 2..REVISIONS + 2 {
+            expect_events(&mut slow, revision..=revision, MANY).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        // Each event has a value and its predecessor.
+        let whole = REVISIONS as f64 * MANY as f64 * 10_000.0;
+        assert!(sent() - before < 2.0 * whole, "{} of {whole}", sent() - before);
+    });
+}
+
+#[test]
+fn clients_that_stop_while_they_catch_up_let_others_have_their_turn() {
+    let pair = Pair::start(&[]);
+    run(async {
+        let member = pair.member().await;
+        let mut watches = Vec::new();
+        for _ in 0..10 {
+            watches.push(watch(&pair.proxy().await, "k/", 0).await);
+        }
+        for _ in 0..60 {
+            put_many(&member).await;
+        }
+
+        for watch in &mut watches {
+            expect_events(watch, 2..=41, MANY).await;
+        }
+        expect_events(&mut watches[0], 42..=61, MANY).await;
+    });
+}
+
+#[test]
 fn a_compaction_ends_only_the_watchers_that_need_its_revisions() {
     let pair = Pair::start(&[]);
     run(async {
@@ -229,14 +289,14 @@ fn a_compaction_ends_only_the_watchers_that_need_its_revisions() {
         let mut stopped = watch(&pair.proxy().await, "k/", 0).await;
         let mut last = 0;
         for _ in 0..40 {
-            last = put(&member, "k/", LARGE).await;
+            last = put_many(&member).await;
         }
         pair.expect_upstream_watchers(0.0).await;
         compact(&member, last).await;
 
         let (mut old, mut new) = tokio::join!(watch(&proxy, "k/", 2), watch(&proxy, "k/", last));
         assert_eq!(next(&mut old).await.compact_revision, last);
-        expect_events(&mut new, last..=last, 1).await;
+        expect_events(&mut new, last..=last, MANY).await;
 
         let mut revision = 2;
         let cancellation = loop {
@@ -245,7 +305,7 @@ fn a_compaction_ends_only_the_watchers_that_need_its_revisions() {
                 break response;
             }
             assert_eq!(response.events[0].kv.as_ref().unwrap().mod_revision, revision);
-            revision += response.events.len() as i64;
+            revision += (response.events.len() / MANY) as i64;
         };
         assert_eq!(cancellation.compact_revision, last);
     });

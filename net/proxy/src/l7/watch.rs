@@ -1,10 +1,13 @@
 //! The Watch service. Client watchers ([`watcher`]) of the same key range share an upstream watch ([`broadcast`]) when
-//! their revisions allow it. Upstream watches with the same token share a stream ([`feed`]).
+//! their revisions allow it. Upstream watches with the same token share a stream ([`feed`]). The watchers of a slow
+//! client pause, and [`catch_up`] by themselves.
 //!
 //! As in etcd's proxy, progress requests get no response.
 
 mod broadcast;
+mod catch_up;
 mod feed;
+mod source;
 mod watcher;
 
 use super::store::Store;
@@ -14,25 +17,29 @@ use crate::serve::{
 };
 use broadcast::Broadcasts;
 use bytes::Bytes;
+use catch_up::{CatchUp, Turns};
 use client::{Error, EtcdError};
 use proto::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
     watch_request::RequestUnion,
 };
-use std::{convert::Infallible, sync::Arc};
-use tokio::sync::Notify;
+use source::Source;
+use std::sync::Arc;
+use tokio::sync::mpsc;
 use tonic::Status;
 use watcher::{Stream, Watcher};
 
 pub struct Watches {
     store: Arc<Store>,
+    source: Source,
     broadcasts: Broadcasts,
+    turns: Turns,
 }
 
 impl Watches {
     pub fn new(store: Arc<Store>) -> Watches {
-        let broadcasts = Broadcasts::new(Arc::clone(&store.upstream), store.namespace.clone());
-        Watches { store, broadcasts }
+        let source = Source { upstream: Arc::clone(&store.upstream), namespace: store.namespace.clone() };
+        Watches { store, broadcasts: Broadcasts::new(source.clone()), source, turns: Turns::default() }
     }
 
     /// Serves a client's watch stream. As in etcd's proxy, a stream that its client closes ends with `context canceled`.
@@ -42,12 +49,15 @@ impl Watches {
         requests: Requests<WatchRequest>,
         outbox: Outbox,
     ) -> Result<(), Status> {
-        let stream = Arc::new(Stream { outbox, token: caller.token.clone(), has_paused: Notify::new() });
+        let (sender, paused) = mpsc::unbounded_channel();
+        let stream = Arc::new(Stream { outbox, token: caller.token.clone(), paused: sender });
         let session = Session { watches: self, caller, stream };
+        let Watches { source, broadcasts, turns, .. } = self;
+        let catch_up = CatchUp { source, broadcasts, turns, stream: &session.stream, paused };
 
         tokio::select! {
             read = session.read(requests) => read?,
-            never = session.resume_paused() => match never {},
+            never = catch_up.run() => match never {},
         }
         Err(Status::cancelled("context canceled"))
     }
@@ -81,14 +91,6 @@ impl Session<'_> {
             self.stream.outbox.room().await;
         }
         Ok(())
-    }
-
-    async fn resume_paused(&self) -> Infallible {
-        loop {
-            self.stream.has_paused.notified().await;
-            self.stream.outbox.room().await;
-            self.watches.broadcasts.lock().resume(self.stream.outbox.id());
-        }
     }
 
     async fn create(&self, request: WatchCreateRequest, next_id: &mut i64) -> Result<(), Status> {

@@ -29,8 +29,11 @@ use tokio::sync::Notify;
 use tonic::Status;
 use total::{Charge, Evictable, Registration, Total};
 
-/// A queue is full once its responses [weigh](Message::weight) this much. Until then it takes a response of any size.
+/// A queue takes a response of any size until its responses [weigh](Message::weight) this much.
 const FULL: usize = 1 << 20;
+/// While the total is not short, a queue also takes this many events of any size, as in Go's proxy. A pause would cost the
+/// member a second reading of them.
+const EVENTS_MIN: usize = 1024;
 /// A queue has room again at this weight. The client reads the rest while the next responses are fetched.
 const ROOMY: usize = FULL / 2;
 /// Limit on the bytes that are handed to the connection at once.
@@ -57,6 +60,7 @@ struct State {
     responses: VecDeque<Queued>,
     slots: Charge,
     weight: usize,
+    events: usize,
     /// The bytes of the first response that the connection has taken.
     taken: usize,
     /// The status that follows the queued responses. Once it is set, no response is added.
@@ -67,7 +71,15 @@ struct State {
 impl Outbox {
     pub fn new(total: &'static Total, call: Arc<metrics::Call>, is_compressed: bool) -> (Outbox, Body) {
         let slots = Charge::new(total);
-        let state = State { responses: VecDeque::new(), slots, weight: 0, taken: 0, end: None, reader: None };
+        let state = State {
+            responses: VecDeque::new(),
+            slots,
+            weight: 0,
+            events: 0,
+            taken: 0,
+            end: None,
+            reader: None,
+        };
         let queue = Arc::new_cyclic(|queue: &std::sync::Weak<Queue>| Queue {
             state: Mutex::new(state),
             changed: Notify::new(),
@@ -83,7 +95,8 @@ impl Outbox {
     }
 
     pub fn is_full(&self) -> bool {
-        self.0.state().weight >= FULL
+        let state = self.0.state();
+        state.weight >= FULL && (state.events >= EVENTS_MIN || self.0.registration.total.is_short())
     }
 
     /// Queues a response even if the queue is full. It gets `watch_id` as its second field, unless that is 0.
@@ -94,6 +107,7 @@ impl Outbox {
         }
 
         state.weight += message.weight;
+        state.events += message.events;
         state.responses.push_back(Queued { message, watch_id });
         state.charge_slots();
         let reader = state.reader.take();
@@ -150,6 +164,7 @@ impl Queue {
         state.responses = VecDeque::new();
         state.charge_slots();
         state.weight = 0;
+        state.events = 0;
         // An earlier status might report success.
         state.end = None;
         self.end(&mut state, status);
@@ -185,7 +200,10 @@ impl State {
         }
 
         self.taken = 0;
-        self.weight -= self.responses.drain(..count).map(|sent| sent.message.weight).sum::<usize>();
+        for sent in self.responses.drain(..count) {
+            self.weight -= sent.message.weight;
+            self.events -= sent.message.events;
+        }
         if self.responses.is_empty() {
             self.responses.shrink_to(SLOTS_KEPT);
             self.charge_slots();
@@ -321,7 +339,8 @@ mod tests {
         }
 
         let (responses, _) = read(stream).await;
-        assert!(responses.len() < UNJOINED_MAX + 20 && responses[1] == cancel, "{}", responses.len());
+        assert!(responses.len() < UNJOINED_MAX + 20, "{}", responses.len());
+        assert_eq!(responses[1], cancel);
         let mut revisions = Vec::new();
         for response in responses.iter().filter(|response| !response.canceled) {
             revisions.extend(response.events.iter().map(|event| event.kv.as_ref().unwrap().mod_revision));
@@ -353,6 +372,19 @@ mod tests {
         codes.dedup();
         assert_eq!((codes, read(idle).await.1), (vec![Code::Unavailable, Code::Ok], Code::Ok));
         assert_eq!(total.bytes(), 0);
+    }
+
+    #[test]
+    fn a_queue_takes_many_large_events_only_while_the_total_is_not_short() {
+        const BYTES: usize = 10_000;
+        for (limit, expected) in [(usize::MAX, EVENTS_MIN..=EVENTS_MIN), (4 * FULL, 200..=2 * FULL / BYTES)] {
+            let total = total(limit);
+            let (outbox, _body) = outbox(total);
+            while !outbox.is_full() {
+                outbox.push(Message::of_watch(total, &put(1, BYTES), 1), 0);
+            }
+            assert!(expected.contains(&outbox.0.state().events), "{limit}");
+        }
     }
 
     #[tokio::test]

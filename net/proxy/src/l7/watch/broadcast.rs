@@ -4,24 +4,23 @@
 //! never joins one that is catching up from further back, which would delay it. After each notification, a broadcast's
 //! watchers move to a larger one if they can.
 //!
-//! A watcher whose client is too slow pauses: it leaves its broadcast, and holds only its next revision. When the client has
-//! read most of its queue, the watcher joins or starts a broadcast at that revision. So a member's history is the proxy's
-//! long queue. As on a member, only a compaction ends a slow watcher.
+//! A watcher whose client is too slow pauses: it leaves its broadcast, and holds only its next revision. It then
+//! [catches up](super::catch_up), and joins or starts a broadcast again. As on a member, only a compaction ends it.
 //!
 //! The upstream watch uses the token of the watcher that has started it. If it ends for a reason that concerns only some
 //! watchers, such as that token or a compaction, the others start anew.
 
 use super::{
-    feed::{Feeds, Token},
-    watcher::{Phase, Range, Responses, Watcher},
+    feed::Feeds,
+    source::{Range, Source, Token},
+    watcher::{Phase, Responses, Watcher},
 };
 use crate::{
-    l7::{namespace::Namespace, upstream::Upstream},
     metrics,
-    serve::grpc::stream_status,
+    serve::{grpc::stream_status, outbox::Outbox},
 };
 use client::watch::{Notification, WatchNumber};
-use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
@@ -37,7 +36,6 @@ type Key = (u64, i64);
 pub struct Broadcasts(Arc<Mutex<Table>>);
 
 pub struct Table {
-    namespace: Namespace,
     feeds: Feeds,
     broadcasts: HashMap<WatchNumber, Broadcast>,
     /// The range, the `next_revision` and the number of each broadcast.
@@ -51,6 +49,13 @@ enum Place {
     Paused(Box<Watcher>),
     /// The watch has ended with this last header. The client may still cancel it, and then gets a response.
     Ended(Option<ResponseHeader>),
+}
+
+/// Says whether a paused watcher's own upstream watch has done its job.
+#[derive(PartialEq, Eq)]
+pub enum CaughtUp {
+    No,
+    Yes,
 }
 
 struct Broadcast {
@@ -72,7 +77,7 @@ impl Broadcast {
 }
 
 impl Broadcasts {
-    pub fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Broadcasts {
+    pub fn new(source: Source) -> Broadcasts {
         Broadcasts(Arc::new_cyclic(|table: &Weak<Mutex<Table>>| {
             let table = table.clone();
             let deliver = move |number, notification| {
@@ -81,8 +86,7 @@ impl Broadcasts {
                 }
             };
             Mutex::new(Table {
-                namespace,
-                feeds: Feeds::new(upstream, Arc::new(deliver)),
+                feeds: Feeds::new(source, Arc::new(deliver)),
                 broadcasts: HashMap::new(),
                 positions: BTreeSet::new(),
                 places: BTreeMap::new(),
@@ -126,20 +130,35 @@ impl Table {
         }
     }
 
-    /// Lets the paused watchers of a stream go on. The one that is furthest behind is first, so that none starves.
-    pub fn resume(&mut self, stream: u64) {
-        let mut watchers = Vec::new();
-        for (_, place) in self.places.range_mut((stream, 0)..=(stream, i64::MAX)) {
-            // `add` sets the new place.
-            match std::mem::replace(place, Place::Ended(None)) {
-                Place::Paused(watcher) => watchers.push(watcher),
-                other => *place = other,
-            }
+    /// Returns the range and the next revision of a paused watcher, unless its client has cancelled it.
+    pub fn position(&self, stream: u64, id: i64) -> Option<(Range, i64)> {
+        let Place::Paused(watcher) = self.places.get(&(stream, id))? else { return None };
+        Some((watcher.range.clone(), watcher.next_revision))
+    }
+
+    /// Delivers a notification to a paused watcher, and resumes the watcher once it has passed the revision `until`.
+    pub fn catch_up(&mut self, stream: u64, id: i64, notification: &Notification, until: i64) -> CaughtUp {
+        let Some(Place::Paused(watcher)) = self.places.get_mut(&(stream, id)) else { return CaughtUp::Yes };
+        if notification.canceled {
+            report_end(watcher, notification);
+            let ended = Place::Ended(watcher.last_header);
+            self.places.insert((stream, id), ended);
+            return CaughtUp::Yes;
         }
 
-        watchers.sort_by_key(|watcher| watcher.next_revision);
-        for watcher in watchers {
-            self.add(*watcher);
+        watcher.deliver(&mut Responses::new(notification, 1), |_| false);
+        if watcher.next_revision <= until {
+            return CaughtUp::No;
+        }
+        self.resume(stream, id);
+        CaughtUp::Yes
+    }
+
+    /// Returns a paused watcher to a broadcast, unless its client has cancelled it.
+    pub fn resume(&mut self, stream: u64, id: i64) {
+        match self.places.remove(&(stream, id)) {
+            Some(Place::Paused(watcher)) => self.add(*watcher),
+            place => assert!(place.is_none(), "only catching up ends a pause"),
         }
     }
 
@@ -161,19 +180,8 @@ impl Table {
         self.next_number += 1;
 
         let range = watcher.range.clone();
-        let (mut key, mut range_end) = range.clone();
-        self.namespace.add_prefix(&mut key, &mut range_end);
-        let request = WatchCreateRequest {
-            key,
-            range_end,
-            start_revision,
-            // Any watcher may join later, so the upstream watch requests both options. Each watcher filters for itself.
-            progress_notify: true,
-            prev_kv: true,
-            ..WatchCreateRequest::default()
-        };
         let token = watcher.stream.token.clone();
-        self.feeds.start(&token, number, request);
+        self.feeds.start(&token, number, range.clone(), start_revision);
 
         self.positions.insert((range.clone(), start_revision, number));
         let broadcast = Broadcast {
@@ -214,20 +222,11 @@ impl Table {
         watcher
     }
 
-    fn notify(&mut self, number: WatchNumber, mut notification: Notification) {
+    fn notify(&mut self, number: WatchNumber, notification: Notification) {
         // Notifications are still on their way when a broadcast stops.
         let Some(broadcast) = self.broadcasts.get_mut(&number) else { return };
         if notification.canceled {
             return self.end(number, &notification);
-        }
-
-        for event in &mut notification.events {
-            self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
-        }
-        // A Go member reports its current revision even if older events are still to come. Clients resume after
-        // the header's revision, and would miss those events.
-        if let Some(last) = notification.events.last().and_then(|event| event.kv.as_ref()) {
-            notification.header.revision = last.mod_revision;
         }
 
         // Events may follow the creation of a watch from an explicit revision, even if they are older.
@@ -252,12 +251,12 @@ impl Table {
         let mut responses = Responses::new(notification, watchers.len());
         let slow: Vec<Key> = watchers
             .iter_mut()
-            .filter_map(|(key, watcher)| (!watcher.deliver(&mut responses)).then_some(*key))
+            .filter_map(|(key, watcher)| (!watcher.deliver(&mut responses, Outbox::is_full)).then_some(*key))
             .collect();
 
         for key in slow {
             let watcher = self.detach(number, key);
-            watcher.stream.has_paused.notify_one();
+            watcher.stream.pause(watcher.id);
             self.places.insert(key, Place::Paused(Box::new(watcher)));
         }
     }

@@ -1,17 +1,14 @@
-//! The upstream watch streams: one for each token, with a task that reads it. The task never waits for a client.
+//! The upstream streams of the broadcasts: one for each token, with a task that reads it. The task never waits for a client.
 
-use crate::l7::upstream::Upstream;
+use super::source::{Range, Source, Token};
 use client::watch::{Notification, WatchNumber, Watcher};
-use proto::etcdserverpb::WatchCreateRequest;
 use std::{collections::HashMap, sync::Arc};
 use tokio::sync::mpsc;
-use tonic::metadata::AsciiMetadataValue;
 
-pub type Token = Option<AsciiMetadataValue>;
 pub type Deliver = Arc<dyn Fn(WatchNumber, Notification) + Send + Sync>;
 
 pub struct Feeds {
-    upstream: Arc<Upstream>,
+    source: Source,
     deliver: Deliver,
     feeds: HashMap<Token, Feed>,
 }
@@ -23,26 +20,25 @@ struct Feed {
 }
 
 enum Change {
-    Start(WatchNumber, WatchCreateRequest),
+    Start(WatchNumber, Range, i64),
     Stop(WatchNumber),
 }
 
 impl Feeds {
-    pub fn new(upstream: Arc<Upstream>, deliver: Deliver) -> Feeds {
-        Feeds { upstream, deliver, feeds: HashMap::new() }
+    pub fn new(source: Source, deliver: Deliver) -> Feeds {
+        Feeds { source, deliver, feeds: HashMap::new() }
     }
 
     /// Starts an upstream watch. The numbers must ascend.
-    pub fn start(&mut self, token: &Token, number: WatchNumber, request: WatchCreateRequest) {
+    pub fn start(&mut self, token: &Token, number: WatchNumber, range: Range, revision: i64) {
         let feed = self.feeds.entry(token.clone()).or_insert_with(|| {
             let (changes, incoming) = mpsc::unbounded_channel();
-            let client = self.upstream.client().with_token(token.clone());
-            let watcher = Watcher::without_leader(&client).with_created_notify();
-            crate::task::spawn(run(watcher, incoming, Arc::clone(&self.deliver)));
+            let watcher = self.source.watcher(token);
+            crate::task::spawn(run(self.source.clone(), watcher, incoming, Arc::clone(&self.deliver)));
             Feed { changes, watches: 0 }
         });
         feed.watches += 1;
-        let _ = feed.changes.send(Change::Start(number, request));
+        let _ = feed.changes.send(Change::Start(number, range, revision));
     }
 
     /// Must be called once for each start, even if the watch has ended by itself.
@@ -57,16 +53,23 @@ impl Feeds {
     }
 }
 
-async fn run(mut watcher: Watcher, mut changes: mpsc::UnboundedReceiver<Change>, deliver: Deliver) {
+async fn run(
+    source: Source,
+    mut watcher: Watcher,
+    mut changes: mpsc::UnboundedReceiver<Change>,
+    deliver: Deliver,
+) {
     loop {
         tokio::select! {
             biased;
             change = changes.recv() => match change {
-                Some(Change::Start(number, request)) => watcher.insert(number, request),
+                Some(Change::Start(number, range, revision)) => watcher.insert(number, source.request(range, revision)),
                 Some(Change::Stop(number)) => watcher.cancel(number),
                 None => return,
             },
-            Some((number, notification)) = watcher.next() => deliver(number, notification),
+            Some((number, notification)) = watcher.next() => {
+                source.pieces(notification).for_each(|piece| deliver(number, piece));
+            }
         }
         // During a burst, a notification is always ready. Let the clients' connections run too.
         tokio::task::coop::consume_budget().await;

@@ -1,6 +1,6 @@
 //! A client's watcher, which filters the notifications of a shared upstream watch.
 
-use super::feed::Token;
+use super::source::{Range, Token, revision};
 use crate::serve::outbox::{Message, Outbox, TOTAL};
 use bytes::Bytes;
 use client::watch::Notification;
@@ -9,26 +9,27 @@ use proto::{
     mvccpb::{Event, event::EventType},
 };
 use std::{collections::BTreeMap, sync::Arc};
-use tokio::sync::Notify;
+use tokio::sync::mpsc;
 
 /// The watch ID in the response to a refused create request.
 const NO_WATCH: i64 = -1;
-
-/// The key and range end of a watch.
-pub type Range = (Bytes, Bytes);
 
 /// A client's watch stream, shared by all of its watchers.
 pub struct Stream {
     pub outbox: Outbox,
     pub token: Token,
-    /// Notified when a watcher of this stream pauses.
-    pub has_paused: Notify,
+    /// Takes the ID of each watcher that needs to catch up.
+    pub paused: mpsc::UnboundedSender<i64>,
 }
 
 impl Stream {
     /// Queues a response without events. There are at most three of these for each request, so it needs no room.
     pub fn tell(&self, watch_id: i64, response: &WatchResponse) {
         self.outbox.push(Message::of_watch(&TOTAL, response, 1), watch_id);
+    }
+
+    pub fn pause(&self, watch_id: i64) {
+        let _ended = self.paused.send(watch_id);
     }
 
     pub fn refuse(&self, reason: &str) {
@@ -118,8 +119,8 @@ impl Watcher {
         );
     }
 
-    /// Sends the client its part of a notification. Returns false if the watcher must pause, because its queue is full.
-    pub fn deliver(&mut self, responses: &mut Responses) -> bool {
+    /// Sends the client its part of a notification. Returns false if the watcher must pause, because `is_full` holds for its queue.
+    pub fn deliver(&mut self, responses: &mut Responses, is_full: fn(&Outbox) -> bool) -> bool {
         let Notification { header, events, .. } = responses.notification;
         if header.revision + 1 < self.next_revision {
             return true;
@@ -129,7 +130,7 @@ impl Watcher {
         let first = events.first().map_or(0, revision).max(self.next_revision);
         let is_wanted = !events.is_empty() || self.progress;
         if is_wanted && let Some(message) = responses.get(first, self.view) {
-            if !self.stream.outbox.is_full() {
+            if !is_full(&self.stream.outbox) {
                 self.stream.outbox.push(message, self.id);
                 self.last_header = Some(*header);
             } else if !events.is_empty() {
@@ -174,8 +175,4 @@ impl View {
         let prev_kv = if self.prev_kv { event.prev_kv.clone() } else { None };
         is_wanted.then(|| Event { r#type: event.r#type, kv: event.kv.clone(), prev_kv })
     }
-}
-
-fn revision(event: &Event) -> i64 {
-    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }

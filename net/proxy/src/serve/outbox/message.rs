@@ -22,7 +22,8 @@ pub struct Message {
     bytes: Vec<u8>,
     /// The length of the header, which the watch ID follows.
     header_bytes: usize,
-    has_only_events: bool,
+    /// The number of events, or 0 if the response reports anything else.
+    pub(super) events: usize,
     /// Ascends in the order in which messages are made.
     pub(super) serial: u64,
     /// The bytes that each queue counts for this response. A shared response counts less, so that a burst does not pause
@@ -47,7 +48,7 @@ impl Message {
         assert_eq!(response.watch_id, 0, "each queue adds its own ID");
         Arc::new(Message {
             header_bytes: WatchResponse { header: response.header, ..WatchResponse::default() }.encoded_len(),
-            has_only_events: !response.events.is_empty() && !response.created && !response.canceled,
+            events: if response.created || response.canceled { 0 } else { response.events.len() },
             ..Message::new(total, response.encode_to_vec(), sharers)
         })
     }
@@ -58,7 +59,7 @@ impl Message {
         let (serial, _charge) = total.admit(size);
         // A queue grows by doubling, so up to half of its slots are empty.
         let weight = size / sharers.clamp(1, SHARERS_MAX) + 2 * size_of::<Queued>();
-        Message { bytes, header_bytes: 0, has_only_events: false, serial, weight, _charge }
+        Message { bytes, header_bytes: 0, events: 0, serial, weight, _charge }
     }
 }
 
@@ -67,7 +68,7 @@ pub(super) fn joinable(responses: &VecDeque<Queued>) -> usize {
     let mut bytes = 0;
     let fits = |next: &&Queued| {
         bytes += next.message.bytes.len();
-        next.message.has_only_events && next.watch_id == responses[0].watch_id && bytes <= JOINED_BYTES_MAX
+        next.message.events > 0 && next.watch_id == responses[0].watch_id && bytes <= JOINED_BYTES_MAX
     };
     responses.iter().take_while(fits).count().max(1)
 }

@@ -1,7 +1,7 @@
 //! The limit on the memory of all queues of responses together. A shared response counts once.
 //!
 //! When a new response exceeds the limit, the streams with the oldest queued responses are ended, until a quarter of the
-//! limit is free. Those belong to the clients that have stopped, or are furthest behind.
+//! limit is free. They belong to the clients that have stopped, or are furthest behind.
 
 use std::{
     collections::BTreeMap,
@@ -14,8 +14,8 @@ use std::{
 /// It is global, because a process runs only one proxy.
 pub static TOTAL: Total = Total::new(128 << 20);
 
-/// One response counts for at most this fraction of the limit. A Go member's responses have any size, and a response that
-/// exceeded the limit on its own could never be delivered.
+/// One response counts for at most this fraction of the limit. The events of one revision have any size, and a response
+/// that exceeded the limit on its own could never be delivered.
 const LARGEST_SHARE: usize = 4;
 
 pub(super) trait Evictable: Send + Sync {
@@ -45,6 +45,11 @@ impl Total {
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes.load(Relaxed)
+    }
+
+    /// True while half of the limit is in use. The rest is then kept for short queues.
+    pub(super) fn is_short(&self) -> bool {
+        self.bytes() > self.limit / 2
     }
 
     pub(super) fn register(&'static self, queue: Weak<dyn Evictable>) -> Registration {
