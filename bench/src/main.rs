@@ -21,6 +21,7 @@ mod options;
 mod pauses;
 mod process;
 mod proxy;
+mod reads;
 mod records;
 mod report;
 mod request;
@@ -50,6 +51,7 @@ bench capacity ...                      either form: finds the highest rates of 
 bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
 bench costs ...                         either form: the CPU time of calls, of a quiet member and of a restart
 bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
+bench reads ...                         either form: the CPU time of large lists, beside its targets
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
@@ -115,12 +117,18 @@ bench proxy runs --pairs (3) of --seconds (20), without TLS. The member is alway
   --slow N          how many of them read only 10 kB a second (a fiftieth)
   --rate N          puts per second (200)
 
+bench reads runs --pairs (3) of each row on single members, and fails if a list is wrong or misses its target. It takes:
+  --value-bytes A,B,...  mean sizes of a value (300,2500,10000)
+  --megabytes A,B,...    sizes of all values together (16,300); above 1000, only stream with 2500 bytes runs
+  --reads A,B,...   only these of range, stream, pages-10000, pages-500, range-old, stream-tls, sorted
+  --states A,B,...  only these of repeated, restarted, compacted
+
 bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
   --first-seed N    the first seed (0)
   --seeds N         how many seeds (10)
 ";
 
-const COMMANDS: [&str; 6] = ["kubernetes", "capacity", "records", "costs", "proxy", "workloads"];
+const COMMANDS: [&str; 7] = ["kubernetes", "capacity", "records", "costs", "proxy", "reads", "workloads"];
 
 const CAPACITY_OPTIONS: [&str; 10] = [
     "nodes",
@@ -143,6 +151,7 @@ enum Task {
     Records(records::Plan),
     Costs(Vec<costs::Row>),
     Proxy(proxy::Plan),
+    Reads(reads::Plan),
     Workloads(std::ops::Range<u64>),
 }
 
@@ -150,7 +159,7 @@ impl Task {
     fn is_long(&self) -> bool {
         match self {
             Task::Loads(loads) => loads.iter().any(|load| matches!(load.kind, load::Kind::Large { .. })),
-            Task::Proxy(_) => false,
+            Task::Proxy(_) | Task::Reads(_) => false,
             _ => true,
         }
     }
@@ -273,6 +282,11 @@ fn run_task(arguments: &Arguments) -> bool {
             });
             has_run && is_correct
         }
+        Task::Reads(plan) => {
+            let go = arguments.go.as_ref().map(|go| arguments.setup(go));
+            let outcome = reads::run(plan, &arguments.setup(&arguments.ours), go);
+            outcome.inspect_err(|error| eprintln!("{error}")).unwrap_or(false)
+        }
         Task::Workloads(seeds) => {
             let go = arguments.setup(arguments.go.as_ref().expect("parse has demanded it"));
             let outcome = workloads::run(&arguments.setup(&arguments.ours), &go, seeds.clone());
@@ -320,6 +334,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("records") => (records::Plan::OPTIONS.to_vec(), 1, 600.0, 3),
         Some("costs") => ([&costs::OPTIONS[..], &["pairs"]].concat(), 3, 8.0, 3),
         Some("proxy") => (proxy::OPTIONS.to_vec(), 3, 20.0, 1),
+        Some("reads") => (reads::OPTIONS.to_vec(), 3, 1.0, 1),
         Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
         None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
@@ -340,7 +355,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let port = given.value_or("port", 21_300)?;
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
     let flags = given.values("flag")?;
-    let tls = given.has("tls") || is_capacity;
+    let tls = given.has("tls") || is_capacity || command.as_deref() == Some("reads");
     if ![1, 3].contains(&members) {
         return Err(format!("--members {members}: want 1 or 3"));
     }
@@ -361,6 +376,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("records") => Task::Records(records::Plan::parse(&given, length)?),
         Some("costs") => Task::Costs(costs::parse(&given, length)?),
         Some("proxy") => Task::Proxy(proxy::Plan::parse(&given, length)?),
+        Some("reads") => Task::Reads(reads::Plan::parse(&given, pairs)?),
         Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),
