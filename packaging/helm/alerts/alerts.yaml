@@ -87,7 +87,7 @@ groups:
         expr: quorate_rival_clusters{job="etcd"} > 0
         labels: {severity: critical}
         annotations:
-          summary: Split brain after a restore. Another cluster continues the same data as {{ $labels.instance }}. Choose the cluster to keep with quorate cluster keep.
+          summary: Split brain after a restore. Another cluster is running that started from the same data as the cluster of {{ $labels.instance }}. Choose the cluster to keep with quorate cluster keep.
       - alert: EtcdRepairStuck
         expr: max by (job, member_id) (quorate_member_repairing{job="etcd"}) > 0
         for: 5m

@@ -368,7 +368,7 @@ tests:
         alertname: EtcdRivalCluster
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "Split brain after a restore. Another cluster continues the same data as a. Choose the cluster to keep with quorate cluster keep."}
+            exp_annotations: {summary: "Split brain after a restore. Another cluster is running that started from the same data as the cluster of a. Choose the cluster to keep with quorate cluster keep."}
       - {eval_time: 2m, alertname: EtcdRivalCluster, exp_alerts: []}
 
   - name: a member needs a third snapshot, and then catches up

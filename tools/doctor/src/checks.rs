@@ -93,7 +93,7 @@ fn gaps(survey: &Survey, report: &mut Report) {
         report.skip(
             "member-list",
             None,
-            format!("{reason}; only the given endpoints were asked, and other members count as voters"),
+            format!("{reason}; only the given endpoints were asked, and any other members are assumed to be voters"),
         );
     }
 

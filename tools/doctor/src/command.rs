@@ -24,8 +24,11 @@ use crate::{
     survey::Backup,
 };
 
-pub const ACCEPT: Flag =
-    Flag::string("accept", "", "findings that are intended, separated by commas; they become notes");
+pub const ACCEPT: Flag = Flag::string(
+    "accept",
+    "",
+    "the IDs of findings that you accept, separated by commas; they are reported only as notes",
+);
 /// A store that responds has this many times `--command-timeout` for its listing. The chain of one day takes 18 requests.
 const LISTING_TIMEOUTS: u32 = 24;
 /// These findings describe a choice, and no failure.

@@ -91,7 +91,7 @@ impl KeyComparison {
             0 => "the current keys are equal, so any difference in the keys is in their history.".into(),
             1 => "1 differs.".into(),
             count if count > self.sample.len() as u64 => {
-                format!("{count} differ, of which {} follow.", self.sample.len())
+                format!("{count} differ, of which {} are listed below.", self.sample.len())
             }
             count => format!("{count} differ."),
         };
@@ -103,7 +103,8 @@ impl KeyComparison {
         lines.extend(self.stopped.iter().map(|reason| format!("The comparison stopped early: {reason}.")));
         if self.writes_in_flight && self.differing > 0 {
             lines.push(
-                "Writes were in flight, so a key that changed just then may differ only for that reason."
+                "Clients wrote during the comparison, so a key that changed during it may be falsely \
+                 reported as different."
                     .into(),
             );
         }
@@ -153,7 +154,7 @@ mod tests {
         assert_eq!(
             lines[..5],
             [
-                "Compared 33 keys of m1 at revision 9 and m3 at revision 8: 33 differ, of which 20 follow.",
+                "Compared 33 keys of m1 at revision 9 and m3 at revision 8: 33 differ, of which 20 are listed below.",
                 r#"  key "b\x1b\n" (missing): m1 created 2, modified 3, version 1; m3 lacks it"#,
                 "  key c (value differs): m1 created 2, modified 2, version 1; m3 created 2, modified 2, version 1",
                 "  key d (lease differs): m1 created 2, modified 2, version 1; m3 created 2, modified 2, version 1",

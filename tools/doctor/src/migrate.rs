@@ -145,7 +145,8 @@ fn is_last_at(survey: &Survey, member: &Member, release: Release) -> bool {
 
 fn way_back(member: &Member, release: Release, step: &str) -> Finding {
     let message = format!(
-        "{} is the last member at {release}: {step}, the cluster version rises, and Go etcd {release} refuses the data",
+        "{} is the last member at {release}: {step}, the cluster version will rise, and Go etcd {release} \
+         will no longer start on the data",
         member.label()
     );
     Finding::new("migrate-way-back", Severity::Warning, message).about([member])
@@ -180,9 +181,11 @@ fn replace(
     let release = cluster_release(survey);
     let total = survey.members.len();
     if is_last_at(survey, member, release) {
-        let advice = Step::note(format!("To keep a rollback possible, give it {}.", cap(member, release)));
+        let advice =
+            Step::note(format!("To keep a rollback possible, give this member {}.", cap(member, release)));
         report.add(
-            way_back(member, release, "if Quorate starts on it with no limit on its version").fix([advice]),
+            way_back(member, release, "if you start Quorate on it without --quorate-cluster-version-max")
+                .fix([advice]),
         );
     }
 
@@ -201,7 +204,7 @@ fn replace(
     let extra =
         if release < NEWEST_RELEASE { format!(", and add {}", cap(member, release)) } else { String::new() };
     next.push(Step::note(format!(
-        "On the host of {name}, install Quorate in place of Go etcd. Keep its data and settings{extra}."
+        "On the host of {name}, install Quorate in place of Go etcd. Keep the member's data and settings{extra}."
     )));
     next.push(Step::restart([member], Vec::new()));
 
@@ -229,7 +232,9 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
         let advice = Step::note(
             "Take the next step only if you no longer need the rollback. Afterwards, going back needs a downgrade.",
         );
-        report.add(way_back(member, release, "when it restarts without its limit").fix([advice]));
+        report.add(
+            way_back(member, release, "when it restarts without --quorate-cluster-version-max").fix([advice]),
+        );
     }
 
     let setting = match member.arguments().and_then(|it| it.value("quorate-cluster-version-max")) {

@@ -57,12 +57,12 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "backup-old",
-                "The newest moment in the backup is more than a minute old. Check that a backup agent is running, and read its log.",
+                "The latest restorable state in the backup is more than a minute old. Check that a backup agent is running, and read its log.",
                 "warning; critical after an hour",
             ),
             finding(
                 "backup-future",
-                "The newest moment in the backup is more than a minute in the future. The clock of this host or of the agent's host is wrong.",
+                "The latest restorable state in the backup is more than a minute in the future. The clock of this host or of the agent's host is wrong.",
                 "warning; critical beyond an hour",
             ),
             finding(
@@ -170,7 +170,7 @@ const SECTIONS: &[Section] = &[
             finding(
                 "mixed-versions",
                 "The members report different etcd releases, such as 3.6 and 3.7.",
-                "Finish the [migration](upgrade.md#migrate) or the [downgrade](upgrade.md#downgrade). Once the cluster version has risen, the older release refuses the data.",
+                "Finish the [migration](upgrade.md#migrate) or the [downgrade](upgrade.md#downgrade). Once the cluster version has risen, the older release will no longer start on the data.",
             ),
         ],
     },
@@ -200,7 +200,7 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "rival-cluster",
-                "Split brain: after a restore, two clusters continue from the same data.",
+                "Split brain: after a restore, two clusters that started from the same data are running.",
                 "[Keep one of the clusters](auto.md#the-lost-members-return).",
             ),
         ],
@@ -436,7 +436,7 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "migrate-way-back",
-                "The next step of the migration raises the cluster version. Your current release of Go etcd then refuses the data.",
+                "The next step of the migration raises the cluster version. Your current release of Go etcd will then no longer start on the data.",
                 "If you may still want to roll back, [set or keep the cap on the cluster version](upgrade.md#keep-the-way-back-open).",
             ),
         ],

@@ -119,7 +119,8 @@ pub(crate) fn unsupported_tls(place: &str, error: &str) -> Finding {
 fn former_notes(inspection: &Inspection) -> Vec<Step> {
     let note = |text| {
         Step::note(format!(
-            "Quorate will log this, but keep the setting while you may still roll back: {text}"
+            "Keep this setting for as long as you may want to roll back, although Quorate will log the \
+             following: {text}"
         ))
     };
     inspection.former.iter().map(note).collect()

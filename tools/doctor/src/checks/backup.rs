@@ -113,7 +113,7 @@ fn missing(survey: &Survey, shell: &Shell, backup: &Backup, states: &[LatestStat
     let message = match states.first() {
         None => format!("{} holds no backup of this cluster", backup.url),
         Some(other) => format!(
-            "a restore from {} gives the cluster {:x} at revision {}, and not this one",
+            "a restore from {} would give the cluster {:x} at revision {}, and not this cluster",
             backup.url, other.cluster_id, other.revision
         ),
     };
@@ -128,7 +128,8 @@ fn ahead(survey: &Survey, backup: &Backup, states: &[LatestState]) -> Option<Fin
     let revision = survey.answering().filter_map(|(_, answer)| answer.last.revision()).max()?;
     let state = states.iter().find(|state| state.revision > revision)?;
     let message = format!(
-        "{} holds writes that this cluster lacks: {} reaches revision {}, and the members that answer have {revision}",
+        "{} holds writes that this cluster lacks: {} reaches revision {}, and the members that answer are \
+         at revision {revision}",
         backup.url, state.chain, state.revision
     );
     Some(Finding::new("backup-ahead", Severity::Critical, message).fix(keep_or_drop(survey, backup)))
@@ -136,16 +137,17 @@ fn ahead(survey: &Survey, backup: &Backup, states: &[LatestState]) -> Option<Fin
 
 fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
     let message = format!(
-        "{} holds writes that this cluster may lack, for example after a recovery from a member that was behind: the \
-         cluster is not known to continue {}, which reaches revision {}; a restore needs --chain",
+        "{} holds writes that this cluster may lack, for example after a recovery from a member that was \
+         behind: the chain {} reaches revision {}, and it is unknown whether the cluster has all of its \
+         writes; a restore needs --chain to choose a timeline",
         backup.url, other.chain, other.revision
     );
     Finding::new("backup-forked", Severity::Warning, message).fix(keep_or_drop(survey, backup))
 }
 
 fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
-    let advice =
-        "If they are not needed, find their timeline, and delete it (docs/backup.md, \"Backup histories\"):";
+    let advice = "If you do not need these writes, find their timeline, and delete it (docs/backup.md, \
+                  \"Backup histories\"):";
     [
         restore(survey, "To go back to these writes, stop the members and restore"),
         Step::offer(advice, &format!("quorate backup list {}", source_flags(backup))),
@@ -159,7 +161,7 @@ fn age(survey: &Survey, shell: &Shell, backup: &Backup, own: &LatestState) -> Op
     }
 
     let severity = Severity::critical_if(distance > AGE_CRITICAL_SECONDS);
-    let start = format!("the newest moment in {} is {}", backup.url, span(distance as f64));
+    let start = format!("the latest restorable state in {} is {}", backup.url, span(distance as f64));
     let finding = if own.age_seconds > 0 {
         Finding::new("backup-old", severity, format!("{start} old"))
     } else {

@@ -140,10 +140,10 @@ pub fn corruption(survey: &Survey, shell: &Shell, report: &mut Report) {
     let disarm = shell.run("etcdctl alarm disarm", &survey.endpoints());
     let (verdict, steps) = match &survey.hash_groups()[..] {
         _ if report.has(&["revision-mismatch"]) => {
-            ("", vec![Step::note("Follow the steps for the revisions that differ.")])
+            ("", vec![Step::note("Follow the steps of the finding revision-mismatch.")])
         }
         _ if report.has(&["hash-mismatch"]) => {
-            ("", vec![Step::note("Follow the steps for the hashes that differ.")])
+            ("", vec![Step::note("Follow the steps of the finding hash-mismatch.")])
         }
         [(_, agreeing)] if agreeing.len() >= voters => {
             (", but all voters have the same hash now", vec![disarm])
@@ -183,7 +183,8 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
     });
 
     let warning = Step::note(format!(
-        "After the last of them, the cluster version rises, and etcd {oldest} refuses the data."
+        "Once the last of these members has restarted, the cluster version will rise, and etcd {oldest} \
+         will no longer start on the data."
     ));
     let names = labels(older.iter().copied()).join(", ");
     let steps = if is_downgrading {

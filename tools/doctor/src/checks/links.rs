@@ -95,8 +95,9 @@ fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {
     let id = dialled.and_then(|(_, fault)| fault.id("detail")).or(at_client_url)?;
 
     let message = format!("a member of the cluster {} runs at the address of {}", hex(id), member.label());
-    let advice = "It was started empty or on other data, and clients may have written to it. Stop it, and keep its data. \
-                  Then start the member on its own data, or replace it (docs/members.md).";
+    let advice = "That process was started empty or on other data, and clients may have written to it. Stop \
+                  it, and keep its data. Then start this cluster's member on its own data, or replace it \
+                  (docs/members.md).";
     Some(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]))
 }
 
@@ -165,7 +166,8 @@ fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Find
             .only("If it was added by mistake:")
     } else {
         Step::offer(
-            "Its removal needs a quorum. Only if no member can run at that URL, stop a member that has data, and run this on its host:",
+            "Removing this voter needs a quorum. Only if no member can run at that URL, stop a member that \
+             has data, and run this on its host:",
             "quorate restore --data-dir DIR",
         )
     };

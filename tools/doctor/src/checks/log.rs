@@ -122,11 +122,15 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
             ),
             _ if answer.last.metric("quorate_unknown_callers") > Some(0.0) => (
                 Severity::Warning,
-                format!("members that {name} has never known contact it with its cluster's ID"),
+                format!(
+                    "{name} is contacted by members that have its cluster ID, but were never in its member list"
+                ),
             ),
             _ if answer.growth("quorate_foreign_cluster_calls_total", |_| true) > Some(0.0) => (
                 Severity::Warning,
-                format!("{name} is alone, and members of another cluster contact it as their peer"),
+                format!(
+                    "{name} is alone in its cluster, but members of another cluster contact it as their peer"
+                ),
             ),
             _ => continue,
         };

@@ -41,7 +41,8 @@ pub fn evictions(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
         let Some(count) = answer.last.metric(EVICTIONS).filter(|count| *count > 0.0) else { continue };
         let message = format!(
-            "{} has closed connections or streams because of their unread responses ({count} since its start); its log has their addresses",
+            "{} has closed connections or streams because of their unread responses ({count} since its \
+             start); its log has the clients' addresses",
             member.label()
         );
 
@@ -55,11 +56,13 @@ pub fn refused_watchers(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
         let Some(count) = answer.last.metric(REFUSED_WATCHERS).filter(|count| *count > 0.0) else { continue };
         let message = format!(
-            "{} has refused watchers for lack of memory ({count} since its start); their limit depends on --quorate-client-memory-bytes",
+            "{} has refused watchers for lack of memory ({count} since its start); the memory limit for \
+             watchers depends on --quorate-client-memory-bytes",
             member.label()
         );
         let advice = Step::note(
-            "Look for a client that leaks watchers with `quorate top`. If they are needed, give the member more memory or raise that flag (docs/tuning.md#memory).",
+            "Use `quorate top` to look for a client that leaks watchers. If the watchers are needed, give \
+             the member more memory or raise --quorate-client-memory-bytes (docs/tuning.md#memory).",
         );
 
         let goes_on = answer.growth(REFUSED_WATCHERS, |_| true) > Some(0.0);

@@ -61,7 +61,8 @@ fn refer_to_causes(report: &mut Report) {
 
         if let Some([cause, ..]) = symptom.members.iter().map(cause_of).collect::<Option<Vec<_>>>().as_deref()
         {
-            symptom.fix = vec![Step::note(format!("Fix {} first, which can cause this.", cause.id))];
+            symptom.fix =
+                vec![Step::note(format!("Fix {} first, because it can cause this finding.", cause.id))];
         }
     }
 }

@@ -14,7 +14,7 @@ fn silence(member: &Member) -> &str {
     let unknown = if member.name.is_empty() {
         "it has never started"
     } else {
-        "its client URL leads elsewhere from this host"
+        "from this host, its client URL does not lead to this member"
     };
     member.silence.as_ref().map_or(unknown, |silence| &silence.reason)
 }
@@ -111,13 +111,13 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
     let rivals =
         survey.answering().filter_map(|(_, it)| it.last.metric("quorate_rival_clusters")).fold(0.0, f64::max);
     if rivals > 0.0 {
-        let mut message = "split brain: another cluster continues the same data".to_owned();
+        let mut message = "split brain: another running cluster was started from the same data".to_owned();
         if !survey.rival_members.is_empty() {
             message += &format!(", on {}", survey.rival_members.join(", "));
         }
         let compare = shell
             .run("quorate cluster keep", &survey.endpoints())
-            .only("To choose one (docs/auto.md, \"The lost members return\"):");
+            .only("To choose the cluster to keep (docs/auto.md, \"The lost members return\"):");
         report.add(
             Finding::new("rival-cluster", Severity::Critical, message)
                 .figure(rivals, "clusters")
@@ -198,9 +198,9 @@ pub fn size(survey: &Survey, _: &Shell, report: &mut Report) {
 
     let spare = voters - units::quorum(voters);
     let message = format!(
-        "{voters} voters survive {}, no more than {} would",
+        "{voters} voters tolerate only {}, the same as {}",
         counted(spare as u64, "failure"),
-        voters - 1
+        counted(voters as u64 - 1, "voter")
     );
     let advice = match learners.first() {
         Some(learner) => format!("This lasts until the learner {} is promoted.", learner.label()),

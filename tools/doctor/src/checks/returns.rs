@@ -41,13 +41,15 @@ pub fn returning(survey: &Survey, _: &Shell, report: &mut Report) {
         };
         let trend = match progress(&leader.first, member) {
             Some((earlier, _)) if earlier != entries => {
-                format!(", after {} at the first reading", grouped(earlier))
+                format!(", compared with {} at the start of this check", grouped(earlier))
             }
             _ => String::new(),
         };
 
         let message = format!("{} {activity}; it lacks {} entries{trend}", member.label(), grouped(entries));
-        let advice = "Leave it running, and keep the others up. If the number does not fall once any snapshot is installed, check its disk and network (docs/members.md, \"A member returns\").";
+        let advice = "Leave it running, and keep the others up. It may have to install a snapshot first. If \
+                      the number of missing entries does not fall after that, check its disk and network \
+                      (docs/members.md, \"A member returns\").";
         let finding = Finding::new("member-returning", Severity::Warning, message).about([member]);
         report.add(finding.figure(entries as f64, "entries").fix([Step::note(advice)]));
     }

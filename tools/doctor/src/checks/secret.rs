@@ -75,9 +75,10 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
         let who = if unseen.is_empty() { "every member" } else { "every member that reports a secret" };
         (
             format!("{who} {}; client connections: {}", first.describe(), connections(&holders)),
-            "If the old secret signs, issue the clients' files again, and then swap the lines. If the new one signs, \
-             remove the old line once no client needs it. Clients with only a password need the new ca.crt too. Clients that \
-             are not connected now are not counted (docs/secret.md).",
+            "If the members sign with the old secret, issue the clients' files again, and then swap the two \
+             lines of the secret file on every member. If they sign with the new secret, remove the old \
+             secret's line once no client needs it. Clients that log in with only a password need the new \
+             ca.crt too. Clients that are not connected now are not counted (docs/secret.md).",
         )
     } else {
         if unseen.is_empty() {
@@ -107,7 +108,9 @@ fn connections(holders: &[Holder]) -> String {
     let uncertified = |it: &Holder| it.member.metrics()?.value("quorate_secret_uncertified_connections");
     match holders.iter().map(uncertified).sum::<Option<f64>>() {
         Some(0.0) => {}
-        Some(sum) => counts.push(format!("{sum} without a certificate, whose ca.crt cannot be checked")),
+        Some(sum) => counts.push(format!(
+            "{sum} without a certificate (the doctor cannot check whether those clients have the new ca.crt)"
+        )),
         None => counts.push("an unknown number without a certificate".into()),
     }
     counts.join(", ")

@@ -61,7 +61,8 @@ fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
         "Give that client a renewed certificate, and restart the client."
     });
     let end = Step::note(
-        "This finding ends when it connects to that member with the new one, or has stayed away for 25 hours.",
+        "This finding ends when the client connects to that member with the new certificate, or has stayed \
+         away for 25 hours.",
     );
     Some(expiry(&format!("the certificate of {client} at {}", member.label()), left)?.fix([advice, end]))
 }
@@ -96,7 +97,9 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
                         Severity::Critical,
                         format!("{subject} is not valid yet"),
                     );
-                    let advice = Step::note("Set the clocks of this host and of the one that issued it.");
+                    let advice = Step::note(
+                        "Correct the clocks of this host and of the host that issued the certificate.",
+                    );
                     findings.push(
                         finding
                             .figure((it.chain.validity.start() - survey.now) as f64, "seconds")
@@ -124,7 +127,8 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             report.skip(
                 "certificates",
                 Some(member),
-                "a handshake shows no CA file; `quorate doctor --migrate --pid PID` reads it on the host",
+                "a handshake shows no CA file; to check that file, run `quorate doctor --migrate --pid PID` \
+                 on the member's host",
             );
         }
 
@@ -165,7 +169,7 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
         Some(urls) => urls.split(',').collect(),
         None => {
             let cause = match member.is_quorate() {
-                Some(true) => "which Quorate shows only to root, and not before 0.4.0",
+                Some(true) => "which Quorate shows only to root, and only since version 0.4.0",
                 _ => "which may be in a variable or a file",
             };
             report.skip(
@@ -245,9 +249,11 @@ pub fn audit(survey: &Survey, _: &Shell, report: &mut Report) {
         if let Some(lines) =
             answer.last.metric("quorate_audit_lines_dropped_total").filter(|lines| *lines > 0.0)
         {
-            let message = format!("the audit log of {} lacks {lines} lines since its start", member.label());
-            let advice =
-                Step::note("Make room on the disk of --quorate-audit-log, or move the file to a faster one.");
+            let message =
+                format!("the audit log of {} lacks {lines} lines since the member started", member.label());
+            let advice = Step::note(
+                "Make room on the disk of --quorate-audit-log, or move the file to a faster disk.",
+            );
             report.add(
                 Finding::new("audit-gaps", Severity::Warning, message)
                     .about([member])

@@ -159,7 +159,7 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
     let is_raised = !survey.alarms("NOSPACE").is_empty();
     let seconds = full_in(answer, quota);
     if !is_raised && let Some(seconds) = seconds {
-        message += &format!("; at its present growth it is full in {}", span(seconds));
+        message += &format!("; at its present growth it will be full in {}", span(seconds));
     }
 
     let finding = match seconds {
@@ -247,7 +247,8 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
         let low = quotas(survey).filter(|(_, bytes)| *bytes < larger).map(|(member, _)| member);
         vec![
             Step::note(
-                "A compaction would free little. But half-empty pages count as in use, and a defragmentation fills them:",
+                "A compaction would free little. But a defragmentation may free space, because it repacks \
+                 half-empty pages, which count as in use:",
             ),
             defragment,
             Step::note("If that frees too little, delete keys, or raise the quota:"),

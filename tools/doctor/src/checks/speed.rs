@@ -222,7 +222,8 @@ pub fn leader_changes(survey: &Survey, _: &Shell, report: &mut Report) {
 
     let message = format!("{} has seen {changes} leader changes in {}", member.label(), span(uptime));
     let advice = Step::note(
-        "Unless you have caused them, look for pauses of the disks, CPUs or network. To tolerate such pauses:",
+        "Unless you have caused these leader changes, look for pauses of the disks, CPUs or network. To \
+         tolerate such pauses:",
     );
     let longer = timeouts(survey, 3.0 * milliseconds(member, "election-timeout", 1000.0));
 

@@ -19,7 +19,8 @@ use crate::{
 
 /// The most keys in a page. It bounds a member's work where large values follow small ones.
 const PAGE_KEYS_MAX: usize = 256;
-const HINT: &str = "`quorate doctor --compare` reads any size, for up to ten minutes";
+const HINT: &str =
+    "`quorate doctor --compare` compares databases of any size, and runs for up to ten minutes";
 
 /// Returns `None` if the members agree.
 pub async fn find(

@@ -19,7 +19,10 @@ pub fn check(survey: &Survey, shell: &Shell, report: &mut Report) {
         report.skip(
             "roles",
             None,
-            format!("{reason}; a role that Go and Quorate members may apply differently can go unnoticed"),
+            format!(
+                "{reason}; the doctor therefore cannot check for roles that Go and Quorate members may \
+                 apply differently"
+            ),
         );
     }
 
@@ -48,8 +51,8 @@ pub fn check(survey: &Survey, shell: &Shell, report: &mut Report) {
         let steps = [
             on_role("get"),
             Step::note(
-                "Grant the intended permissions to new roles, so that no two of one role start at the same key. \
-                 Grant the new roles to this role's users.",
+                "Grant the intended permissions to new roles, so that no two permissions of one role start \
+                 at the same key. Grant the new roles to this role's users.",
             ),
             on_role("delete"),
         ];
