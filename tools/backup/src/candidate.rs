@@ -29,7 +29,8 @@ impl Candidate {
     pub fn offer(candidates: &[Candidate]) -> String {
         let count = if candidates.len() == 2 { "two".to_owned() } else { candidates.len().to_string() };
         let mut text = format!(
-            "{count} different timelines could be restored, and none is known to continue the others; choose one:"
+            "{count} different timelines could be restored, and none is known to contain all writes of the \
+             others; choose one:"
         );
 
         for candidate in candidates {

@@ -37,15 +37,15 @@ pub enum Error {
     )]
     BaseDiffers { chain: String, member_id: MemberId },
     #[error(
-        "this member's data differs from other members', or the alarm CORRUPT names it; see `quorate doctor \
-         --compare`, and run a backup agent beside another member"
+        "this member's data differs from other members', or the alarm CORRUPT is raised for this member; \
+         see `quorate doctor --compare`, and run a backup agent beside another member"
     )]
     Contradicted,
     #[error("{}", Candidate::offer(.0))]
     Choice(Vec<Candidate>),
     #[error(
-        "the newest chain, {0}, is encrypted, and this writer has no key; pass --recipient, or --unencrypted to go on in \
-         plain text"
+        "the newest chain, {0}, is encrypted, and this backup agent has no key; pass --recipient, or \
+         --unencrypted to go on in plain text"
     )]
     KeyForgotten(String),
     #[error(

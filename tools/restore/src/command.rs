@@ -71,7 +71,8 @@ pub static COMMAND: Command<()> = Command {
         Flag::string(
             "once",
             "",
-            "run unattended, unless this file exists; create it when the request is settled",
+            "run unattended, and do nothing if this file exists; the command creates the file once it has \
+             restored, or has found that no restore is needed here",
         )
         .hidden(),
         Flag::string("on", "", "with --once: the name of the only host that restores").hidden(),

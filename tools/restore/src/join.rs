@@ -215,18 +215,23 @@ impl<'a> Cluster<'a> {
             }
             if is_guess && matches!(loss, Loss::Unproven { .. }) {
                 return Err(refused(format!(
-                    "{} seems to be only behind, but no member's data has confirmed the restored source.\n\
-                     If the old cluster was neither rolled back nor started empty after that source was written, add --force.\n\
-                     Otherwise stop the restored cluster, and repeat the restore on this host. That discards the writes since the first restore.",
+                    "{} seems to be an earlier state of the restored data. But it could be newer, because \
+                     the restore could not check its source against any member's data.\n\
+                     If the old cluster was neither rolled back nor started empty after that source was \
+                     written, add --force.\n\
+                     Otherwise stop the restored cluster, and repeat the restore on this host. That \
+                     discards the writes since the first restore.",
                     argument(name)
                 )));
             }
             if loss > Loss::Overruled {
                 let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
                 return Err(refused(format!(
-                    "{} has newer or different data than the restored cluster, and no restore has listed it. It is at revision {}, and the restored \
-                     data is at {}.\nTo keep it, stop the restored cluster, and repeat the restore on this host. That discards the writes since the \
-                     first restore.\nTo join anyway, and move this data to the directory aside, add --force.",
+                    "{} has newer or different data than the restored cluster, and the restore did not list \
+                     this data as discarded. It is at revision {}, and the restored data is at {}.\n\
+                     To keep this data, stop the restored cluster, and repeat the restore on this host. \
+                     That discards the writes since the first restore.\n\
+                     To join anyway, and move this data to the directory aside, add --force.",
                     argument(name),
                     data.revision(),
                     restored.old_revision
@@ -268,7 +273,8 @@ impl<'a> Cluster<'a> {
                 (Some(other), _) => {
                     if awaited.replace(other.id) != Some(other.id) {
                         complain!(
-                            "Waiting until the learner at {} is promoted. If it never will, run `etcdctl member remove {:x}`.",
+                            "Waiting until the learner at {} is promoted. If it will never be promoted, run \
+                             `etcdctl member remove {:x}`.",
                             name(other.peer_ur_ls.join(",")),
                             other.id
                         );

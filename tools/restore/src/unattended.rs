@@ -58,7 +58,10 @@ pub fn run(
     // Opened now, so that a missing directory fails the command before the restore.
     let dir = File::open(path.parent().unwrap_or(Path::new("/"))).map_err(unusable)?;
     if path.try_exists().map_err(unusable)? {
-        return skip(&format!("{} shows that this request is settled", argument(record)));
+        return skip(&format!(
+            "the file {} shows that this restore request has already been handled",
+            argument(record)
+        ));
     }
 
     match restore_if_lost(host, &quorum_check, options, interrupt)? {
@@ -97,7 +100,8 @@ fn restore_if_lost(
     };
     if let Some(newer) = elsewhere {
         return Err(refused(format!(
-            "{newer:?} has newer data. Restore on that host, without --use; in the Helm chart, set recover.pod to it."
+            "{newer:?} has newer data. Restore on that host, without --use; in the Helm chart, set \
+             recover.pod to that pod."
         )));
     }
 

@@ -64,12 +64,12 @@ impl Report {
                 revisions(&self.lost)
             );
             text +=
-                &format!("  --revision {} gives the state before the first of them.\n", first.start() - 1);
+                &format!("  --revision {} gives the state before the first lost write.\n", first.start() - 1);
         }
         if self.has_lost_root {
             text += "Lost: the user root, if there was one. AUTHENTICATION IS OFF in the snapshot.\n";
         }
-        text += &key_list("Lost: the leases of these keys, which will not expire", &self.without_lease);
+        text += &key_list("Lost: the leases of these keys, so the keys will not expire", &self.without_lease);
 
         for TableSummary { noun, count, condition } in self.tables {
             match condition {
@@ -93,7 +93,8 @@ impl Report {
                 counted(self.unchecked_keys, "key")
             );
         }
-        let before = self.compacted.map(|revision| format!(" by revision {revision}")).unwrap_or_default();
+        let before =
+            self.compacted.map(|revision| format!(" at or before revision {revision}")).unwrap_or_default();
         text + &key_list(
             &format!("Doubtful: these keys may have been changed or deleted{before}"),
             &self.maybe_deleted,

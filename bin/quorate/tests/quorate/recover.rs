@@ -44,7 +44,7 @@ fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
     site.until("get key @2", 0, "newest");
     assert_eq!(site.expect("member list @2", 0, "m2").lines().count(), 1);
     site.kill(&[1]);
-    site.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5", 1, "recovered already");
+    site.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5", 1, "is the recovered cluster");
 
     fs::rename(site.dir().join("m1"), site.dir().join("m1.old")).expect("moved");
     site.expect("member add m1 --learner --peer-urls unix://localhost:21 @2", 0, "added");

@@ -155,7 +155,7 @@ fn an_unattended_restore_acts_once_and_only_without_a_majority() {
     restore(&site, &format!("{all} --once a --on m2"), 0, "only \"m2\" restores");
     restore(&site, &format!("{all} --once a --on m1 --from gone"), 0, "Nothing is restored here: the");
     site.kill(&[2, 3]);
-    restore(&site, &format!("{all} --once a --on m1"), 0, "this request is settled");
+    restore(&site, &format!("{all} --once a --on m1"), 0, "has already been handled");
     restore(&site, &format!("{common} --once b --on m1 --survivor m2=1:1"), 0, "survivors are a majority");
     restore(&site, &format!("{common} --once c --on m1 --survivor learner=99:1"), 1, "has newer data");
     restore(&site, &format!("{common} --once c --on m1"), 0, "as the new cluster");
@@ -214,7 +214,7 @@ fn an_abandoned_past_is_a_doubt_although_it_is_compacted() {
         site.start(1, "");
         site.until("get good @1", 0, "good");
         assert!(!restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "joins").contains("discards"));
-        restore(&site, &format!("--data-dir abandoned {JOIN}"), 1, "no restore has listed it");
+        restore(&site, &format!("--data-dir abandoned {JOIN}"), 1, "did not list this data");
     }
 }
 
@@ -230,7 +230,7 @@ fn consent_covers_only_what_was_listed_and_outlasts_later_restores() {
     };
 
     run(&mut site, "--from first --from second --use first");
-    restore(&site, &format!("--data-dir third {JOIN}"), 1, "no restore has listed it");
+    restore(&site, &format!("--data-dir third {JOIN}"), 1, "did not list this data");
     restore(&site, &format!("--data-dir third {JOIN} --force"), 0, "The restore discards");
     site.kill(&[1]);
     run(&mut site, "--from third --use m1");
@@ -371,19 +371,24 @@ fn the_longer_log_of_a_file_is_no_proof() {
 
     let line = "--data-dir m1 --name m1 --from safety";
     for mode in ["", "--dry-run"] {
-        let said = restore_at_terminal(&site, &format!("{line} --from present {mode}"), 1, "no proof");
+        let said = restore_at_terminal(
+            &site,
+            &format!("{line} --from present {mode}"),
+            1,
+            "cannot tell whether one source",
+        );
         assert!(said.contains("--use safety\n") && said.contains("--use present\n"), "{said}");
     }
-    restore(&site, &format!("{line} --from present"), 1, "no proof");
+    restore(&site, &format!("{line} --from present"), 1, "cannot tell whether one source");
 
-    let doubt = "To take it, add --use present";
+    let doubt = "To restore it, add --use present";
     restore_at_terminal(&site, &format!("{line} --from present --dry-run --yes"), 0, doubt);
     restore(&site, &format!("{line} --from present --dry-run"), 0, doubt);
 
     restore(&site, &format!("{line} --from present --yes"), 0, "Restored revision 11 ");
     site.start(1, "");
     site.until("get heartbeat @1", 0, "alive");
-    restore(&site, &format!("--data-dir survivor {JOIN}"), 1, "seems to be only behind");
+    restore(&site, &format!("--data-dir survivor {JOIN}"), 1, "seems to be an earlier state");
 }
 
 #[test]
@@ -405,7 +410,7 @@ fn a_rollback_covers_a_host_that_has_stopped_earlier() {
     for last in [1_000_000_008, 1_000_000_009] {
         site.until("get config @1", 0, "config");
         let said = restore(&site, &format!("--data-dir first {JOIN}"), 0, "The restore discards");
-        assert!(!said.contains("revision 2 on") && !said.contains("revision 3 on"), "{said}");
+        assert!(!said.contains("revision 2 or earlier") && !said.contains("revision 3 or earlier"), "{said}");
         beat(&site, 1, last);
     }
 }
@@ -452,7 +457,7 @@ fn an_earlier_version_of_a_key_proves_another_past() {
     ]);
     site.kill(&[1]);
 
-    restore(&site, "--data-dir survivor --from file --yes", 1, "It differs from revision 3 on");
+    restore(&site, "--data-dir survivor --from file --yes", 1, "diverged at revision 3 or earlier");
 }
 
 #[test]

@@ -95,10 +95,14 @@ fn kept(winner: u64, answer: &Kept) -> String {
 
 fn comparison(sides: &[Side], shell: &Shell) -> String {
     let mut lines = vec![
-        "These clusters continue the same data (a split brain). Only the writes of the cluster that you keep will remain.".to_owned(),
-        "Members of the other clusters that are down now may have further writes, which are discarded too.".to_owned(),
-        "So are the writes of any later cluster with the same ID, so give each later `etcdutl snapshot restore` a new \
-         --initial-cluster-token.".to_owned(),
+        "These clusters started from the same data, and now run separately (a split brain). Only the writes \
+         of the cluster that you keep will remain."
+            .to_owned(),
+        "Members of the other clusters that are down now may have further writes, which are discarded too."
+            .to_owned(),
+        "The writes of any later cluster with the same ID will also be discarded, so give each later \
+         `etcdutl snapshot restore` a new --initial-cluster-token."
+            .to_owned(),
     ];
 
     for side in sides {

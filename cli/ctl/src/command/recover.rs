@@ -144,7 +144,7 @@ async fn plan(options: &Options<'_>, session: &Session) -> Result<Plan, Failure>
 
     let at = choice::newest(&sources, choice::Eligible::All).map_err(|error| {
         let choices = report::choice_error(error, &sources, |name| format!("--use {}", argument(name)));
-        refused(format!("{choices}\nOnly `quorate restore` has that flag (docs/restore.md)."))
+        refused(format!("{choices}\nOnly `quorate restore` has the flag --use (docs/restore.md)."))
     })?;
     Ok(Plan::new(sources, at))
 }

@@ -228,7 +228,8 @@ impl<'a> Replacement<'a> {
         }
         if let Some(other) = members.iter().find(|member| member.is_learner) {
             complain!(
-                "The host at {} has joined as a learner; a cluster under auto gives the place to it.",
+                "The host at {} has joined as a learner; under auto, the cluster has chosen that host as \
+                 the replacement.",
                 terminal::line(other.peer_ur_ls.join(","))
             );
         }
@@ -263,8 +264,8 @@ impl<'a> Replacement<'a> {
         loop {
             let members = self.members().await?;
             let member = members.iter().find(|member| member.id == id);
-            let cause = "the new member was removed by another client, or under auto by the leader, which gives a place \
-                         that stays empty to a spare";
+            let cause = "the new member was removed, either by another client or by the leader. Under auto, \
+                         the leader chooses a spare host instead if a new member does not start";
             let member = member.ok_or_else(|| Failure::new(exit::ERROR, cause))?;
 
             if !member.client_ur_ls.is_empty() {
@@ -274,7 +275,9 @@ impl<'a> Replacement<'a> {
                 check_quota(&successor, &voter).map_err(|cause| {
                     Failure::new(
                         exit::ERROR,
-                        format!("the new member cannot be promoted: {cause}, and run this command again"),
+                        format!(
+                            "the new member cannot be promoted: {cause}, and then run this command again"
+                        ),
                     )
                 })?;
                 if voter.raft_index.saturating_sub(successor.raft_applied_index) <= LAG_ENTRIES_MAX {

@@ -281,7 +281,9 @@ mod tests {
 
     #[test]
     fn the_loss_that_no_revision_bounds_is_printed_except_for_a_copy() {
-        assert!(report::losses(&earlier([])).concat().contains("users, roles and leases, and its unapplied"));
+        assert!(
+            report::losses(&earlier([])).concat().contains("users, roles and leases, and the writes that")
+        );
         assert!(report::losses(&Plan { is_copy: true, ..earlier([]) }).is_empty());
     }
 }

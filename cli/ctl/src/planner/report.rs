@@ -75,8 +75,8 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     Some(match (loss, u64::try_from(last - chosen.revision())) {
         (Loss::Nothing, _) => return None,
         (Loss::Unproven { missing: count, .. }, _) => format!(
-            "The restored data lacks {} of {name}. They are lost unless later writes have replaced them, which cannot be \
-             checked after a compaction.",
+            "The restored data lacks {} of {name}. They are lost unless later writes have replaced them. \
+             This cannot be checked, because the history has been compacted.",
             counted(count, "write")
         ),
         (Loss::Overruled, _) => format!(
@@ -95,7 +95,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
         (Loss::Later, _) => format!("The restore discards later changes in {name}, up to revision {last}."),
         (Loss::Other, _) => {
             let divergence = choice::divergence(chosen, other)
-                .map(|first| format!(" It differs from revision {first} on, at the latest."));
+                .map(|first| format!(" The two sources diverged at revision {first} or earlier."));
             format!(
                 "The restore discards diverged data in {name}, up to revision {last}.{}",
                 divergence.unwrap_or_default()
@@ -131,13 +131,17 @@ pub fn choice_error(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) 
             );
         }
         ChoiceError::Suspect => {
-            "a source's data differs from the majority of its cluster, or has the CORRUPT alarm"
+            "a source's data differs from the majority of its cluster, or the source has the CORRUPT alarm"
         }
         ChoiceError::Guess => {
-            "compaction has left no proof that one source continues the others.\nThe highest revision is the newest, unless the \
-             cluster was rolled back or started empty in between"
+            "cannot tell whether one source contains all writes of the others, because their history has \
+             been compacted.\n\
+             The source with the highest revision is the newest, unless the cluster was rolled back or \
+             started empty in between"
         }
-        ChoiceError::NewerAlreadyRestored => "an earlier command has restored newer data than this one names",
+        ChoiceError::NewerAlreadyRestored => {
+            "an earlier restore used newer data than the sources that you have named now"
+        }
         ChoiceError::Unrelated => {
             "the data may be of different clusters, may have diverged, or may have been rolled back on purpose"
         }
@@ -182,9 +186,11 @@ pub fn disputed(source: &Source) -> Option<String> {
     let count = source.data.as_ref()?.remains.as_ref()?.disputed;
     (count > 0).then(|| {
         format!(
-            "The restore discards {count} requests in {}. etcd 3.7 forbids them, but an older Go etcd may have accepted them.\n\
-             To keep those that this member knows to be committed, first run that Go etcd on this data for ten seconds.\n\
-             Do that on each host, also before its --join.",
+            "The restore discards {count} requests in {}. etcd 3.7 forbids them, but an older Go etcd may \
+             have accepted them.\n\
+             To keep the requests that this member knows to be committed, run that version of Go etcd on \
+             this data for ten seconds before you restore.\n\
+             Do the same on each other host before you run `quorate restore --join` there.",
             argument(&source.name)
         )
     })
@@ -196,14 +202,16 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     let mut lines = Vec::new();
     if plan.is_point_in_time && !plan.is_copy {
         lines.push(format!(
-            "The restore discards the later writes in {chosen}, and those on all hosts of that cluster."
+            "The restore discards the later writes in {chosen}, and those on all hosts of the old cluster."
         ));
         // An old member under `auto` is judged by its revision, which these changes do not raise.
         if candidates(&plan.sources).any(|it| it.data.may_be_auto()) {
             lines.push(
-                "The restore discards that cluster's later changes of users, roles and leases, and its unapplied writes, even future ones.\n\
-                 If you decide to keep that cluster instead, move the restored directory away. Otherwise, under auto, its members may join the \
-                 restored cluster."
+                "The restore also discards the old cluster's later changes of users, roles and leases, and \
+                 the writes that its members have not applied. This includes any that the old cluster \
+                 accepts from now on.\n\
+                 If you decide to keep the old cluster instead, move the restored directory away. \
+                 Otherwise, under auto, the old members may join the restored cluster."
                     .into(),
             );
         }
@@ -235,9 +243,12 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     {
         // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(
-            "Members on other hosts are compared only by their last log entry. If one was started from a volume snapshot or an etcdutl restore,\n\
-             its writes since then may be lost. Stop such a member, also under auto, and use --join, which compares the keys.\n\
-             Its changes of users, roles and leases may be lost in any case, also on this host."
+            "Members on other hosts are compared only by their last log entry. If one was started from a \
+             volume snapshot or an etcdutl restore,\n\
+             its writes since then may be lost. Stop such a member, even under auto, and use --join, which \
+             compares the keys.\n\
+             Its changes of users, roles and leases may be lost even with --join, and even if it is the \
+             member on this host."
                 .into(),
         );
     }
@@ -266,7 +277,10 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     for Rejected { source, data, loss, is_guess } in plan.rejected().filter(|it| it.source.kind.is_given()) {
         let name = argument(&source.name);
         if is_guess {
-            lines.push(format!("{name} has a shorter log, but after a rollback it may be the newer one. To take it, add --use {name}."));
+            lines.push(format!(
+                "{name} has a shorter log, but after a rollback it may be the newer one. To restore it, add \
+                 --use {name}."
+            ));
         } else if loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
             lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
         }
@@ -280,7 +294,8 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
         .any(|it| !it.source.kind.is_given() && it.data.is_member() && !it.data.is_just_restored());
     if !plan.is_copy && !knows_current_members {
         lines.push(
-            "Members that were added after these sources may still have a quorum. If there are any, name them in --endpoints."
+            "Members that were added after these sources were written may still have a quorum. If there are \
+             any, name them in --endpoints."
                 .into(),
         );
     }

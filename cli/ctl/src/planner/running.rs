@@ -29,8 +29,8 @@ use crate::{program, session::Session};
 const STOP_AND_COMPARE: &str = "Stop that member, and run this command again. If its data may be newer, first run this \
     command on its host with --dry-run, and compare.";
 
-const ADD_TLS: &str =
-    "To ask it, add --secret-file, or --cacert, --cert and --key. Otherwise stop that process.";
+const ADD_TLS: &str = "To let this command query that member, add --secret-file, or --cacert, --cert and \
+                       --key. Otherwise stop that process.";
 
 fn lacks_tls(session: &Session, url: &str) -> bool {
     session.config.tls.is_none() && url.starts_with(scheme::TLS)
@@ -156,9 +156,11 @@ fn has_quorum(endpoint: &str, id: MemberId, revision: i64, sources: &[Source]) -
     let is_ahead = |facts: &Survivor| facts.peer(id).is_some() && facts.revision > revision;
     if let Some(Candidate { source, data, .. }) = candidates(sources).find(|it| is_ahead(&it.data.facts)) {
         return refused(format!(
-            "the cluster at {} still has a quorum, but lacks data of {}: it is at revision {revision}, and that source is at {}.\n\
-             If that member is only catching up, try again in a few seconds.\n\
-             Otherwise, empty or rolled-back hosts have formed that cluster. Keep this data, stop their members, and run this command again.\n\
+            "the cluster at {} still has a quorum, but lacks data of {}: the cluster is at revision \
+             {revision}, and that source is at {}.\n\
+             If the member at that endpoint is only catching up, try again in a few seconds.\n\
+             Otherwise, empty or rolled-back hosts have formed that cluster. Keep the source's data, stop \
+             the members on those hosts, and run this command again.\n\
              {COPY}",
             name(endpoint),
             terminal::argument(&source.name),
@@ -250,7 +252,9 @@ pub async fn find(
         }
         Some(Listener { url, .. }) => Err(refused(format!(
             "a member that no source lists may run at {}, so the cluster may still have a quorum.\n\
-             Name its client URL in --endpoints. If it has nothing to do with this cluster, add --force.\n{COPY}",
+             Name its client URL in --endpoints. If that process has nothing to do with this cluster, add \
+             --force.\n\
+             {COPY}",
             name(url)
         ))),
         None => Ok(()),
@@ -302,8 +306,8 @@ async fn ask_members(
             ),
             Occupant::OtherCluster => format!(
                 "another cluster runs at {shown}.\n\
-                 If that is the restored one, use --join on this host. If empty hosts have formed that cluster, stop them. If it has nothing to do \
-                 with this cluster, add --force.\n\
+                 If that is the restored one, use --join on this host. If empty hosts have formed that \
+                 cluster, stop them. If that cluster has nothing to do with this one, add --force.\n\
                  {COPY}"
             ),
         }));

@@ -245,7 +245,8 @@ impl Source {
 
         if let Some(database) = damaged::database_before_repair(&RealDisk, &layout).map_err(refused)? {
             let text = format!(
-                "its repair is not finished. Its earlier database may be the newest source, so add `--from {}`.",
+                "its repair is not finished. The database from before the repair may be the newest source, \
+                 so add `--from {}`.",
                 argument(database.display().to_string())
             );
             source.damage.get_or_insert(Damage { text, end: None });

@@ -176,7 +176,7 @@ class Joins:
                 wrong_flag = None
             elif "repeat the restore on this host" in said and "add --force" in said and "--force" not in line:
                 # No member has confirmed the restored source, and this one is behind it.
-                is_guess = "seems to be only behind" in said
+                is_guess = "seems to be an earlier state" in said
                 assert wrong_flag or is_guess or host.contents.era != site.ledger.era, f"an ordinary night needs --force on {host.name}"
                 if self.may_repeat and site.happens(0.5, "restore repeated on a joining host"):
                     return False

@@ -123,7 +123,7 @@ class Restore:
 
         if flag == "--use" and not (is_mistaken or self.has_gone_back or CHOICE.search(self.line)):
             # A source that is a whole compaction behind a file or a backup cannot be told from one of another past.
-            is_far_behind = re.search(r"The restored data lacks .*? of data|compaction has left no proof", said)
+            is_far_behind = re.search(r"The restored data lacks .*? of data|cannot tell whether one source", said)
             assert is_far_behind or not self.is_ordinary(said), "an ordinary night needs --use"
         self.line += f" {offer}"
 

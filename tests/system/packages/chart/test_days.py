@@ -195,7 +195,7 @@ def lost_majority(r: Release) -> None:
         r.upgrade()
         r.upgrade("recover.pod=")
         r.roll_back()
-    r.await_log(0, "this request is settled", "recover")
+    r.await_log(0, "has already been handled", "recover")
     with r.load("a new request beside a quorum"):
         r.upgrade("recover.id=second", "recover.lost={my-etcd-1,my-etcd-2}")
     r.await_log(0, "Nothing is restored here: the", "recover")

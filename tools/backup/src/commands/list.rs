@@ -84,7 +84,7 @@ pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
             Ordering::Equal if state == "GAP" => "its revisions can be restored".to_owned(),
             Ordering::Greater => {
                 format!(
-                    "back from {} to {}, by a restore or another cluster",
+                    "fell from {} to {}, because of a restore or another cluster",
                     span.first_revision, span.last_revision
                 )
             }

@@ -28,8 +28,8 @@ pub fn run(store: &StoreOptions<'_>) -> Outcome {
 
     archive.note(present.name, Note::BaseWanted(now))?;
     write_line(&format!(
-        "Requested a new chain after {}, whose newest moment is {}. A running backup agent starts the new chain within a \
-         minute, and `quorate backup list` then shows it.",
+        "Requested a new chain after {}. The latest restorable state of that chain is {}. A running backup \
+         agent starts the new chain within a minute, and `quorate backup list` then shows it.",
         present.name,
         age(present.until())
     ))

@@ -70,8 +70,9 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         age(time),
     );
     if hides_history {
-        report += "WARNING: the backup location also has older data that this state does not continue, for example because the hosts once started \
-                   empty. To see it, run a restore without a time, revision or chain.\n";
+        report += "WARNING: the backup location also has older data from another timeline, which this \
+                   snapshot may lack. This happens, for example, if the hosts once started empty. To list \
+                   the timelines, run a restore without a time, revision or chain.\n";
     }
 
     let voters: Vec<_> = state
@@ -89,14 +90,16 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
 
 /// Adds the way to the `part` that works to the error of a damaged backup.
 pub fn explain_damage(error: &Error, part: Option<&Rebuilt>) -> String {
-    let works =
-        part.map_or("No earlier part of it passes the checks.".to_owned(), |Rebuilt { replayed, .. }| {
+    let works = part.map_or(
+        "No earlier part of the backup passes the checks.".to_owned(),
+        |Rebuilt { replayed, .. }| {
             let revision = replayed.replica.revision();
             format!(
                 "The latest moment that can be restored is {}. To restore it, add --to-revision {revision}.",
                 show(replayed.time)
             )
-        });
+        },
+    );
     format!("{}. {works}", error.to_string().trim_end_matches('.'))
 }
 

@@ -164,7 +164,7 @@ fn write(cx: Arc<Context>, process: &mut Process, interrupt: &Interrupt) -> Outc
     if !writer.has_shipped_all() {
         return Err(Failure::new(
             exit::ERROR,
-            "stopped before the last entries were stored; the next writer ships them",
+            "stopped before the last entries were stored; the next backup agent that runs will upload them",
         ));
     }
     log::info!(target: LOGGER, "stopped the backup");
@@ -183,7 +183,7 @@ fn check_apart(store: &Path, options: &WriterOptions<'_>) -> Outcome {
     for (name, dir) in [(DATA_DIR.name, options.data_dir), (WAL_DIR.name, options.wal_dir)] {
         if holds_store(dir) {
             return Err(bad_args(format!(
-                "the backup location {store:?} is inside --{name}, and would be lost with it"
+                "the backup location {store:?} is inside --{name}, and would be lost with that directory"
             )));
         }
     }

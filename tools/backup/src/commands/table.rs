@@ -107,8 +107,10 @@ const RESTORE: Command = Command {
 
 /// For the Helm chart.
 const SEED: Command = Command {
-    long: "Run this before the member, on every host under auto. The last of --hosts waits until all others run without data,\n\
-           and then restores the backup into its data directory. If any host has data, nothing is restored.\n\
+    long: "Run this before the member, on every host under auto. The last host in --hosts waits until all \
+           others run without data,\n\
+           and then restores the backup into its data directory. If any host has data, nothing is \
+           restored.\n\
            --from may also name a snapshot file.\n",
     hidden: true,
     ..leaf(
@@ -148,7 +150,7 @@ const VERIFY: Command = Command {
             Flag::string(
                 "max-age",
                 "",
-                "also fail if the newest moment of the backup is older than this, such as 10m",
+                "also fail if the backup's latest restorable state is older than this, such as 10m",
             ),
             WORK_DIR,
             Flag::new(

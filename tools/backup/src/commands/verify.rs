@@ -91,13 +91,13 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         Some(age_max) if listed.duration_since(time).abs() > age_max => Err(Failure::new(
             exit::ERROR,
             format!(
-                "the backup's newest moment is {}, and --max-age is {age_max:#}; check the backup agents",
+                "the backup's latest restorable state is {}, and --max-age is {age_max:#}; check the backup agents",
                 age(time)
             ),
         )),
         None if selector.is_empty() && listed.duration_since(time).abs() > STALE_AGE => {
             cobra::complain!(
-                "Warning: the backup's newest moment is {}. To make that an error, add --max-age.",
+                "Warning: the backup's latest restorable state is {}. To make that an error, add --max-age.",
                 age(time)
             );
             Ok(())
@@ -184,10 +184,13 @@ impl Verifier<'_> {
         write_line(&format!(
             "{name}: verified; {restored}; hashes that match the cluster's: {hashes_compared}"
         ))?;
-        let rest =
-            if proved_revision < revision { "; after it, only the revisions were compared" } else { "" };
+        let rest = if proved_revision < revision {
+            "; for later writes, only the revision numbers were compared"
+        } else {
+            ""
+        };
         write_line(&format!(
-            "The hashes confirm the keys up to revision {proved_revision}{rest}. The newest moment is {}.",
+            "The hashes confirm the keys up to revision {proved_revision}{rest}. The latest restorable state is {}.",
             age(time)
         ))?;
         if !branch.is_agreed {

@@ -44,7 +44,8 @@ impl Cloud {
             || rest.contains('?')
         {
             return Err(format!(
-                "the URL must be {scheme}://BUCKET/PREFIX; variables give the endpoint and the credentials"
+                "the URL must be {scheme}://BUCKET/PREFIX; set the endpoint and the credentials in \
+                 environment variables"
             ));
         }
 

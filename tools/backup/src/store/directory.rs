@@ -161,10 +161,13 @@ fn failed(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
 fn access_advice(path: &Path, user: u32) -> String {
     match path.ancestors().find_map(|path| Some((path, fs::metadata(path).ok()?.uid()))) {
         Some((path, owner)) if owner != user => format!(
-            "{path:?} belongs to user ID {owner}, and this process has {user}; `chown -R` the store, or share it \
-             with a group: `chgrp -R`, `chmod -R g+rwX`, and `chmod g+s` on its directories"
+            "{path:?} belongs to user ID {owner}, and this process runs as user ID {user}; `chown -R` the \
+             backup directory, or share it with a group: `chgrp -R`, `chmod -R g+rwX`, and `chmod g+s` on \
+             its directories"
         ),
-        _ => format!("check that the modes, the attributes and the mount allow it for user ID {user}"),
+        _ => format!(
+            "check that the file modes, the attributes and the mount options allow this access for user ID {user}"
+        ),
     }
 }
 

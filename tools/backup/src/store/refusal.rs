@@ -121,7 +121,7 @@ impl Error {
                 "the credentials are wrong, or lack this permission, or the object is locked ({detail})"
             );
         } else if cause == Cause::Authority {
-            detail = format!("name its file in {ca_variable} ({detail})");
+            detail = format!("name the CA's file in {ca_variable} ({detail})");
         }
         Error { cause, operation, detail }
     }
@@ -135,18 +135,20 @@ impl Display for Error {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Error { cause, operation, detail } = self;
         let cause = match cause {
-            Cause::Credentials => "wrong credentials: the store does not accept the access key or its secret",
+            Cause::Credentials => {
+                "wrong credentials: the storage service does not accept the access key or its secret"
+            }
             Cause::Denied => return write!(f, "cannot {operation}: access denied: {detail}"),
             Cause::Bucket => "the bucket does not exist",
             Cause::Region => "wrong region: set AWS_REGION to that of the bucket",
-            Cause::Clock => "skewed clock: the time of this machine is too far from the store's",
+            Cause::Clock => "skewed clock: the time of this machine is too far from the storage service's",
             Cause::Authority => {
                 return write!(
                     f,
-                    "cannot {operation}: the store's certificate is from an unknown CA: {detail}"
+                    "cannot {operation}: the storage service's certificate is from an unknown CA: {detail}"
                 );
             }
-            Cause::Full => "the store is full",
+            Cause::Full => "the backup location is full",
             Cause::NoObject => "it does not exist",
             Cause::Failure => return write!(f, "cannot {operation}: {detail}"),
         };

@@ -131,7 +131,7 @@ fn the_advice_for_an_unknown_ca_names_a_variable_that_counts_for_that_cloud() {
     let bundle = tempfile::NamedTempFile::new().unwrap();
     let list: fn(Cloud) -> String = |store| store.folders().unwrap_err().to_string();
     let error = with_bucket(&serve_self_signed("127.0.0.1", bundle.path()), &[], list);
-    assert!(error.contains("unknown CA: name its file in AWS_CA_BUNDLE ("), "{error}");
+    assert!(error.contains("unknown CA: name the CA's file in AWS_CA_BUNDLE ("), "{error}");
 
     let endpoint = serve_self_signed("127.0.0.1", bundle.path());
     let variables = [
@@ -142,7 +142,7 @@ fn the_advice_for_an_unknown_ca_names_a_variable_that_counts_for_that_cloud() {
         ("AZURE_PROXY_EXCLUDES", "127.0.0.1"),
     ];
     let error = with_cloud("az", &variables, list);
-    assert!(error.contains("unknown CA: name its file in SSL_CERT_FILE ("), "{error}");
+    assert!(error.contains("unknown CA: name the CA's file in SSL_CERT_FILE ("), "{error}");
 }
 
 #[test]

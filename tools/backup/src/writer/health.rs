@@ -70,9 +70,11 @@ impl Health {
         let (last, pause, reason) = match chain_health {
             ChainHealth::Sound | ChainHealth::Unknown => return,
             ChainHealth::Damaged => (&mut self.last_damage, DAMAGE_PAUSE, "a verification has failed"),
-            ChainHealth::ObjectsMissing => {
-                (&mut self.last_loss, LOSS_PAUSE, "objects of the chain have disappeared from the store")
-            }
+            ChainHealth::ObjectsMissing => (
+                &mut self.last_loss,
+                LOSS_PAUSE,
+                "objects of the chain have disappeared from the backup location",
+            ),
         };
 
         let now = cx.host.uptime();

@@ -200,7 +200,7 @@ impl Reports {
             (
                 "last_shipped_age_seconds",
                 "gauge",
-                "The age of the newest moment that can be restored. It is `+Inf` if this agent knows of none.",
+                "The age of the latest state that can be restored. It is `+Inf` if this agent knows of none.",
                 age(figures.shipped),
             ),
             (

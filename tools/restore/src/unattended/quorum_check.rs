@@ -176,7 +176,8 @@ impl<'a> QuorumCheck<'a> {
         }
 
         if self.started.elapsed() < SILENCE_MIN {
-            let reason = format!("it is silent, and counts as down after {} s", SILENCE_MIN.as_secs());
+            let reason =
+                format!("it does not answer, and will count as down after {} s", SILENCE_MIN.as_secs());
             return Err(Obstacle::Host(reason));
         }
         Ok(())

@@ -59,8 +59,10 @@ impl<'a> Roster<'a> {
         for (source, facts) in plan.sources.iter().filter_map(|it| Some((it, &it.data.as_ref()?.facts))) {
             if facts.cluster_id != newest.cluster_id || newest.peer(facts.member_id).is_none() {
                 return Err(refused(format!(
-                    "{} belongs to cluster {:x}, and is not in the newest survivor's member list of the cluster {:x}.\n\
-                     Leave it out. If that survivor is recovered already, add the others to it.",
+                    "{} belongs to cluster {:x}, and is not in the newest survivor's member list of the \
+                     cluster {:x}.\n\
+                     Leave it out of this command. If the newest survivor has already been recovered, add \
+                     the other hosts to its cluster.",
                     name(&source.name),
                     facts.cluster_id,
                     newest.cluster_id
@@ -133,8 +135,9 @@ impl<'a> Roster<'a> {
             for Listener { url, occupant, .. } in listeners.iter().filter(|it| it.id == row.peer.id) {
                 let (finding, advice) = match (occupant, row.status) {
                     (Occupant::OtherCluster, _) => (
-                        "has lost its address: another cluster answers",
-                        "If the cluster is recovered already, add this host to it. Otherwise stop that process.",
+                        "cannot be reached, because a member of another cluster answers",
+                        "If that is the recovered cluster, add this host to it. Otherwise stop the process \
+                         at that address.",
                     ),
                     (_, Status::Examined(_) | Status::Claimed(_)) => continue,
                     (Occupant::Unidentified | Occupant::Unresolved(_), Status::Lost) if is_forced => continue,
@@ -143,7 +146,10 @@ impl<'a> Roster<'a> {
                     }
                     (Occupant::Unresolved(cause), _) => {
                         let finding = running::unresolved(url, cause);
-                        return Err(refused(format!("{finding} Also name {} in --lost.", name(&row.label))));
+                        return Err(refused(format!(
+                            "{finding} With --force, you must also name {} in --lost.",
+                            name(&row.label)
+                        )));
                     }
                     (Occupant::Member, _) => {
                         ("is not lost: it answers", "Give it in --endpoints or --survivor.")
@@ -204,16 +210,20 @@ impl<'a> Roster<'a> {
             2 * self.surviving_voters().len() >= data.voters().count() && !data.facts.has_pending_change;
 
         let loss = if matches!(self.best().status, Status::Claimed(_)) {
-            "A dry run on its host says what may be lost.".to_owned()
+            "To see which writes may be lost, run this command with --dry-run on that member's host."
+                .to_owned()
         } else if data.remains.as_ref().is_some_and(|remains| remains.disputed > 0) {
             "May be lost: requests that only an older Go etcd accepts, and writes that reached no survivor."
                 .to_owned()
         } else if intersects_every_quorum {
-            "No acknowledged write is lost, because every majority included a survivor, unless its data is an older copy.".to_owned()
+            "No acknowledged write is lost: each one reached at least one survivor. This does not hold if a \
+             survivor's data directory is an older copy."
+                .to_owned()
         } else {
             format!(
                 "May be lost: writes after revision {} that reached only {}.\n\
-                 A backup may have them: `quorate restore --data-dir DIR --from BACKUP` takes whichever is newer.",
+                 A backup may have them: `quorate restore --data-dir DIR --from BACKUP` restores the backup \
+                 or the survivor's data, whichever is newer.",
                 data.revision(),
                 self.labels(|row| row.last().is_none())
             )
@@ -240,8 +250,11 @@ impl<'a> Roster<'a> {
         command += repeated_flags;
 
         format!(
-            "Next:\n  1. Make sure that {} will never start with the old data, which could form a second cluster.\n  \
-             2. Keep {} stopped, and run on its host:\n     {command}",
+            "Next:\n  \
+             1. Make sure that {} will never start with the old data, because that could form a second \
+             cluster.\n  \
+             2. Keep {} stopped, and run on its host:\n     \
+             {command}",
             self.labels(|row| row.last().is_none()),
             name(&best.label)
         )

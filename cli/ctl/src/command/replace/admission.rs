@@ -82,8 +82,8 @@ impl<'a> Admission<'a> {
                 return Err(scheme::NEEDS_TLS.into());
             }
             Some(PeerTls::Unset) if is_alone_with(scheme::TLS, scheme::PLAIN) && !self.is_forced => {
-                return Err("the members have no TLS settings for peers; write http:// in --peer-urls, or add --force if \
-                            their systems trust the new member's certificate"
+                return Err("the members have no TLS settings for peers; write http:// in --peer-urls, or \
+                            add --force if the system CAs on their hosts trust the new member's certificate"
                     .into());
             }
             None if !self.is_forced => scheme::check_secret(self.session, urls, &others)?,
@@ -130,7 +130,7 @@ impl<'a> Admission<'a> {
             return Ok(());
         }
         Err(format!(
-            "the cluster takes no new member without {}; start or remove that first",
+            "the cluster accepts no new member while these voters are down: {}; start or remove them first",
             down.join(", ")
         ))
     }

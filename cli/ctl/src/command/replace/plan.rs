@@ -181,7 +181,7 @@ impl<'a> ReplacementPlanner<'a> {
             Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.options.target),
             Step::Add => format!("\n  {number}. add {name} at {urls}, as a learner"),
             Step::CatchUp => format!("\n  {number}. wait until you have started {name} and it has caught up"),
-            Step::Promote => format!("\n  {number}. give {name} its vote"),
+            Step::Promote => format!("\n  {number}. promote {name} to a voting member"),
         });
         format!("Plan:{}", lines.collect::<String>())
     }

@@ -99,7 +99,7 @@ impl Takeover {
                 Err(follow::Error::Lost(lost)) => lost.to_string(),
                 Err(error) => return Err(error.into()),
             },
-            _ => "the member's log does not continue it".to_owned(),
+            _ => "the member's log does not follow on from the chain's last entry".to_owned(),
         };
 
         cx.reports.on_gap(tip, &reason);
