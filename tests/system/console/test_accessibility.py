@@ -38,7 +38,7 @@ def test_accessible_keys(members: Members, editor: Tab) -> None:
     members.put(f"{key}-other", "1")
     members.delete(f"{key}-other")
     editor.button("Show past changes").click()
-    editor.audit("deleted", "Take back")
+    editor.audit("deleted", "Revert")
     editor.link(key.removeprefix("/looks/"), editor.tree).click()
     editor.audit("tier=front")
     editor.link("Hex").click()

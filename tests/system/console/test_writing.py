@@ -99,7 +99,7 @@ def test_take_back(members: Members, editor: Tab) -> None:
     members.put("/take/b", "later")
     editor.open("keys", prefix="/take/")
     editor.button("Show past changes").click()
-    editor.link("Take back").nth(1).click()
+    editor.link("Revert").nth(1).click()
     editor.sees("Keep 1 key, written again later")
     editor.button("Write 1 key").click()
     editor.sees("Wrote 1 key")

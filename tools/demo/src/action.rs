@@ -51,8 +51,8 @@ pub static ACTIONS: [Action; 5] = [
         fault: Fault::Pause,
         word: "pause",
         label: "Pause a member",
-        watch: "Watch the revision rise without it. The client sends every third request to the paused member, and those \
-                requests wait until it resumes.",
+        watch: "Watch the revision rise while the member is paused. The client sends every third request to \
+                the paused member, and those requests wait until it resumes.",
     },
     Action {
         fault: Fault::Damage,

@@ -28,8 +28,8 @@ const END_FOUNDING: Command<Action> = Command {
     flags: &[
         Flag::string("stateful-set", "", "the members' StatefulSet, in this pod's namespace").required(),
         Flag::string("config-map", "", "a ConfigMap from which the members take variables").required(),
-        Flag::new("ready", Kind::Uint, "1", "the number of ready pods that shows a running cluster"),
-        Flag::string("deployment", "", "this pod's Deployment, whose scale it patches to 0 at the end"),
+        Flag::new("ready", Kind::Uint, "1", "the cluster counts as running once this many pods are ready"),
+        Flag::string("deployment", "", "this pod's Deployment, which the command scales to 0 at the end"),
     ],
     action: Some(Action::EndFounding),
     positional: Positional::Exactly(0),

@@ -125,7 +125,7 @@ fn refuse_foreign(path: &Path, certificates: &Path) -> Outcome {
     }
 
     let text = format!(
-        "{} exists, and is not from a secret; move it away, or choose another --output",
+        "{} exists, and was not issued from a secret; move it away, or choose another --output",
         path.display()
     );
     Err(Failure::new(exit::BAD_ARGS, text))
@@ -149,7 +149,9 @@ fn instructions(usage: &Usage, directory: &Path) -> String {
     let rights = match user {
         // Kubernetes has such names, so they cannot be refused.
         Some(user) if user.contains(':') => {
-            "its user is the whole text of --user.\nIf a password follows the colon, issue the files again without it".to_owned()
+            "it acts as the user whose name is the whole text of --user, including the colon.\n\
+             If the text after the colon is a password, issue the files again without the password"
+                .to_owned()
         }
         Some(user) => format!("it acts as the user {}", argument(user)),
         None => "it must also log in".to_owned(),

@@ -75,7 +75,9 @@ async fn fetch_member(
         };
         match answer.await {
             Ok(report) if report.member_id.0 == member.id => return Ok(report),
-            Ok(_) => reason = format!("{url} leads to another member; add this one to --endpoints"),
+            Ok(_) => {
+                reason = format!("{url} leads to another member; add this member's own URL to --endpoints")
+            }
             Err(error) => reason = error,
         }
     }

@@ -75,7 +75,7 @@ fn the_member_a_snapshot_and_a_listing_agree() {
     quorate(&site, "usage --depth 0", 128, "--depth must be at least 1");
 
     enable_authentication(&site);
-    let own = quorate(&site, "usage /app/a --user al\x1bice:x", 0, "Only the role root sees the history");
+    let own = quorate(&site, "usage /app/a --user al\x1bice:x", 0, "The history is not shown");
     assert!(own.contains("/app/a/1") && !own.contains("2J") && !own.contains("retrying"), "{own}");
     quorate(&site, "usage --user al\x1bice:x", 1, "permission denied; give a prefix");
     assert_eq!(parsed(&site, "usage --user root:x")["total"], member["total"]);

@@ -113,8 +113,8 @@ fn facts(inventory: &Inventory, now: Timestamp) -> Markup {
 
     html! {
         dl.facts.large {
-            (fact("Newest moment", ago(inventory.spans.iter().map(|span| span.until).max(), "none")))
-            (fact("Oldest moment", ago(inventory.spans.iter().map(|span| span.from).min(), "none")))
+            (fact("Latest restorable state", ago(inventory.spans.iter().map(|span| span.until).max(), "none")))
+            (fact("Earliest restorable state", ago(inventory.spans.iter().map(|span| span.from).min(), "none")))
             (fact("Gaps", inventory.gaps.len()))
             (fact("Last verification", ago(inventory.chains.iter().filter_map(|chain| chain.verified).max(), "never")))
             (fact("Stored", si_size(inventory.chains.iter().map(|chain| chain.stored_bytes).sum())))
@@ -187,7 +187,7 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
             code { "--identity" } "."
         }
         (command(&format!("quorate restore --data-dir DIR --from {url}{instance} --to-time {time}")))
-        p.muted { "To get that moment as a snapshot file instead:" }
+        p.muted { "To get the state at that time as a snapshot file instead:" }
         (command(&format!("quorate backup restore --from {url}{instance} --to-time {time} --output restored.db")))
     }
 }
@@ -208,7 +208,7 @@ fn gaps(gaps: &[Span]) -> Markup {
                             td.grow {
                                 @if gap.first_revision == gap.last_revision { "None is missing" }
                                 @else if gap.first_revision > gap.last_revision {
-                                    "Back from " (first) " to " (last) ", by a restore"
+                                    "Fell from " (first) " to " (last) ", because of a restore"
                                 }
                                 @else { "Between " (first) " and " (last) }
                             }

@@ -210,7 +210,7 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
 fn kubernetes_warning(is_kubernetes: bool) -> Markup {
     let body = html! {
         "Prefer kubectl: the API server does not check a write made here, and runs no finalizer. "
-        "A wrong byte can break every list of this kind."
+        "One wrong byte can make every request fail that lists objects of this kind."
     };
     html! { @if is_kubernetes { (notice(Tone::Warning, "This belongs to Kubernetes.", body)) } }
 }
@@ -294,7 +294,8 @@ fn difference(draft: &Draft, preview: &Preview) -> Markup {
         }
         @if preview.has_lease {
             (notice(Tone::Warning, "The key has a lease.", html! {
-                @if draft.is_deletion { "If it is a lock, another client can acquire it while its holder is still working." }
+                @if draft.is_deletion { "If it is a lock, another client can acquire it while the current \
+                    holder is still working." }
                 @else { "It keeps that lease, and expires with it." }
             }))
         }

@@ -132,7 +132,9 @@ fn summary(console: &Console, health: &Health) -> String {
         }
         _ if report.has(&["alarm-nospace"]) => "Reads and deletions still work.".into(),
         None => "It is unknown whether a majority runs.".into(),
-        Some(0) if survey.members.len() == 1 => "No other member can take over if it fails.".into(),
+        Some(0) if survey.members.len() == 1 => {
+            "If the only member fails, no other member can take over.".into()
+        }
         Some(0) => "One more failure stops the cluster.".into(),
         Some(spare) => format!("The cluster survives the loss of {}.", counted(spare as u64, "voter")),
     };

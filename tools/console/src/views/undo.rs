@@ -121,7 +121,7 @@ fn plan_link(params: &Params) -> Link {
 pub fn page(console: &Console, params: &Params) -> Reply {
     let wish = Wish::read(params);
     let (label, field) =
-        if wish.write.is_some() { ("Take back revision", "write") } else { ("Return to revision", "to") };
+        if wish.write.is_some() { ("Revert revision", "write") } else { ("Return to revision", "to") };
 
     let content = html! {
         form.toolbar action="undo" {
@@ -137,7 +137,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
             }
             label {
                 input type="checkbox" name="leases" value="yes" checked[wish.touches_leased];
-                " Also keys with a lease"
+                " Include keys with a lease"
             }
             button { "Show the plan" }
             (hidden_fields(&Link::to("").keeping(params, &["key", "prefix", "namespace"])))

@@ -164,14 +164,15 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
             (notice(
                 Tone::Plain,
                 "The history is unknown.",
-                html! { "Only the role root sees it, and not in a proxy's namespace." },
+                html! { "Reading the history needs the role root, and is not possible through a proxy with \
+                         a namespace." },
             ))
         }
         @if !usage.exact {
             (notice(
                 Tone::Plain,
                 "There are too many groups to track.",
-                html! { "A row may be too small. The total is exact." },
+                html! { "A row may show less than its real size. The total is exact." },
             ))
         }
         (table(&rows))

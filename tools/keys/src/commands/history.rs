@@ -147,7 +147,7 @@ fn draw_folder(prefix: &[u8], folder: &Writes, shell: &Shell, palette: Palette) 
     }
     let chosen = folder.writes.iter().rfind(|write| write.deleted > 0).unwrap_or(last).revision;
     format!(
-        "{text}To take back revision {chosen}: {}\n{doubt}",
+        "{text}To revert revision {chosen}: {}\n{doubt}",
         undo_command(shell, &format!("--revision {chosen}"), prefix)
     )
 }
@@ -195,11 +195,12 @@ fn draw(key: &[u8], history: &History, shell: &Shell, palette: Palette) -> Strin
 
     match history.changes.last() {
         None if history.compact_revision > 0 => {
-            text += &format!("The key {} has not existed since.\n", name(key))
+            text += &format!("The key {} has not existed since that compaction.\n", name(key))
         }
         None => text += &format!("The key {} has never existed.\n", name(key)),
         Some(Change { kind: ChangeKind::Deleted, .. }) if history.revival.is_none() => {
-            text += "Only a snapshot or a backup has a version from before its deletion began; see --from of \"quorate undo\".\n";
+            text += "The history has no version of this key from before its deletion began. Only a snapshot \
+                     or a backup has one; see --from of \"quorate undo\".\n";
         }
         Some(_) => text.extend(history.revival.iter().map(|revival| draw_revival(key, revival, shell))),
     }

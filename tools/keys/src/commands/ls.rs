@@ -91,7 +91,7 @@ fn print(listing: &Listing, options: &ListOptions) -> Outcome {
     if listing.remaining_keys > 0 {
         let next = key_argument(&last.name.0).map(|last| format!("--after {last}, or ")).unwrap_or_default();
         complain!(
-            "More follow, with {}. Add {next}--limit 0 for all.",
+            "More entries follow, with {}. Add {next}--limit 0 for all.",
             counted(listing.remaining_keys, "key")
         );
     }

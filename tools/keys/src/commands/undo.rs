@@ -39,7 +39,7 @@ const APPLY: Flag = Flag::bool("apply", "write the changes; without this, only p
 const REVISION: Flag = Flag::string(
     "revision",
     "",
-    "take back only the write with this revision, or those of FIRST-LAST; later writes stay",
+    "revert only the write with this revision, or those of FIRST-LAST; later writes stay",
 );
 const REV: Flag = Flag::int("rev", "short for --to-revision, and not for --revision");
 const WITH_LEASES: Flag =
@@ -49,14 +49,15 @@ const NAMESPACE: Flag = Flag::string(
     "",
     "only this namespace of Kubernetes and its objects; PREFIX is /registry/ by default",
 );
-const DELETE_NEW: Flag = Flag::bool("delete-new", "also delete the keys that did not exist then");
+const DELETE_NEW: Flag =
+    Flag::bool("delete-new", "also delete the keys that did not exist in the earlier state");
 const EXACT: Flag = Flag::bool("exact", "take PREFIX as one whole key");
 const ALL_KEYS: Flag = Flag::bool("all-keys", "allow an empty PREFIX, which selects all keys");
 const OTHER_HISTORY: Flag =
     Flag::bool("allow-other-history", "apply a backup of another cluster or timeline");
 const UNCHANGED_SINCE: Flag = Flag::int(
     "if-unchanged-since",
-    "skip keys that have changed after this revision; by default, after the start",
+    "skip keys that have changed after this revision; by default, after the command started",
 );
 const DIFF: Flag =
     Flag::bool("diff", "print the differences of the listed keys; by default, if there are at most 5");
@@ -64,16 +65,19 @@ const DIFF: Flag =
 pub static COMMAND: Command<()> = Command {
     usage: "undo PREFIX (--to-revision N | --revision N | --from FILE | --from URL --to-time T) [options]",
     short: "Returns the keys of a prefix to an earlier state",
-    long: "Compares the keys that begin with PREFIX with an earlier state, and prints what would bring that back. The\n\
-           state comes from the cluster's history, or with --from from a snapshot or a backup. --revision takes back one\n\
+    long: "Compares the keys that begin with PREFIX with an earlier state, and prints the writes that \
+           restore it. The\n\
+           state comes from the cluster's history, or from the snapshot or backup in --from. --revision \
+           reverts one\n\
            write, keeps later ones, and needs no PREFIX. Nothing is written without --apply.\n\
-           New keys stay, unless --delete-new is given. A key that changes meanwhile is skipped, and so is one whose\n\
+           New keys stay, unless --delete-new is given. A key that changes meanwhile is skipped, and so is \
+           one whose\n\
            lease has ended; the exit code is then 3. An interrupted run can be repeated.\n",
     example: "  quorate undo /app/ --to-revision 1234\n  quorate undo --revision 1235\n  quorate undo --namespace shop --from etcd.db\n  \
               quorate undo /app/ --from s3://bucket/etcd --identity backup.key --to-time \"10m ago\" --apply",
     flags: &[
         Flag {
-            usage: "return to the state after the write with this revision; all later writes are taken back",
+            usage: "return to the state after the write with this revision; all later writes are reverted",
             ..TO_REVISION
         },
         REV,
@@ -249,7 +253,7 @@ fn taken_back(flags: &Flags) -> Result<Option<RangeInclusive<i64>>, Failure> {
         [REV, TO_REVISION, FROM, UNCHANGED_SINCE, DELETE_NEW].iter().find(|it| flags.changed(it.name))
     {
         return Err(bad_args(format!(
-            "--revision takes back a write in the cluster's history, and cannot be combined with --{}",
+            "--revision reverts a write in the cluster's history, and cannot be combined with --{}",
             flag.name
         )));
     }

@@ -175,18 +175,18 @@ fn draw_way_back(applied: &Applied, undo: Undo<'_>, shell: &Shell) -> String {
         _ if applied.restores_objects => {
             "To remove the restored objects again, use kubectl delete.\n".to_owned()
         }
-        [run] => format!("To take this undo back: {}\n", command(run)),
+        [run] => format!("To revert this undo: {}\n", command(run)),
         // The command for one run would keep a key that a later run has written again.
         [(first, _), .., (_, last)] if runs.len() > RUNS_MAX || applied.written_twice > 0 => {
             format!(
-                "To take this undo back, together with what other clients wrote to those keys meanwhile: {}\n",
+                "To revert this undo, together with what other clients wrote to those keys meanwhile: {}\n",
                 command(&(*first, *last))
             )
         }
         _ => runs
             .iter()
             .rev()
-            .fold("To take this undo back:\n".to_owned(), |text, run| format!("{text}  {}\n", command(run))),
+            .fold("To revert this undo:\n".to_owned(), |text, run| format!("{text}  {}\n", command(run))),
     }
 }
 

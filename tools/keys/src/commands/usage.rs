@@ -21,10 +21,12 @@ use crate::{
     usage::{self, Download, GROUPS_MAX, Question, Size, Source, Usage},
 };
 
-const SNAPSHOT: Flag = Flag::string("snapshot", "", "read this snapshot file, and no cluster");
+const SNAPSHOT: Flag = Flag::string("snapshot", "", "read this snapshot file instead of a cluster");
 const LIVE_ONLY: Flag = Flag::bool("live-only", "list the keys, and leave out the history");
-const DEPTH: Flag =
-    Flag::int("depth", "the levels below PREFIX that name a row; by default 1, and 2 without a PREFIX");
+const DEPTH: Flag = Flag::int(
+    "depth",
+    "group the keys by this many levels below PREFIX; by default 1, and 2 without a PREFIX",
+);
 
 pub static COMMAND: Command<()> = Command {
     usage: "usage [PREFIX] [options]",
@@ -160,10 +162,15 @@ fn print(usage: &Usage, input: Input<'_>) -> Outcome {
     )?;
 
     if !usage.exact {
-        complain!("There are too many groups to track, so a row may be too small. The total is exact.");
+        complain!(
+            "There are too many groups to track, so a row may show less than its real size. The total is exact."
+        );
     }
     if usage.source == Source::Listing && input != Input::LiveKeys {
-        complain!("Only the role root sees the history, and not in a proxy's namespace.");
+        complain!(
+            "The history is not shown. Reading it needs the role root, and is not possible through a proxy \
+             with a namespace."
+        );
     }
     Ok(())
 }

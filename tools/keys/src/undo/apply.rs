@@ -83,7 +83,7 @@ impl Reason {
             Reason::ChangedMeanwhile => "it has changed meanwhile",
             Reason::LeaseEnded => "its lease has ended",
             Reason::Terminating => {
-                "Kubernetes was already deleting it; its history names an earlier revision"
+                "Kubernetes was already deleting it; choose an earlier revision from its history"
             }
             Reason::LeaseDenied => "this user may not write it with its lease",
             Reason::TooLarge => {

@@ -32,8 +32,8 @@ pub struct Warning {
 
 impl Warning {
     pub(super) fn shared_revision() -> Warning {
-        let message = "Some objects may share a revision, so that a controller misses them. \
-                       Finish the undo, and then restart Kubernetes' controllers.";
+        let message = "Some objects may share a revision, and a controller may then miss them. Finish the \
+                       undo, and then restart Kubernetes' controllers.";
         Warning { id: "shared-revision", message: message.to_owned() }
     }
 }
@@ -98,7 +98,8 @@ impl Signs {
             .count();
         if orphans > 0 {
             let message = format!(
-                "The owners of {} are not in this plan. Kubernetes deletes an object whose owners are gone, so bring those back with it.",
+                "The owners of {} are not in this plan. Kubernetes deletes an object whose owners are gone, \
+                 so restore the owners too.",
                 counted(orphans as u64, "object")
             );
             warnings.push(Warning { id: "owner", message });
@@ -106,8 +107,9 @@ impl Signs {
 
         for ((provider, key_name), key) in self.ciphers {
             let message = format!(
-                "{} is encrypted with the key {} of {}, which none of the current values that were read uses. If the API \
-                 server has lost that key, every list of this kind fails.",
+                "{} is encrypted with the key {} of {}. None of the current values that were read uses that \
+                 encryption key. If the API server no longer has it, every request that lists objects of \
+                 this kind will fail.",
                 name(&key),
                 name(&key_name),
                 name(&provider)

@@ -116,7 +116,7 @@ fn a_namespace_comes_back_from_before_its_deletion_began() {
     assert!(
         applied.contains("Wrote 3 keys")
             && applied.contains("The owners of 1 object")
-            && !applied.contains("lost that key"),
+            && !applied.contains("no longer has it"),
         "{applied}"
     );
 }

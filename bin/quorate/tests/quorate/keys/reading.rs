@@ -22,7 +22,7 @@ fn ls_lists_one_level() {
     fixture.ctl("del /apple");
     assert_eq!(fixture.expect("ls /app", 0, ""), inside);
     fixture.expect("ls /app --rev 2", 0, "/apple");
-    fixture.expect("ls /app/ --limit 2", 0, "/app/a\nMore follow, with 3 keys. Add --after /app/a,");
+    fixture.expect("ls /app/ --limit 2", 0, "/app/a\nMore entries follow, with 3 keys. Add --after /app/a,");
     assert_eq!(
         fixture.expect("ls /app/ --after /app/a --limit 2", 0, ""),
         "KEYS  NAME\n   2  /app/a/\n   -  /app/a0\n"
@@ -111,7 +111,7 @@ fn history_has_earlier_lives_and_ends_at_the_compaction() {
         fixture.expect(
             "history k",
             0,
-            &format!("{revision} has been compacted.\nThe key k has not existed since."),
+            &format!("{revision} has been compacted.\nThe key k has not existed since that compaction."),
         );
     }
     fixture.expect("history other", 0, "Revision 7: created");

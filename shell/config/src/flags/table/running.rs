@@ -98,17 +98,17 @@ pub const ROWS: &[Row] = &[
         Kind::Text,
         "",
         Quorate,
-        "Highest cluster version allowed, 3.4 to 3.7. The member reports this release as its own, so that members \
-         and data can be rolled back to it.",
+        "Highest cluster version allowed, 3.4 to 3.7. The member reports the given version instead of its \
+         real one, so that you can roll the members and their data back to that version of etcd.",
     ),
     row(
         "quorate-client-memory-bytes",
         Kind::Uint,
         "0",
         Quorate,
-        "Memory budget for pending client requests and responses; also the maximum response size. Recent log \
-         entries may use the same amount again, and so may watchers. 0 for a quarter of the machine's or \
-         container's memory (an eighth for log entries), at most 512 MiB.",
+        "Memory budget for pending client requests and responses; also the maximum response size. Recent \
+         log entries and watchers each have a separate budget of the same size. 0 means a quarter of the \
+         machine's or container's memory (an eighth for log entries), at most 512 MiB.",
     )
     .unit("bytes"),
     row(
@@ -134,10 +134,11 @@ pub const ROWS: &[Row] = &[
     row("quorate-stop-wait", Kind::Duration, "0s", Quorate, "After SIGTERM or SIGINT, keep serving for up to this long, until the member is safe to stop. A second signal ends the wait.").unit("duration"),
     row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a corrupted WAL or database from the other members. If \
         false, a corrupted member exits."),
-    row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that finds corruption again after this many \
-        repairs within an hour exits."),
+    row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "The maximum number of repairs within an \
+        hour. If the member then finds corruption again, it exits."),
     row("quorate-scrub-interval", Kind::Duration, "24h", Quorate, "How often the checksums of all database pages are verified on the disk; 0 for never.").unit("duration"),
-    row("quorate-avoid-leading", Kind::Bool, "false", Quorate, "Lead only while no other member can, for example because this member is far from the clients."),
+    row("quorate-avoid-leading", Kind::Bool, "false", Quorate, "Be the leader only while no other member \
+        can. Use this, for example, on a member that is far from the clients."),
     row("quorate-handover", Kind::Bool, "true", Quorate, "Hand over the leadership if this member's disk is slow or nearly full, or if its network is slow."),
     row("quorate-defrag", Kind::Bool, "true", Quorate, "Defragment the database in the background if much of it is free, or \
         if its pages lack checksums. If false, the member still defragments a nearly full file while it is a follower or a \
@@ -146,10 +147,13 @@ pub const ROWS: &[Row] = &[
         90 % of the quota for a minute."),
     row("quorate-reclaim", Kind::Duration, "0s", Quorate, "Compact history older than this when the database nears its quota; 0 for never.").unit("duration"),
     row("quorate-secret-file", Kind::Text, "", Quorate, "Use mutual TLS on both ports, with certificates from the secret in this file; `quorate secret new` makes one.").unit("path"),
-    row("quorate-secret-hosts", Kind::TextSet, "", Quorate, "More DNS names and IP addresses for those certificates, such as a load balancer's.").unit("hosts"),
-    row("quorate-root-password-file", Kind::Text, "", Quorate, "Unless authentication was ever enabled, create root with this password and enable it before serving clients.").unit("path"),
-    row("quorate-audit-log", Kind::Text, "", Quorate, "Write a JSON line for each write, login, refusal and administrative \
-        request to this file; it rotates by --log-rotation-config-json.").unit("path"),
+    row("quorate-secret-hosts", Kind::TextSet, "", Quorate, "More DNS names and IP addresses for the \
+        certificates from --quorate-secret-file, such as a load balancer's.").unit("hosts"),
+    row("quorate-root-password-file", Kind::Text, "", Quorate, "Before serving clients, create the user \
+        root with the password in this file, and enable authentication. This does nothing if authentication \
+        has ever been enabled.").unit("path"),
+    row("quorate-audit-log", Kind::Text, "", Quorate, "Write a JSON line for each write, login, refusal and \
+        administrative request to this file. The file is rotated as --log-rotation-config-json specifies.").unit("path"),
     row("quorate-audit-reads", Kind::Bool, "false", Quorate, "Write reads and watchers to the audit log too."),
     row("quorate-audit-exclude", Kind::TextSet, "", Quorate, "Prefixes of keys whose successful requests are left out of \
         the audit log.").unit("prefixes"),

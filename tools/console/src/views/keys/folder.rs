@@ -92,7 +92,7 @@ fn writes_buttons(params: &Params) -> Markup {
         div.actions {
             button type="button" data-swap=(writes_link(params)) { "Show past changes" }
             button type="button" data-swap=(writes_link(params).with("only", "deleted")) { "Show past deletions" }
-            span.muted { "A member reads the history of all keys for this." }
+            span.muted { "This search makes a member read the history of all keys." }
         }
     }
 }
@@ -121,7 +121,7 @@ pub async fn writes(console: &Console, params: &Params) -> Part {
 
     Part::from(html! {
         (writes_buttons(params))
-        @if found.writes.is_empty() { p.muted { "The history has no such write here." } } @else {
+        @if found.writes.is_empty() { p.muted { "The history has no such write under this prefix." } } @else {
             table.listing {
                 thead { tr { th.number { "Revision" } th { "Change" } th.grow colspan="2" { "Keys" } } }
                 tbody { @for write in found.writes.iter().rev() { (write_row(console, write, params)) } }
@@ -162,7 +162,7 @@ fn write_row(console: &Console, write: &Write, params: &Params) -> Markup {
                 @if is_one { (key_link(key, || to_key(key, params).with("tab", "history"))) }
                 @else { (key_link(key, || to_folder(key, params))) "…" }
             }
-            td { @if console.settings.may_write && (1..=KEY_BYTES_MAX).contains(&key.len()) { a href=(undo) { "Take back" } } }
+            td { @if console.settings.may_write && (1..=KEY_BYTES_MAX).contains(&key.len()) { a href=(undo) { "Revert" } } }
         }
     }
 }

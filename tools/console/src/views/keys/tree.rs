@@ -136,7 +136,7 @@ pub fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
     let label = html! {
         span.key title=(name(whole)) {
             bdi dir="ltr" {
-                @if whole.len() == parent { em { "(the key of the folder's name)" } }
+                @if whole.len() == parent { em { "(the key that equals this prefix)" } }
                 @else { (name(&whole[parent..])) }
             }
         }

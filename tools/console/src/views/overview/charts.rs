@@ -49,10 +49,10 @@ pub fn section(series: &Charted, survey: &Survey) -> Markup {
     };
     let latency = Chart {
         title: "Latency",
-        lines: &[(Figure::LatencyMean, "mean"), (Figure::LatencyP99, "99 % within")],
+        lines: &[(Figure::LatencyMean, "mean"), (Figure::LatencyP99, "p99")],
         show: duration,
         excuse: if is_old {
-            "No request was timed. This release may need --metrics=extensive."
+            "No request was timed. The members' version of etcd may need --metrics=extensive."
         } else {
             "No request so far."
         },
@@ -60,7 +60,7 @@ pub fn section(series: &Charted, survey: &Survey) -> Markup {
     };
     let syncs = Chart {
         title: "WAL fsync time",
-        lines: &[(Figure::SyncMean, "mean"), (Figure::SyncP99, "99 % within")],
+        lines: &[(Figure::SyncMean, "mean"), (Figure::SyncP99, "p99")],
         excuse: "No write so far.",
         ..latency
     };
