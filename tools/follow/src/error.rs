@@ -15,7 +15,7 @@ pub enum Error {
     #[error("cannot ask the local member: {reasons}")]
     Unreachable { reasons: String },
     /// Every endpoint answers, so the member is not just down.
-    #[error("no member at --endpoints writes the log in --data-dir: {0}")]
+    #[error("--data-dir does not belong to any member in --endpoints: {0}")]
     NotLocal(String),
     #[error("the member has refused {call}: {}", explained(.source))]
     Refused { call: &'static str, source: client::Error },

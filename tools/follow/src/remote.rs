@@ -95,8 +95,9 @@ impl Remote {
         }
 
         let id = self.log.metadata().map(|metadata| metadata.member_id());
-        let mut reasons =
-            vec![id.as_ref().map_or_else(ToString::to_string, |id| format!("the log is of member {id:x}"))];
+        let mut reasons = vec![
+            id.as_ref().map_or_else(ToString::to_string, |id| format!("the WAL belongs to member {id:x}")),
+        ];
         let mut answers = 0;
         for endpoint in &self.session.config.endpoints {
             match self.connect(endpoint, self.login()?).await {

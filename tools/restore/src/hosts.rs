@@ -74,7 +74,7 @@ impl<'a> ListedHost<'a> {
             _ if metrics.member_id().is_some() => HostState::Member,
             Some("spare" | "admission") => HostState::Unclear("it has found a running cluster"),
             Some(_) => HostState::Empty,
-            None => HostState::Unclear("it does not run under auto"),
+            None => HostState::Unclear("it does not use --initial-cluster-state=auto"),
         }
     }
 }

@@ -228,7 +228,7 @@ impl<'a> Replacement<'a> {
         }
         if let Some(other) = members.iter().find(|member| member.is_learner) {
             complain!(
-                "The host at {} has joined as a learner; under auto, the cluster has chosen that host as \
+                "The host at {} has joined as a learner; with --initial-cluster-state=auto, the cluster has chosen that host as \
                  the replacement.",
                 terminal::line(other.peer_ur_ls.join(","))
             );
@@ -264,7 +264,7 @@ impl<'a> Replacement<'a> {
         loop {
             let members = self.members().await?;
             let member = members.iter().find(|member| member.id == id);
-            let cause = "the new member was removed, either by another client or by the leader. Under auto, \
+            let cause = "the new member was removed, either by another client or by the leader. With --initial-cluster-state=auto, \
                          the leader chooses a spare host instead if a new member does not start";
             let member = member.ok_or_else(|| Failure::new(exit::ERROR, cause))?;
 

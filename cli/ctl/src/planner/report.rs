@@ -211,7 +211,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
                  the writes that its members have not applied. This includes any that the old cluster \
                  accepts from now on.\n\
                  If you decide to keep the old cluster instead, move the restored directory away. \
-                 Otherwise, under auto, the old members may join the restored cluster."
+                 Otherwise, with --initial-cluster-state=auto, the old members may join the restored cluster."
                     .into(),
             );
         }
@@ -245,7 +245,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         lines.push(
             "Members on other hosts are compared only by their last log entry. If one was started from a \
              volume snapshot or an etcdutl restore,\n\
-             its writes since then may be lost. Stop such a member, even under auto, and use --join, which \
+             its writes since then may be lost. Stop such a member, even with --initial-cluster-state=auto, and use --join, which \
              compares the keys.\n\
              Its changes of users, roles and leases may be lost even with --join, and even if it is the \
              member on this host."
@@ -361,7 +361,7 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
         format!(
             "On each other host, stop the member and run that host's command below, which tells you when to start the member.\n\
              Correct the command if that host has a new address or different directories. Never start a member on its old data.\n\
-             Under auto, an empty host that you start and a member that is still running both join by themselves.\n\
+             With --initial-cluster-state=auto, an empty host that you start and a member that is still running both join by themselves.\n\
              If such a member fails to join, the doctor reports a split brain (rival-cluster).{joins}"
         ),
         format!("Check the cluster:{}", line("quorate doctor")),

@@ -248,10 +248,10 @@ pub async fn find(
             Err(refused(unresolved(&url, &cause)))
         }
         Some(Listener { url, .. }) if lacks_tls(session, &url) => {
-            Err(refused(format!("a member may run at {}.\n{ADD_TLS}", name(url))))
+            Err(refused(format!("a member may be running at {}.\n{ADD_TLS}", name(url))))
         }
         Some(Listener { url, .. }) => Err(refused(format!(
-            "a member that no source lists may run at {}, so the cluster may still have a quorum.\n\
+            "a member that no source lists may be running at {}, so the cluster may still have a quorum.\n\
              Name its client URL in --endpoints. If that process has nothing to do with this cluster, add \
              --force.\n\
              {COPY}",
@@ -300,9 +300,9 @@ async fn ask_members(
                     "a member runs at {shown}, and does not report its last log entry.\n{STOP_AND_COMPARE}\n{COPY}"
                 )
             }
-            Occupant::Unidentified if lacks_tls => format!("a member may run at {shown}.\n{ADD_TLS}"),
+            Occupant::Unidentified if lacks_tls => format!("a member may be running at {shown}.\n{ADD_TLS}"),
             Occupant::Unidentified => format!(
-                "a member may run at {shown}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
+                "an unidentified process listens at {shown}. It may be a member that is still running.\n{STOP_AND_COMPARE}\nIf that process has no etcd data, add --force.\n{COPY}"
             ),
             Occupant::OtherCluster => format!(
                 "another cluster runs at {shown}.\n\

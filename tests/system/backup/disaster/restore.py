@@ -107,7 +107,7 @@ class Restore:
             self.overrule_majority(said)
         elif "try again in a few seconds" in said:
             time.sleep(2)
-        elif occupied := re.search(r"(?:runs?|answers|listens) at (\S+:2380)|(\S+:2379) does not report", said):
+        elif occupied := re.search(r"(?:runs|running|answers|listens) at (\S+:2380)|(\S+:2379) does not report", said):
             self.stop_occupant(site.host(occupied[1] or occupied[2]), said)
         elif "Add its name and peer URLs" in said:
             self.line += f" {self.host.identity}"
@@ -147,7 +147,7 @@ class Restore:
 
     def stop_occupant(self, occupant: Host, said: str) -> None:
         self.site.meet("told to stop a process")
-        is_unidentified = "may run" in said or "may not be lost" in said
+        is_unidentified = any(part in said for part in ["may be running", "unidentified process", "may not be lost"])
         assert not is_unidentified, f"the process on {occupant.name} is not recognized, and needs --force"
         occupant.member.kill()
 

@@ -131,7 +131,7 @@ fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64)
     }
 
     text + &format!(
-        "\nUnder auto, run this on one host only:\n\n  {restore}\n\n\
+        "\nWith --initial-cluster-state=auto, run this on one host only:\n\n  {restore}\n\n\
          These flags raise the revision above the highest one in the backup, so that clients read their keys again:\n\n  {raise}\n\n\
          Make the member's user the owner of DIR, and start all members as usual. Restart kube-apiserver, if there is one.\n"
     )

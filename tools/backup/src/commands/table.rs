@@ -107,7 +107,7 @@ const RESTORE: Command = Command {
 
 /// For the Helm chart.
 const SEED: Command = Command {
-    long: "Run this before the member, on every host under auto. The last host in --hosts waits until all \
+    long: "Run this before the member, on every host of a cluster that uses --initial-cluster-state=auto. The last host in --hosts waits until all \
            others run without data,\n\
            and then restores the backup into its data directory. If any host has data, nothing is \
            restored.\n\
@@ -115,7 +115,7 @@ const SEED: Command = Command {
     hidden: true,
     ..leaf(
         "seed --from URL --data-dir DIR --name NAME --peer-url URL --hosts NAME=URL,... [options]",
-        "Restores a cluster under auto if all its hosts are empty",
+        "Restores a cluster that uses --initial-cluster-state=auto, if no host has data",
         &[
             FROM.required(),
             Flag::string("data-dir", "", "this host's data directory, which also holds its WAL").required(),

@@ -135,7 +135,7 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
 
     let message = format!("the peer certificate of {} {}", member.label(), reported.or_else(seen)?);
     let advice = if survey.members.iter().any(super::secret::is_held_by) {
-        "Give it the other members' secret file, or certificates that are issued from it (docs/secret.md)."
+        "Give this member the same secret file as the other members, or a peer certificate that is issued from that secret (docs/secret.md)."
             .to_owned()
     } else {
         format!(

@@ -27,8 +27,8 @@ const KEYS_MAX: Flag =
 pub static COMMAND: Command<()> = Command {
     usage: "find WORD [PREFIX] [options]",
     short: "Lists the keys that contain a word",
-    long: "Lists the keys that begin with PREFIX and contain WORD, in any case of ASCII letters. It reads the keys in\n\
-           pages at one revision, and pauses after each page for as long as it took to read.\n",
+    long: "Lists the keys that begin with PREFIX and contain WORD. WORD is case-insensitive (ASCII only). The command\n\
+           reads the keys in pages at one revision. After each page, it pauses for as long as that page took to read.\n",
     example: "  quorate find coredns\n  quorate find 10.0.0.7 /registry/services/ --values",
     flags: &[
         VALUES,

@@ -156,7 +156,7 @@ impl<'a> Roster<'a> {
                     }
                     (Occupant::Unidentified, _) => (
                         "may not be lost: a process listens",
-                        "Check --secret-file and the TLS flags. If it has data, give it in --endpoints or --survivor. Otherwise name it in --lost, and add --force.",
+                        "This command cannot identify that process; check --secret-file and the TLS flags. If the member still has its data, add the member to --endpoints or --survivor. If its data is gone, name the member in --lost, and add --force.",
                     ),
                 };
                 return Err(refused(format!("{} {finding} at {}.\n{advice}", name(&row.label), name(url))));
