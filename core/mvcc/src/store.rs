@@ -1,6 +1,7 @@
 //! The state of the key space. The submodules implement its operations.
 
 pub mod compact;
+mod counts;
 pub mod hash;
 pub mod restore;
 pub mod scan;
@@ -8,6 +9,7 @@ pub mod write;
 
 use self::{
     compact::Compactor,
+    counts::Counts,
     hash::CompactionHashes,
     write::{Change, Operations},
 };
@@ -35,6 +37,7 @@ pub struct Mvcc {
     /// The number of open scans at each revision. A compaction removes nothing while a scan of a lower revision is
     /// open.
     pins: BTreeMap<i64, usize>,
+    counts: Counts,
     compactor: Compactor,
     hashes: CompactionHashes,
     operations: Operations,

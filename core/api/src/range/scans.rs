@@ -80,7 +80,7 @@ impl Scans {
         let must_wait = bytes > charged && !fits(bytes, budget.used_for(Purpose::Scans) - charged, budget);
         match &mut scan.task {
             Task::Unary(task) if must_wait && !task.is_walked() => task.rewind(),
-            Task::Stream(stream) if must_wait => state.rewind_stream(stream),
+            Task::Stream(stream) if must_wait => state.end_stream(stream),
             _ => {
                 scan.charge.set(bytes.max(charged));
                 self.running.push(id, scan);

@@ -3,7 +3,7 @@
 //! The rows can come from the same pass over the file that finds its free pages. For a large file, a second thread
 //! builds the index meanwhile.
 
-use super::{compact::Compactor, hash::CompactionHashes};
+use super::{compact::Compactor, counts::Counts, hash::CompactionHashes};
 use crate::{
     Error, Mvcc, Operations, Revision,
     error::corrupt,
@@ -233,6 +233,7 @@ impl Mvcc {
             compacted,
             distinct_below: first_repeat.unwrap_or(current),
             pins: BTreeMap::new(),
+            counts: Counts::default(),
             compactor: Compactor::new(scheduled, finished),
             hashes: CompactionHashes::default(),
             operations: Operations::default(),

@@ -2,12 +2,16 @@
 //!
 //! Revisions are immutable, so a scan needs no copy of the index; it only pins its revision against compaction.
 
+use super::counts::Count;
 use crate::{
     Error, KeyInfo, KeyRange, Mvcc, RangeEnd, Reject, Revision, error::corrupt, key::Key,
     row_cache::RowCache, versions::Found,
 };
 use backend::Buffer;
 use bytes::Bytes;
+
+/// A step for a smaller page still walks this many keys, because most of them may be deleted.
+const PAGE_KEYS_MIN: usize = 64;
 
 /// Selects the data that a scan collects for each key. The number in a variant is a limit: `Rows(10)` collects data for
 /// only the first ten keys of the range. Use `usize::MAX` for all keys.
@@ -21,6 +25,16 @@ pub enum Collect {
     Keys(usize),
 }
 
+impl Collect {
+    /// The number of keys that are collected, unless that is all or none.
+    fn limit(self) -> Option<usize> {
+        match self {
+            Collect::Rows(limit) | Collect::Keys(limit) if limit < usize::MAX => Some(limit),
+            Collect::Nothing | Collect::Rows(_) | Collect::Keys(_) => None,
+        }
+    }
+}
+
 /// A resumable scan of a key range.
 #[derive(Debug)]
 pub struct Scan {
@@ -29,11 +43,17 @@ pub struct Scan {
     /// The first revision that this scan does not see (exclusive upper bound).
     before: Revision,
     pub hits: Hits,
-    /// True when the range has been walked to its end.
+    /// True when all keys of the range are counted.
     pub done: bool,
     range: KeyRange,
     /// The last key walked; `None` before the first.
     resume: Option<Key>,
+    /// The key with which the collection has reached its limit.
+    limit_key: Option<Key>,
+    /// A count that an earlier page has left.
+    known: Option<Box<Count>>,
+    /// The number of all keys, once the walk has passed the key of `known`.
+    total: Option<i64>,
 }
 
 /// The results of a scan so far. The caller may drain `keys` and `rows` between steps.
@@ -59,7 +79,22 @@ impl Scan {
     /// `change.main - 1` must be pinned.
     pub fn before(range: KeyRange, change: Revision, collect: Collect) -> Scan {
         let hits = Hits { collect, ..Hits::default() };
-        Scan { revision: change.main - 1, before: change, hits, done: false, range, resume: None }
+        Scan {
+            revision: change.main - 1,
+            before: change,
+            hits,
+            done: false,
+            range,
+            resume: None,
+            limit_key: None,
+            known: None,
+            total: None,
+        }
+    }
+
+    /// The last key that is collected, if the limit is reached.
+    pub fn limit_key(&self) -> Option<&[u8]> {
+        self.limit_key.as_ref().map(Key::as_slice)
     }
 }
 
@@ -104,30 +139,57 @@ impl Mvcc {
     }
 
     /// Advances the scan by up to `keys` index keys, and returns how many it visited.
-    pub fn step_scan(&self, scan: &mut Scan, keys: usize) -> usize {
-        let Scan { before, hits, done, range, resume, .. } = scan;
+    pub fn step_scan(&self, scan: &mut Scan, mut keys: usize) -> usize {
+        let Scan { before, hits, done, range, resume, limit_key, known, total, .. } = scan;
         if *done {
             return 0;
         }
+        if range.end == RangeEnd::Single {
+            if let Some(found) = self.index.find_before(&range.key, *before) {
+                hits.collect(&range.key, found);
+            }
+            *done = true;
+            return 1;
+        }
+
+        let limit = hits.collect.limit();
+        if limit.is_some() && resume.is_none() {
+            *known = self.counts.nearest(range, *before).cloned().map(Box::new);
+        }
+        // With a known count, no key beyond the limit may be needed.
+        if let Some(limit) = limit.filter(|_| known.is_some() && limit_key.is_none()) {
+            keys = keys.min(limit.max(PAGE_KEYS_MIN));
+        }
 
         let mut walked = 0;
-        let mut visit = |key: &[u8], found: Option<Found>| {
+        *resume = self.index.walk(range, resume.as_ref(), keys, *before, |key, found| {
             walked += 1;
-            if let Some(found) = found {
-                hits.collect(key, found);
+            let Some(found) = found else { return };
+            hits.collect(key.as_slice(), found);
+            if limit == Some(hits.count as usize) {
+                *limit_key = Some(key.clone());
             }
-        };
+            if let Some(known) = known.as_ref().filter(|known| total.is_none() && known.key == *key) {
+                *total = Some(hits.count + known.following);
+            }
+        });
 
-        if range.end == RangeEnd::Single {
-            visit(&range.key, self.index.find_before(&range.key, *before));
+        *done = resume.is_none();
+        if let Some(total) = total.filter(|_| limit_key.is_some()) {
+            hits.count = total;
             *done = true;
-        } else {
-            *resume = self.index.walk(range, resume.as_ref(), keys, *before, |key, found| {
-                visit(key.as_slice(), found);
-            });
-            *done = resume.is_none();
         }
         walked
+    }
+
+    /// Lets the next page use the count of a scan that is done.
+    pub fn remember_count(&mut self, scan: &Scan) {
+        assert!(scan.done && scan.revision <= self.current, "the count is final");
+        if let (Some(key), Some(limit)) = (scan.limit_key.clone(), scan.hits.collect.limit()) {
+            let following = scan.hits.count - limit as i64;
+            let count = Count { before: scan.before, end: scan.range.end.clone(), key, following };
+            self.counts.add(count, scan.known.as_deref());
+        }
     }
 
     /// Counts the index keys in a range, including deleted ones, up to `max`.

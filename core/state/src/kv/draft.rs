@@ -83,7 +83,7 @@ impl Rows {
 }
 
 /// Approximate memory use in bytes.
-pub(super) fn keys_bytes(keys: &[KeyInfo]) -> usize {
+fn keys_bytes(keys: &[KeyInfo]) -> usize {
     keys.iter().map(|info| size_of::<KeyInfo>() + info.key.len()).sum()
 }
 

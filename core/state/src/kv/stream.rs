@@ -1,12 +1,12 @@
 //! RangeStream: sends a range in chunks, adapting the number of keys to the encoded size of the previous chunk.
 //!
-//! Each chunk is a new scan that starts after the last key sent. All chunks read the same revision, and the stream
+//! Each chunk is a new scan that starts at the first key that is not sent yet. All chunks read the same revision, and the stream
 //! fails if that revision is compacted. Keys beyond the request's limit are walked once at the end, to compute `count`.
 //! A range that is not in key order cannot be resumed at a key, so it is sent as a single chunk.
 
 use super::{
     KvStore,
-    draft::{Draft, Part, Rows, keys_bytes},
+    draft::{Draft, Part, Rows},
     fetch::RangeFetch,
     range::KvResponse,
     reply::KvReply,
@@ -14,8 +14,8 @@ use super::{
     task::KEYS_PER_TURN_MAX,
 };
 use crate::Failure;
-use bytes::{BufMut, Bytes, BytesMut};
-use mvcc::{Collect, KeyInfo, KeyRange, Scan};
+use bytes::Bytes;
+use mvcc::{Collect, Hits, KeyRange, Scan};
 use proto::etcdserverpb::RangeRequest;
 
 /// Number of keys in the first chunk.
@@ -36,27 +36,8 @@ pub struct RangeStream {
     target_bytes: usize,
     /// Number of keys sent so far.
     sent: i64,
-    phase: Phase,
-}
-
-#[derive(Debug)]
-enum Phase {
-    /// Collecting the keys of the next chunk; `None` until its scan starts.
-    Chunk(Option<Scan>),
-    /// The request's limit is reached. The remaining keys are counted before the last chunk, held here, is sent.
-    Count {
-        scan: Scan,
-        keys: Vec<KeyInfo>,
-        bytes: usize,
-    },
-    Done,
-}
-
-/// The fields of a range response that only a stream's last message sets.
-#[derive(Clone, Copy, Default)]
-struct Totals {
-    more: bool,
-    count: i64,
+    /// Collects the keys of the next chunk; `None` until it starts.
+    scan: Option<Scan>,
 }
 
 /// The result of one step of a stream.
@@ -98,57 +79,46 @@ impl KvStore {
             chunk_keys,
             target_bytes,
             sent: 0,
-            phase: Phase::Chunk(None),
+            scan: None,
         })
     }
 
-    pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
-        match std::mem::replace(&mut stream.phase, Phase::Done) {
-            Phase::Chunk(scan) => self.step_chunk(stream, scan),
-            Phase::Count { scan, keys, bytes } => self.step_count(stream, scan, keys, bytes),
-            Phase::Done => panic!("a stream is not stepped after its last message"),
-        }
-    }
-
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
-        match std::mem::replace(&mut stream.phase, Phase::Done) {
-            Phase::Chunk(Some(scan)) | Phase::Count { scan, .. } => self.mvcc.unpin(scan.revision),
-            Phase::Chunk(None) | Phase::Done => {}
+        if let Some(scan) = stream.scan.take() {
+            self.mvcc.unpin(scan.revision);
         }
     }
 
-    pub fn rewind_stream(&mut self, stream: &mut RangeStream) {
-        self.end_stream(stream);
-        stream.phase = Phase::Chunk(None);
-    }
-
-    fn step_chunk(&mut self, stream: &mut RangeStream, scan: Option<Scan>) -> Result<StreamStep, Failure> {
+    pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
         let request = &stream.request;
         let sorts = !select::is_in_key_order(request);
         let wanted = if sorts { SORTED_KEYS_MAX } else { stream.wanted() };
-        let mut scan = match scan {
+        let mut scan = match stream.scan.take() {
             Some(scan) => scan,
             None => {
-                // Collect one extra key, to learn whether another chunk follows.
-                let collect = if request.count_only {
-                    Collect::Nothing
-                } else {
-                    Collect::Keys(wanted.saturating_add(1))
+                // One extra key shows whether another chunk follows, and where it begins.
+                let collect = match wanted.saturating_add(1) {
+                    _ if request.count_only => Collect::Nothing,
+                    keys if sorts || request.keys_only => Collect::Keys(keys),
+                    keys => Collect::Rows(keys),
                 };
-                Scan::new(stream.rest(), self.mvcc.pin(request.revision)?, collect)
+                let rest = KeyRange::new(request.key.clone(), request.range_end.clone());
+                Scan::new(rest, self.mvcc.pin(request.revision)?, collect)
             }
         };
 
         // Walk as many keys as a turn allows, even for a small chunk, because many keys in the index may be deleted.
         self.scan_for(request, &mut scan, KEYS_PER_TURN_MAX);
-        if !scan.done && (request.count_only || scan.hits.keys.len() <= wanted) {
-            stream.phase = Phase::Chunk(Some(scan));
+        let next_key = scan.limit_key().map(Bytes::copy_from_slice);
+        // `count` includes the keys beyond the limit, so the last chunk waits until they are counted.
+        let reaches_limit = !sorts && request.limit > 0 && wanted as i64 == request.limit - stream.sent;
+        if !scan.done && (next_key.is_none() || reaches_limit) {
+            stream.scan = Some(scan);
             return Ok(StreamStep::Again);
         }
 
         self.mvcc.unpin(scan.revision);
-        let has_more = scan.hits.keys.len() > wanted;
-        if sorts && has_more {
+        if sorts && next_key.is_some() {
             return Ok(StreamStep::TooManyToSort);
         }
         if sorts {
@@ -156,60 +126,20 @@ impl KvStore {
             return Ok(StreamStep::of(self.respond(draft, request.revision)?, true));
         }
 
-        let mut keys = scan.hits.keys;
+        let Hits { count, mut keys, mut rows, .. } = scan.hits;
         keys.truncate(wanted);
-        let count = stream.sent + keys.len() as i64;
-        if !has_more {
-            let count = if request.count_only { scan.hits.count } else { count };
-            return self.chunk(stream, keys, Some(Totals { more: false, count }));
-        }
+        rows.truncate(wanted);
+        let rows = if request.keys_only { Rows::of(request.clone(), keys) } else { Rows::Stored(rows) };
 
-        let limit_reached = request.limit > 0 && count == request.limit;
-        if !limit_reached {
-            return self.chunk(stream, keys, None);
-        }
-
-        // `count` includes the keys beyond the limit, so the last chunk waits until they are counted.
-        let rest = stream.after(keys.last().map(|info| &info.key));
-        let counting = Scan::new(rest, self.mvcc.pin(request.revision)?, Collect::Nothing);
-        stream.phase = Phase::Count { scan: counting, bytes: keys_bytes(&keys), keys };
-        Ok(StreamStep::Again)
-    }
-
-    fn step_count(
-        &mut self,
-        stream: &mut RangeStream,
-        mut scan: Scan,
-        keys: Vec<KeyInfo>,
-        bytes: usize,
-    ) -> Result<StreamStep, Failure> {
-        self.mvcc.step_scan(&mut scan, KEYS_PER_TURN_MAX);
-        if !scan.done {
-            stream.phase = Phase::Count { scan, keys, bytes };
-            return Ok(StreamStep::Again);
-        }
-
-        self.mvcc.unpin(scan.revision);
-        let count = stream.sent + keys.len() as i64 + scan.hits.count;
-        self.chunk(stream, keys, Some(Totals { more: true, count }))
-    }
-
-    /// Builds a message from `keys`. With `totals`, it is the last one.
-    fn chunk(
-        &mut self,
-        stream: &mut RangeStream,
-        keys: Vec<KeyInfo>,
-        totals: Option<Totals>,
-    ) -> Result<StreamStep, Failure> {
-        let last = totals.is_some();
-        stream.sent += keys.len() as i64;
-        if !last {
-            stream.request.key = successor(&keys[keys.len() - 1].key);
-            stream.phase = Phase::Chunk(None);
-        }
-
-        let Totals { more, count } = totals.unwrap_or_default();
-        let part = Part::Range { rows: Rows::of(stream.request.clone(), keys), more, count };
+        // Only the last message has `more` and `count`.
+        let (part, last) = match next_key {
+            Some(next_key) if !reaches_limit => {
+                stream.sent += wanted as i64;
+                stream.request.key = next_key;
+                (Part::Range { rows, more: false, count: 0 }, false)
+            }
+            next_key => (Part::Range { rows, more: next_key.is_some(), count: stream.sent + count }, true),
+        };
         let draft = Draft { revision: stream.header_revision, part };
         Ok(StreamStep::of(self.respond(draft, stream.request.revision)?, last))
     }
@@ -218,11 +148,7 @@ impl KvStore {
 impl RangeStream {
     /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
-        match &self.phase {
-            Phase::Chunk(Some(scan)) => scan.hits.bytes(),
-            Phase::Count { bytes, .. } => *bytes,
-            Phase::Chunk(None) | Phase::Done => 0,
-        }
+        self.scan.as_ref().map_or(0, |scan| scan.hits.bytes())
     }
 
     /// Adapts the size of the next chunk to the encoded size of the previous one.
@@ -247,24 +173,4 @@ impl RangeStream {
         let left = usize::try_from(self.request.limit - self.sent).unwrap_or(usize::MAX);
         self.chunk_keys.min(left)
     }
-
-    fn rest(&self) -> KeyRange {
-        KeyRange::new(self.request.key.clone(), self.request.range_end.clone())
-    }
-
-    /// The part of the range after `key`.
-    fn after(&self, key: Option<&Bytes>) -> KeyRange {
-        match key {
-            Some(key) => KeyRange::new(successor(key), self.request.range_end.clone()),
-            None => self.rest(),
-        }
-    }
-}
-
-/// The next possible key.
-fn successor(key: &[u8]) -> Bytes {
-    let mut next = BytesMut::with_capacity(key.len() + 1);
-    next.extend_from_slice(key);
-    next.put_u8(0);
-    next.freeze()
 }

@@ -52,19 +52,14 @@ impl State {
         self.store.begin_stream(request, target_bytes)
     }
 
-    /// Does one turn's work towards the next message. Panics after the last message.
+    /// Does one turn's work towards the next message. Do not call it after the last message.
     pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
         self.store.step_stream(stream)
     }
 
-    /// Abandons a stream and releases its pin.
+    /// Releases a stream's pin, and drops the keys that it has found for its next message. A further step begins that message again.
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
         self.store.end_stream(stream);
-    }
-
-    /// Drops the keys that a stream has found for its next message. Its next step begins that message again.
-    pub fn rewind_stream(&mut self, stream: &mut RangeStream) {
-        self.store.rewind_stream(stream);
     }
 
     /// While memory is short, only a small response is encoded at once. Any other becomes a fetch, which can wait.
