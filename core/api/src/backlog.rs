@@ -106,14 +106,10 @@ impl Backlogs {
 
     /// The stream's limit while memory is short.
     pub fn pace(&self, id: CallId) -> usize {
-        let Some(sent) = self.sent_lately(id) else { return self.bytes_max };
+        let Some(backlog) = self.streams.get(&id) else { return self.bytes_max };
+        let sent = backlog.sent_in(self.period) + backlog.sent_in(self.period - 1);
         // A stream resumes below half of its limit, so that half must suffice for a report.
         sent.max(2 * SENT_REPORT_BYTES).min(self.bytes_max)
-    }
-
-    /// The bytes that the stream has sent in the last one or two periods.
-    pub fn sent_lately(&self, id: CallId) -> Option<usize> {
-        self.streams.get(&id).map(|backlog| backlog.sent_in(self.period) + backlog.sent_in(self.period - 1))
     }
 
     /// The size for the stream's next chunk.

@@ -25,6 +25,7 @@ use crate::{
     status,
     waits::{Deadline, Ticket, Wait, WaitFor},
 };
+use bytes::BytesMut;
 use call::{Budget, CallId, Charge, Purpose, Status};
 use member::reader::{Interest, ReadDone, ReadJob, Wanted};
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -328,7 +329,7 @@ impl Ranges {
     fn step_stream(&mut self, id: CallId, mut stream: Box<RangeStream>, env: &mut Env<'_>) -> Option<Task> {
         match env.member.state_mut().step_stream(&mut stream) {
             Ok(StreamStep::Again) => return Some(Task::Stream(stream)),
-            Ok(StreamStep::Chunk { reply, last }) => self.send_stream_message(id, stream, &reply, last, env),
+            Ok(StreamStep::Chunk { reply, last }) => self.send_stream_message(id, stream, reply, last, env),
             Ok(StreamStep::Fetch { fetch, last }) => {
                 self.fetch(id, FetchStep::StreamMessage { stream, is_last: last }, fetch, env)
             }
@@ -343,19 +344,21 @@ impl Ranges {
         &mut self,
         id: CallId,
         mut stream: Box<RangeStream>,
-        reply: &KvReply,
+        reply: KvReply,
         is_last: bool,
         env: &mut Env<'_>,
     ) {
         let header = headers::fields(env.member);
         let len = if is_last { reply.encoded_len(header) } else { reply.body_len() };
-        let sent = env.outbox.send(id, |out| {
-            // The reply is field 1 of a `RangeStreamResponse`.
-            encode_key(1, WireType::LengthDelimited, out);
-            encode_varint(len as u64, out);
-            out.reserve(len);
-            if is_last { reply.encode(header, out) } else { reply.encode_body(out) }
-        });
+
+        // The reply is field 1 of a `RangeStreamResponse`.
+        let mut head = BytesMut::new();
+        encode_key(1, WireType::LengthDelimited, &mut head);
+        encode_varint(len as u64, &mut head);
+        if is_last {
+            header.encode(reply.revision, &mut head);
+        }
+        let sent = env.outbox.send_owned(id, reply.after(&head));
 
         if is_last {
             env.finish(id);
@@ -385,7 +388,7 @@ impl Ranges {
         let fetched = match done {
             ReadDone::Range { fetched, .. } => fetched,
             ReadDone::Chunk { rest, piece, .. } => {
-                self.chunked.send_next(id, rest, &piece, env);
+                self.chunked.send_next(id, rest, piece, env);
                 return;
             }
             _ => unreachable!("{step:?} does not expect {done:?}"),
@@ -407,10 +410,10 @@ impl Ranges {
             }
             (Fetched::Chunked { first, rest }, FetchStep::Response(request)) => {
                 record(request, &first, Some(&rest), env);
-                self.chunked.send_first(id, &first, rest, env);
+                self.chunked.send_first(id, first, rest, env);
             }
             (Fetched::Reply(reply), FetchStep::StreamMessage { stream, is_last }) => {
-                self.send_stream_message(id, stream, &reply, is_last, env);
+                self.send_stream_message(id, stream, reply, is_last, env);
             }
             (Fetched::Unfinished(fetch), step) => self.fetch(id, step, fetch, env),
             (Fetched::TooLarge { bytes }, step) => {
@@ -437,7 +440,6 @@ impl Ranges {
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {
-        self.chunked.shrink_windows(env);
         self.chunked.release_old_views(env);
         self.fetches.release_old_views(env);
         if self.scans.has_waiting() {

@@ -2,7 +2,7 @@
 
 use crate::{
     Bucket, ReadTx, Result,
-    row_key::{RowKey, TOMBSTONE_BYTES},
+    row_key::{PUT_BYTES, RowKey, TOMBSTONE_BYTES},
     rows::{self, Segment},
 };
 use bytes::Bytes;
@@ -23,11 +23,16 @@ impl View {
 
     /// One row of the `key` bucket.
     pub fn row(&self, at: RowKey) -> Result<Option<Bytes>> {
-        self.reader().row(at)
+        match rows::find(&self.segments, at) {
+            Some(value) => Ok(Some(value.clone())),
+            None => self.read_tx.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES])),
+        }
     }
 
-    pub fn reader(&self) -> RowReader<'_> {
-        RowReader { view: self, last: bolt::LastLeaf::default(), row_bytes: 0, kept_bytes: 0, shared_at: 0 }
+    /// See [`ReadTx::list_reader`].
+    pub fn reader(&self, is_long: bool) -> RowReader<'_> {
+        let committed = self.read_tx.list_reader(Bucket::Key.name(), number_of_put, is_long);
+        RowReader { segments: &self.segments, committed }
     }
 
     /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
@@ -39,51 +44,53 @@ impl View {
     }
 }
 
-/// Looks up many rows of a [`View`]. In the order of their revisions, they load each leaf once.
+/// Packs the key of a put into 64 bits. No list returns a tombstone, and the rare row that does not fit only takes longer to read.
+fn number_of_put(key: &[u8]) -> Option<u64> {
+    let at = RowKey::decode(key).filter(|_| key.len() == PUT_BYTES)?;
+    let sub = u16::try_from(at.sub).ok()?;
+    Some((at.main as u64).checked_mul(1 << u16::BITS)? | u64::from(sub))
+}
+
+/// Reads many rows of a [`View`]. Its methods are those of [`bolt::ListReader`], with the uncommitted rows added.
 #[derive(Debug)]
 pub struct RowReader<'a> {
-    view: &'a View,
-    last: bolt::LastLeaf,
-    row_bytes: usize,
-    kept_bytes: usize,
-    /// `last.bytes_read` at the last leaf that was shared.
-    shared_at: usize,
+    segments: &'a [Segment],
+    committed: bolt::ListReader<'a>,
 }
 
 impl RowReader<'_> {
-    pub fn row(&mut self, at: RowKey) -> Result<Option<Bytes>> {
-        let View { read_tx, segments } = self.view;
-        let row = match rows::find(segments, at) {
-            Some(value) => Some(value.clone()),
-            None => {
-                read_tx.get_near(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]), &mut self.last)?
-            }
+    pub fn known_len(&self, at: RowKey) -> Option<usize> {
+        let uncommitted = rows::find(self.segments, at).map(Bytes::len);
+        uncommitted.or_else(|| self.committed.known_len(at.encode(&mut [0; TOMBSTONE_BYTES])))
+    }
+
+    pub fn is_cached(&self, at: RowKey) -> Option<bool> {
+        self.committed.is_cached(at.encode(&mut [0; TOMBSTONE_BYTES]))
+    }
+
+    pub fn append(
+        &mut self,
+        at: RowKey,
+        out: &mut Vec<u8>,
+        head: impl Fn(usize, &mut Vec<u8>),
+    ) -> Result<bool> {
+        let Some(row) = rows::find(self.segments, at) else {
+            return self.committed.append(at.encode(&mut [0; TOMBSTONE_BYTES]), out, head);
         };
-
-        self.row_bytes += row.as_ref().map_or(0, Bytes::len);
-        Ok(row)
+        head(row.len(), out);
+        out.extend_from_slice(row);
+        Ok(true)
     }
 
-    /// Call this for the last row if it is kept for long. If the kept rows mostly fill their leaves, returns the further bytes that
-    /// this one keeps alive. Otherwise the caller should copy it.
-    pub fn share_leaf(&mut self, row: &[u8]) -> Option<usize> {
-        let leaf_bytes = self.last.size_around(row)?;
-        let read = self.last.bytes_read;
-        self.kept_bytes += row.len();
-        if self.shared_at == read {
-            return Some(0);
+    pub fn load(&mut self, at: RowKey) -> Result<Option<&[u8]>> {
+        match rows::find(self.segments, at) {
+            Some(row) => Ok(Some(row)),
+            None => self.committed.load(at.encode(&mut [0; TOMBSTONE_BYTES])),
         }
-
-        let is_dense = 4 * self.kept_bytes >= 3 * read || 4 * row.len() >= 3 * leaf_bytes;
-        if is_dense {
-            self.shared_at = read;
-        }
-        is_dense.then_some(leaf_bytes)
     }
 
-    /// A measure of the work so far: the bytes of the rows, and those of their leaves.
     pub fn bytes_read(&self) -> usize {
-        self.row_bytes + self.last.bytes_read
+        self.committed.bytes_read()
     }
 }
 

@@ -34,6 +34,7 @@ const GROWTH_PER_MISS: usize = 8;
 pub struct PageCache {
     /// The number of shards is a power of two. A shard's lock is held only for a map operation and for eviction.
     shards: Vec<Mutex<Shard>>,
+    bytes_max: usize,
 }
 
 #[derive(Debug, Default)]
@@ -67,7 +68,11 @@ impl PageCache {
         let bytes_max = bytes / shards;
         let capacity = (bytes_max / INITIAL_DIVISOR).max(INITIAL_BYTES_MIN).min(bytes_max);
         let shard = || Mutex::new(Shard { capacity, bytes_max, ..Shard::default() });
-        PageCache { shards: (0..shards).map(|_| shard()).collect() }
+        PageCache { shards: (0..shards).map(|_| shard()).collect(), bytes_max: bytes }
+    }
+
+    pub fn bytes_max(&self) -> usize {
+        self.bytes_max
     }
 
     pub fn get(&self, id: u64) -> Option<Page> {
@@ -76,6 +81,12 @@ impl PageCache {
         let slot = &mut shard.slots[slot as usize];
         slot.referenced = true;
         slot.page.clone()
+    }
+
+    /// Like [`PageCache::get`], but does not count as a use.
+    pub fn peek(&self, id: u64) -> Option<Page> {
+        let shard = self.shard(id);
+        shard.slots[*shard.index.get(&id)? as usize].page.clone()
     }
 
     /// Caches a page that was read from the file.

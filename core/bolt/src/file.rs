@@ -6,8 +6,10 @@ use crate::{
     flaw::Flaw,
     meta::Meta,
     page::{Header, PAGE_BYTES_MAX, PAGE_HEADER, Page},
+    places::Places,
     read_ahead::ReadAhead,
 };
+use bytes::{Bytes, BytesMut};
 use disk::File;
 use std::{io::ErrorKind, sync::Arc};
 
@@ -34,6 +36,7 @@ pub struct PagedFile {
     pub file: Arc<dyn File>,
     pub page_size: usize,
     pub cache: PageCache,
+    pub places: Places,
     pub read_ahead: ReadAhead,
 }
 
@@ -43,7 +46,8 @@ pub fn corrupt(page: u64, reason: Flaw) -> Error {
 
 impl PagedFile {
     pub fn new(file: Arc<dyn File>, page_size: usize, cache_bytes: usize) -> PagedFile {
-        PagedFile { file, page_size, cache: PageCache::new(cache_bytes), read_ahead: ReadAhead::default() }
+        let cache = PageCache::new(cache_bytes);
+        PagedFile { file, page_size, cache, places: Places::new(0), read_ahead: ReadAhead::default() }
     }
 
     /// Announces that a walk will read `len` bytes from the start of page `id`.
@@ -97,6 +101,34 @@ impl PagedFile {
             self.cache.insert_read(id, &page);
         }
         Some(page)
+    }
+
+    /// Reads a page that is not cached, in one call if it spans at most `guessed_pages`. The page shares `buffer`, which is used again
+    /// once the page is dropped.
+    pub fn read_into(&self, buffer: &mut Bytes, id: u64, guessed_pages: u64, meta: &Meta) -> Result<Page> {
+        check_number(id, meta.high_water)?;
+        let mut bytes = std::mem::take(buffer).try_into_mut().unwrap_or_default();
+        let read = |bytes: &mut BytesMut, start: usize, end: usize| {
+            bytes.resize(end.max(bytes.len()), 0);
+            self.read_exact(&mut bytes[start..end], id, start)
+        };
+
+        let mut guessed = guessed_pages.min(meta.high_water - id) as usize * self.page_size;
+        // A bad sector in a free page does no harm.
+        if read(&mut bytes, 0, guessed).is_err() {
+            guessed = self.page_size;
+            read(&mut bytes, 0, guessed)?;
+        }
+
+        let header = Header::decode(&bytes);
+        self.check_span(id, header, meta.high_water)?;
+        let len = header.pages() as usize * self.page_size;
+        if len > guessed {
+            read(&mut bytes, guessed, len)?;
+        }
+
+        *buffer = bytes.freeze();
+        Page::parse(buffer.slice(..len), id, meta.txid).map_err(|reason| corrupt(id, reason))
     }
 
     /// The number of pages that a branch or leaf spans. It reads only the header, so the result is not verified.

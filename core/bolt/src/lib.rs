@@ -5,7 +5,8 @@
 //! last commit before it began. Positional reads also work on simulated disks, which mmap would not.
 //!
 //! Invariants: a page that an open [`ReadTx`] can reach is never overwritten; the meta page is written only after every
-//! other dirty page is durable; a page is verified whenever it is read from the file (`page/checksum.rs`).
+//! other dirty page is durable; a page is verified whenever it is read from the file (`page/checksum.rs`), and so is a
+//! value that is read without its page (`places.rs`).
 
 mod cache;
 mod check;
@@ -20,6 +21,7 @@ mod meta;
 mod page;
 mod page_set;
 mod placement;
+mod places;
 mod read;
 mod read_ahead;
 mod runs;
@@ -31,7 +33,7 @@ pub use check::PROBLEMS_MAX;
 pub use flaw::Flaw;
 pub use image::Image;
 pub use page::KEY_MAX;
-pub use read::{Cursor, LastLeaf, ReadTx, scrub::Slice};
+pub use read::{Cursor, ReadTx, list::ListReader, scrub::Slice};
 pub use store::{
     Store,
     defragment::{Copied, Defragmentation, Progress, ReplacedFile},
@@ -65,6 +67,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Options {
     /// Bytes of pages kept in memory (clean pages; shared by all readers).
     pub cache_bytes: usize,
+    /// Bytes for the places of the values that lists have read.
+    pub places_bytes: usize,
     /// Page size of a file that is created; an existing file keeps its own.
     pub page_size: usize,
     /// Skips both fdatasyncs of a commit, for a scratch file.
@@ -75,6 +79,12 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Options { cache_bytes: 32 << 20, page_size: 4096, no_sync: false, defragment_chunk_bytes: 512 << 10 }
+        Options {
+            cache_bytes: 32 << 20,
+            places_bytes: 32 << 20,
+            page_size: 4096,
+            no_sync: false,
+            defragment_chunk_bytes: 512 << 10,
+        }
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! Nothing here writes or waits for the writer. A read transaction is one shared pointer.
 
+pub mod list;
 pub mod scrub;
 
 use crate::{
     Error, Image, Result, check,
-    commit::{Bucket, Commit, Seek, Walk, find_in_leaf, try_lookup},
+    commit::{Bucket, Commit, Seek, Walk, try_lookup},
     file::Keep,
     page::{Element, Page},
     runs::Sweep,
@@ -20,22 +21,6 @@ pub struct ReadTx {
     pub(crate) commit: Arc<Commit>,
 }
 
-/// The state of a series of [`ReadTx::get_near`] in one bucket of one transaction.
-#[derive(Debug, Default)]
-pub struct LastLeaf {
-    page: Option<Page>,
-    /// The size of all leaves that the series has moved to.
-    pub bytes_read: usize,
-}
-
-impl LastLeaf {
-    /// The size of the leaf, if `value` lies in it.
-    pub fn size_around(&self, value: &[u8]) -> Option<usize> {
-        let leaf = self.page.as_ref()?.bytes();
-        leaf.as_ptr_range().contains(&value.as_ptr()).then_some(leaf.len())
-    }
-}
-
 impl ReadTx {
     /// Looks up a key in a bucket. The returned value keeps its whole page in memory, so copy a value that is kept for
     /// long.
@@ -46,19 +31,6 @@ impl ReadTx {
     /// Like [`ReadTx::get`], for one of many lookups all over the file. See [`ReadTx::begin_pass`].
     pub fn get_in_pass(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
         self.find(bucket, key, Keep::InPass).map(plain_value)
-    }
-
-    /// Like [`ReadTx::get`], but looks into the leaf of the previous key first. Keys in order then load each leaf once.
-    pub fn get_near(&self, bucket: &[u8], key: &[u8], last: &mut LastLeaf) -> Result<Option<Bytes>> {
-        if let Some(page) = &last.page
-            && let Some(element) = find_in_leaf(page, key)
-        {
-            return Ok(value_of(page, element));
-        }
-
-        let Some((page, element)) = self.find(bucket, key, Keep::Yes)? else { return Ok(None) };
-        last.bytes_read += page.bytes().len();
-        Ok(value_of(last.page.insert(page), element))
     }
 
     fn find(&self, bucket: &[u8], key: &[u8], keep: Keep) -> Result<Option<(Page, Element)>> {
@@ -257,12 +229,9 @@ impl Cursor {
     }
 }
 
+/// `None` for a nested bucket too.
 fn plain_value(found: Option<(Page, Element)>) -> Option<Bytes> {
-    found.and_then(|(page, element)| value_of(&page, element))
-}
-
-/// `None` for a nested bucket.
-fn value_of(page: &Page, element: Element) -> Option<Bytes> {
+    let (page, element) = found?;
     (!element.is_bucket()).then(|| page.bytes().slice(element.value()))
 }
 

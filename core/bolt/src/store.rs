@@ -17,6 +17,7 @@ use crate::{
     meta::{META_BYTES, Meta, NO_FREELIST},
     page::{Encoder, FREELIST_FLAG, Header, PAGE_SIZES, Page},
     placement::Placement,
+    places::Places,
     scan::{RowVisitor, Scanned, scan},
 };
 use disk::{Disk, File, LockKind, Lost, OpenMode};
@@ -102,8 +103,11 @@ impl Store {
             disk.sync_dir(parent(path))?;
         }
 
-        let file = Arc::new(PagedFile::new(file, meta.page_size, options.cache_bytes));
+        let places = Places::new(options.places_bytes);
+        let file =
+            Arc::new(PagedFile { places, ..PagedFile::new(file, meta.page_size, options.cache_bytes) });
         let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta)?;
+        file.places.on_commit(&heads, []);
         let inventory = Inventory { heads, free_pages: free.count(), held_pages: 0, unchecked_pages };
         let commit = Arc::new(Commit::load(file, meta, Some(inventory), None)?);
 
@@ -228,6 +232,7 @@ impl Store {
             inventory.heads.insert(*id);
             file.cache.insert_written(*id, page);
         }
+        file.places.on_commit(&inventory.heads, freed.iter().map(|extent| extent.start));
         let freed_pages: u64 = freed.iter().map(|extent| extent.len).sum();
         inventory.free_pages = self.free.count() + freed_pages;
         inventory.held_pages = self.free.blocked_count() + freed_pages;

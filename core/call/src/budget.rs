@@ -28,7 +28,7 @@ pub enum Purpose {
     Scans,
     /// The keys of lists that are being sent.
     Lists,
-    /// The values that lists have read ahead. They only save work, and are dropped when memory runs short.
+    /// The order in which lists read their rows ahead, before their responses begin.
     Windows,
     /// Responses in a queue between threads. They leave it without the help of any client.
     Transit,
@@ -143,11 +143,6 @@ impl Budget {
     #[inline]
     pub fn overhang_excess(&self) -> usize {
         self.used_for(Purpose::Overhang).saturating_sub(self.limit().max(TOLERATED_BYTES_MIN))
-    }
-
-    /// The most bytes for the window that `charge` covers. All windows share the room that is left until memory is short.
-    pub fn window_bytes_max(&self, charge: &Charge) -> usize {
-        self.room(Work::SlowClients).saturating_sub(self.used_for(Purpose::Windows) - charge.bytes())
     }
 
     /// True if slow clients have to wait.

@@ -16,7 +16,7 @@ pub mod peer;
 pub use budget::{Budget, Charge, Purpose, Work};
 pub use headers::{Header, Headers};
 pub use http::{BodyState, HttpRequest, HttpResponse};
-pub use outbox::{Batch, BatchEntry, Outbox, ResponsePart};
+pub use outbox::{Batch, BatchEntry, Outbox, Payload, ResponsePart};
 pub use output::{CHARGE_STEP_BYTES, OutputCharge, SharedBytes};
 
 use bytes::Bytes;

@@ -1,12 +1,13 @@
 //! The API's responses, collected during a turn and handed to the network at its end.
 //!
 //! Each connection worker has its own [`Batch`], which preserves order. A batch stores its messages back to back in one
-//! buffer, so a response needs no allocation. The network does the framing and ignores responses to closed calls.
+//! buffer, so a response needs no allocation. Only the large messages of lists keep their own buffers, which saves copying them.
+//! The network does the framing and ignores responses to closed calls.
 
 use crate::{CallId, HttpResponse, SharedBytes, Status, peer};
 use bytes::{Bytes, BytesMut};
 use prost::Message;
-use std::sync::Arc;
+use std::{collections::VecDeque, ops::Deref, sync::Arc};
 
 /// The output of one turn: a batch per worker, and HTTP traffic for other members.
 #[derive(Debug)]
@@ -24,10 +25,33 @@ pub struct Outbox {
 #[derive(Debug, Default)]
 pub struct Batch {
     entries: Vec<BatchEntry>,
-    /// The message bytes of all entries, in order.
+    /// The message bytes of all other entries, in order.
     bytes: BytesMut,
+    /// The messages that have their own buffers, each with the index of its entry.
+    owned: VecDeque<(usize, Bytes)>,
+    /// Their total size.
+    owned_bytes: usize,
     /// Total size of the entries' HTTP bodies.
     body_bytes: usize,
+}
+
+/// The message of a response part.
+#[derive(Debug)]
+pub enum Payload<'a> {
+    Borrowed(&'a [u8]),
+    Owned(Bytes),
+}
+
+impl Deref for Payload<'_> {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Payload::Borrowed(bytes) => bytes,
+            Payload::Owned(bytes) => bytes,
+        }
+    }
 }
 
 /// A response part and the call it belongs to.
@@ -82,7 +106,7 @@ impl ResponsePart {
         }
     }
 
-    /// Bytes that this part occupies in the batch's buffer.
+    /// The size of the part's message.
     #[inline]
     fn len(&self) -> usize {
         match self {
@@ -116,14 +140,8 @@ impl Outbox {
     }
 
     /// Sends a chunk of a unary response, with `remaining` bytes to follow. Returns the chunk's size.
-    pub fn chunk(
-        &mut self,
-        id: CallId,
-        remaining: usize,
-        json_len: usize,
-        encode: impl FnOnce(&mut BytesMut),
-    ) -> usize {
-        self.batch(id).message(id, encode, |len| ResponsePart::Chunk { len, remaining, json_len })
+    pub fn chunk(&mut self, id: CallId, remaining: usize, json_len: usize, chunk: Bytes) -> usize {
+        self.batch(id).owned_message(id, ResponsePart::Chunk { len: chunk.len(), remaining, json_len }, chunk)
     }
 
     /// Responds to a unary call; `encode` appends the message.
@@ -138,6 +156,11 @@ impl Outbox {
     /// Sends one message of a streaming response. Returns its size in bytes, counted as in [`crate::Event::Sent`].
     pub fn send(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| ResponsePart::Message { len })
+    }
+
+    /// Like [`Outbox::send`], for a message that may be large.
+    pub fn send_owned(&mut self, id: CallId, message: Bytes) -> usize {
+        self.batch(id).owned_message(id, ResponsePart::Message { len: message.len() }, message)
     }
 
     /// Like [`Outbox::send`], for a message that continues with `remaining` shared bytes, if any.
@@ -218,37 +241,58 @@ impl Batch {
         len
     }
 
+    fn owned_message(&mut self, id: CallId, part: ResponsePart, message: Bytes) -> usize {
+        let len = message.len();
+        self.owned_bytes += len;
+        self.owned.push_back((self.entries.len(), message));
+        self.entries.push(BatchEntry { id, part });
+        len
+    }
+
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// Total size of the batch's messages.
     pub fn bytes(&self) -> usize {
-        self.bytes.len()
+        self.bytes.len() + self.owned_bytes
     }
 
     /// The bytes that the batch holds: its messages, its HTTP bodies and its entries.
     pub fn memory_bytes(&self) -> usize {
-        self.bytes.len() + self.body_bytes + self.entries.len() * size_of::<BatchEntry>()
+        self.bytes() + self.body_bytes + self.entries.len() * size_of::<BatchEntry>()
     }
 
     /// Visits every response part in order, with its message (empty if it has none).
     pub fn each(&self, mut each: impl FnMut(CallId, &ResponsePart, &[u8])) {
-        let mut at = 0;
-        for BatchEntry { id, part } in &self.entries {
-            each(*id, part, &self.bytes[at..at + part.len()]);
-            at += part.len();
+        let mut rest = &self.bytes[..];
+        let mut owned = self.owned.iter().peekable();
+        for (index, BatchEntry { id, part }) in self.entries.iter().enumerate() {
+            let message = match owned.next_if(|(entry, _)| *entry == index) {
+                Some((_, message)) => message,
+                None => rest.split_off(..part.len()).expect("the buffer has each message"),
+            };
+            each(*id, part, message);
         }
     }
 
     /// Like [`Batch::each`], but empties the batch.
     #[inline]
     pub fn drain(&mut self, mut each: impl FnMut(CallId, ResponsePart, &[u8])) {
-        let mut at = 0;
-        for BatchEntry { id, part } in self.entries.drain(..) {
-            let len = part.len();
-            each(id, part, &self.bytes[at..at + len]);
-            at += len;
+        self.drain_payloads(|id, part, message| each(id, part, &message));
+    }
+
+    /// Like [`Batch::drain`], for a caller that can keep the buffer of a large message.
+    #[inline]
+    pub fn drain_payloads(&mut self, mut each: impl FnMut(CallId, ResponsePart, Payload<'_>)) {
+        let mut rest = &self.bytes[..];
+        for (index, BatchEntry { id, part }) in self.entries.drain(..).enumerate() {
+            let is_owned = self.owned.front().is_some_and(|(entry, _)| *entry == index);
+            let message = match is_owned.then(|| self.owned.pop_front()).flatten() {
+                Some((_, message)) => Payload::Owned(message),
+                None => Payload::Borrowed(rest.split_off(..part.len()).expect("the buffer has each message")),
+            };
+            each(id, part, message);
         }
 
         if self.bytes.capacity() > KEPT_BYTES_MAX {
@@ -256,6 +300,7 @@ impl Batch {
         }
         self.bytes.clear();
         self.body_bytes = 0;
+        self.owned_bytes = 0;
     }
 }
 
@@ -270,9 +315,15 @@ mod tests {
         outbox.reply(call(0, 1), |out| out.extend_from_slice(b"one"));
         assert_eq!(outbox.send(call(1, 1), |out| out.extend_from_slice(b"other")), 5);
         outbox.send(call(0, 3), |out| out.extend_from_slice(b"two"));
+        outbox.send_owned(call(0, 3), Bytes::from_static(b"three"));
+        outbox.send(call(0, 3), |out| out.extend_from_slice(b"four"));
         outbox.finish(call(0, 3));
         outbox.reply(call(0, 5), |_| {});
         outbox.reply(call(CallId::INTERNAL_WORKER, 1), |out| out.extend_from_slice(b"own"));
+        let mut seen = Vec::new();
+        outbox.batches_mut()[0].each(|_, _, message| seen.extend_from_slice(message));
+        assert_eq!(seen, b"onetwothreefour");
+        assert_eq!(outbox.batches_mut()[0].bytes(), seen.len());
         let mut drained = Vec::new();
         outbox.batches_mut()[0].drain(|id, part, message| {
             drained.push((id.stream, format!("{part:?}"), message.to_vec()));
@@ -280,6 +331,8 @@ mod tests {
         let expected = [
             (1, "Reply { len: 3 }", &b"one"[..]),
             (3, "Message { len: 3 }", b"two"),
+            (3, "Message { len: 5 }", b"three"),
+            (3, "Message { len: 4 }", b"four"),
             (3, "Finish", b""),
             (5, "Reply { len: 0 }", b""),
         ];

@@ -110,6 +110,10 @@ pub trait File: Send + Sync + Debug {
     fn read_cached_at(&self, _buf: &mut [u8], _offset: u64) -> bool {
         false
     }
+    /// Whether the kernel's page cache has the byte at `offset`. Returns `None` if the file system does not tell.
+    fn is_cached(&self, _offset: u64) -> Option<bool> {
+        None
+    }
     /// Like [`File::read_at`], but bypasses the kernel's page cache. Returns `None` if that is not possible.
     fn read_device_at(&self, _buf: &mut [u8], _offset: u64) -> io::Result<Option<usize>> {
         Ok(None)

@@ -164,6 +164,13 @@ impl File for RealFile {
         preadv2(&self.file, &mut [io::IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) == Ok(buf.len())
     }
 
+    fn is_cached(&self, offset: u64) -> Option<bool> {
+        match preadv2(&self.file, &mut [io::IoSliceMut::new(&mut [0])], offset, ReadWriteFlags::NOWAIT) {
+            Ok(read) => Some(read == 1),
+            Err(error) => (error == rustix::io::Errno::AGAIN).then_some(false),
+        }
+    }
+
     fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
         // `O_DIRECT` would apply to all users of a descriptor, so this read opens its own.
         let direct = fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(self.link());

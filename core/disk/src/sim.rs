@@ -36,6 +36,16 @@ pub struct SimDisk {
     state: Arc<Mutex<State>>,
 }
 
+/// What [`File::is_cached`] reports for every byte.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum PageCache {
+    #[default]
+    Warm,
+    Cold,
+    /// The file system does not tell.
+    Opaque,
+}
+
 #[derive(Debug, Default)]
 struct State {
     tree: Tree,
@@ -50,6 +60,9 @@ struct State {
     /// While recording: a copy of the tree from before each mutating call.
     crash_points: Option<Vec<(u64, Tree)>>,
     crash_points_max: usize,
+    page_cache: PageCache,
+    /// While recording: the offset and length of each read.
+    reads: Option<Vec<(u64, usize)>>,
 }
 
 impl SimDisk {
@@ -107,6 +120,17 @@ impl SimDisk {
         let mut state = self.lock();
         let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
         Ok(std::mem::take(&mut state.tree.file(inode).prefetched))
+    }
+
+    pub fn set_page_cache(&self, page_cache: PageCache) {
+        self.lock().page_cache = page_cache;
+    }
+
+    /// The offset and length of each read, in any file, while `work` runs.
+    pub fn reads_of(&self, work: impl FnOnce()) -> Vec<(u64, usize)> {
+        self.lock().reads = Some(Vec::new());
+        work();
+        self.lock().reads.take().unwrap_or_default()
     }
 
     /// Makes these calls of `read_at` fail with `EIO`, counted from the next one. No stored byte is lost.
@@ -379,6 +403,9 @@ impl File for SimFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.lock();
         state.read()?;
+        if let Some(reads) = &mut state.reads {
+            reads.push((offset, buf.len()));
+        }
         let is_failing = state.calls.is_read_failing();
         let file = state.file(self)?;
         let count = file.live.read_at(buf, offset);
@@ -388,6 +415,14 @@ impl File for SimFile {
             return Err(error::failed(error::READ, Path::new("a sector"), io::Error::from_raw_os_error(EIO)));
         }
         Ok(count)
+    }
+
+    fn is_cached(&self, _offset: u64) -> Option<bool> {
+        match self.disk.lock().page_cache {
+            PageCache::Warm => Some(true),
+            PageCache::Cold => Some(false),
+            PageCache::Opaque => None,
+        }
     }
 
     fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {

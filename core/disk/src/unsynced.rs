@@ -68,6 +68,10 @@ impl File for UnsyncedFile {
         self.0.read_cached_at(buf, offset)
     }
 
+    fn is_cached(&self, offset: u64) -> Option<bool> {
+        self.0.is_cached(offset)
+    }
+
     fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
         self.0.read_device_at(buf, offset)
     }

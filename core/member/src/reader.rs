@@ -317,7 +317,7 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
         }
         ReadJob::Range { tag, fetch, bounds, .. } => ReadDone::Range { tag, fetched: fetch.run(bounds)? },
         ReadJob::Chunk { tag, mut rest, .. } => {
-            let piece = rest.next_chunk()?;
+            let piece = rest.next_chunk()?.after(&[]);
             ReadDone::Chunk { tag, rest, piece }
         }
         ReadJob::Events { tag, deliveries, bytes, .. } => {

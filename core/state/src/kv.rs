@@ -14,6 +14,7 @@ mod duplicates;
 mod fetch;
 mod invalid;
 mod key_count;
+mod measure;
 mod put;
 mod range;
 mod reply;
@@ -22,10 +23,9 @@ mod select;
 mod stream;
 mod task;
 mod txn;
-mod window;
 mod writer;
 
-pub use chunked::ChunkedResponse;
+pub use chunked::{Chunk, ChunkedResponse};
 pub use cold::{ColdRows, Stop};
 pub use deferred::DeferredRanges;
 pub use fetch::{FetchStage, Fetched, RangeFetch};
@@ -40,7 +40,7 @@ pub use txn::{is_read_only, is_serializable};
 pub use writer::Bounds;
 
 use crate::{Error, Leases};
-use backend::{Buffer, RowReader};
+use backend::Buffer;
 use bytes::Bytes;
 use mvcc::{Mvcc, Revision};
 use proto::{Message, mvccpb::KeyValue};
@@ -57,10 +57,9 @@ pub(crate) struct KvStore {
     pub is_memory_short: bool,
 }
 
-/// Reads a row that must exist, from memory or from the file.
-pub(super) fn stored_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
-    let row = reader.row(at.into())?;
-    row.ok_or_else(|| Error::Inconsistent(format!("no row of revision {}.{}", at.main, at.sub)))
+/// The error for a row that the index names, and the backend lacks.
+fn missing_row(at: Revision) -> Error {
+    Error::Inconsistent(format!("no row of revision {}.{}", at.main, at.sub))
 }
 
 /// Decodes a stored row. An empty row, which a restore writes to bump the revision, gives an empty KeyValue.

@@ -35,8 +35,8 @@ pub use alarm::Alarms;
 pub use auth::Auth;
 pub use error::{Error, Failure};
 pub use kv::{
-    Bounds, ChunkedResponse, ColdRows, DeferredRanges, FetchStage, Fetched, KvReply, KvResponse, RangeFetch,
-    RangeStart, RangeStep, RangeTask, ResponseView, Stop,
+    Bounds, Chunk, ChunkedResponse, ColdRows, DeferredRanges, FetchStage, Fetched, KvReply, KvResponse,
+    RangeFetch, RangeStart, RangeStep, RangeTask, ResponseView, Stop,
 };
 pub use lease::{Deadlines, Leases};
 pub use machine::{Inadmissible, Options, State, is_legacy, past_reads};

@@ -136,7 +136,7 @@ fn respond(
             open.remove(id);
         }
         (Event::Message { id, body }, Service::Responds) => {
-            session.send(id.stream, body, out);
+            session.send(id.stream, call::Payload::Owned(body.clone()), out);
         }
         (Event::HalfClose { id }, Service::Responds) => {
             session.finish(id.stream, out);

@@ -1,7 +1,7 @@
 //! Finds the memory that the process may use, and derives the sizes of the member's caches and queues from it.
 //!
 //! The shares leave room for the key index, the connections and the allocator's free blocks, because the queues are rarely
-//! full together. From 8 GiB on, every size is at its maximum.
+//! full together. From 8 GiB on, only the table of places still grows.
 
 use config::Config;
 use std::{
@@ -30,6 +30,8 @@ pub struct Sizes {
     pub catchup: usize,
     /// Each of the page cache and the row cache.
     pub cache: usize,
+    /// The places of the rows that lists have read. Like the key index, they grow with the database.
+    pub places: usize,
     /// The entries of one backend batch. Ten batches may be in flight.
     pub batch: usize,
 }
@@ -47,6 +49,7 @@ impl Sizes {
             log: (total / 8).min(512 * MIB),
             catchup: (total / 4).min(2048 * MIB),
             cache: (total / 32).min(32 * MIB),
+            places: total / 32,
             batch: (total / 128).min(16 * MIB),
         };
 

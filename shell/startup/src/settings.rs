@@ -63,7 +63,7 @@ pub fn disk(config: &Config, real: Arc<dyn Disk>) -> Arc<dyn Disk> {
 
 pub fn bolt_options(config: &Config) -> bolt::Options {
     let cache_bytes = if config.storage.locked { usize::MAX } else { Sizes::of(config).cache };
-    bolt::Options { cache_bytes, ..bolt::Options::default() }
+    bolt::Options { cache_bytes, places_bytes: Sizes::of(config).places, ..bolt::Options::default() }
 }
 
 /// Opens the data directory, and plans its repair if it is damaged. When joining a cluster, also returns its other members. `start` is the result

@@ -1,12 +1,13 @@
 //! Large unary responses, encoded chunk by chunk as their clients read them.
 //!
-//! A response reads ahead what its client takes in a few seconds, and less if memory is short. It also keeps a view (an immutable
-//! snapshot) of the database open, which prevents the reuse of that view's pages. It moves on to newer views while they have its rows.
+//! A response keeps a view (an immutable snapshot) of the database open, which prevents the reuse of that view's pages. It moves on to
+//! newer views while they have its rows.
 //! To release its view, the rest of the response is loaded into memory after [`VIEW_MS_MAX`], or sooner if the view crowds the quota.
 //! If the rest does not fit, the call fails once its client stops reading, or before the pages fill the quota.
 
 use super::views::{self, Job};
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
+use bytes::{Bytes, BytesMut};
 use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Status, Work};
 use member::reader::ReadJob;
 use state::{ChunkedResponse, KvReply, space::PinnedSpace};
@@ -25,9 +26,6 @@ const CHUNK_MS_MAX: u64 = 300_000;
 /// While other lists wait for the memory of its keys, a list may go unread for only this many milliseconds.
 const SILENT_MS_MAX: u64 = 2000;
 
-/// A window may have this multiple of [`crate::backlog::Backlogs::sent_lately`].
-const WINDOW_PER_SENT: usize = 50;
-
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
     responses: BTreeMap<CallId, Response>,
@@ -44,9 +42,6 @@ struct Response {
     last_chunk_at: Time,
     /// The share of the memory budget that covers the list of rows still to send.
     charge: Charge,
-    window: Charge,
-    /// The limit on the window that follows from the client's pace. It rises at once, and falls only at ticks.
-    paced_bytes: usize,
 }
 
 /// The step that a response takes about its view.
@@ -88,28 +83,20 @@ impl Response {
             ViewAction::Keep
         }
     }
-
-    fn limit_window(&mut self, id: CallId, env: &Env<'_>) {
-        let Some(rest) = &mut self.rest else { return };
-        self.paced_bytes = self.paced_bytes.max(WINDOW_PER_SENT * env.backlogs.sent_lately(id).unwrap_or(0));
-        rest.limit_window(self.paced_bytes.min(env.budget.window_bytes_max(&self.window)));
-        self.window.set(rest.window_bytes());
-    }
 }
 
 impl ChunkedResponses {
-    pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
+    pub fn send_first(&mut self, id: CallId, first: KvReply, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
         let header = headers::fields(env.member);
         let json_len = mvcc::json_len::message(header.json_len(first.revision) + rest.json_len());
-        let sent = env.outbox.chunk(id, rest.remaining(), json_len, |out| first.encode(header, out));
+        let mut head = BytesMut::new();
+        header.encode(first.revision, &mut head);
+        let sent = env.outbox.chunk(id, rest.remaining(), json_len, first.after(&head));
 
         let response = Response {
             started_at: env.now,
             last_chunk_at: env.now,
             charge: env.budget.charge_for(Purpose::Lists, rest.bytes()),
-            window: env.budget.charge_for(Purpose::Windows, rest.window_bytes()),
-            // The client has a few ticks to show its pace.
-            paced_bytes: env.budget.limit(),
             rest: Some(rest),
         };
         self.responses.insert(id, response);
@@ -118,12 +105,9 @@ impl ChunkedResponses {
         self.count_sent(id, sent, env);
     }
 
-    pub fn send_next(&mut self, id: CallId, rest: Box<ChunkedResponse>, chunk: &[u8], env: &mut Env<'_>) {
+    pub fn send_next(&mut self, id: CallId, rest: Box<ChunkedResponse>, chunk: Bytes, env: &mut Env<'_>) {
         let Some(response) = self.responses.get_mut(&id) else { return };
-        let sent = match chunk {
-            [] => 0,
-            _ => env.outbox.chunk(id, rest.remaining(), 0, |out| out.extend_from_slice(chunk)),
-        };
+        let sent = env.outbox.chunk(id, rest.remaining(), 0, chunk);
         if rest.remaining() == 0 {
             self.responses.remove(&id);
             env.backlogs.close(id);
@@ -131,7 +115,6 @@ impl ChunkedResponses {
         }
 
         response.charge.set(rest.bytes());
-        response.window.set(rest.window_bytes());
         response.last_chunk_at = env.now;
         response.rest = Some(rest);
         self.count_sent(id, sent, env);
@@ -155,7 +138,6 @@ impl ChunkedResponses {
             && let Some((id, ())) = self.ready.pop_holder_with_memory(env)
         {
             let response = self.responses.get_mut(&id).expect("a canceled response is not queued");
-            response.limit_window(id, env);
             let action = response.review(id, false, true, env);
             self.continue_with(id, action, env);
         }
@@ -182,15 +164,6 @@ impl ChunkedResponses {
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {
         self.jobs.retain(|job| job.ticket != ticket);
-    }
-
-    pub fn shrink_windows(&mut self, env: &Env<'_>) {
-        for (id, response) in &mut self.responses {
-            if response.rest.is_some() && !self.ready.contains(*id) {
-                response.paced_bytes /= 2;
-            }
-            response.limit_window(*id, env);
-        }
     }
 
     pub fn release_old_views(&mut self, env: &mut Env<'_>) {

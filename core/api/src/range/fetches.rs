@@ -65,18 +65,13 @@ impl Fetches {
     /// Starts a job in each idle stage, if there is memory for its response.
     pub fn start(&mut self, env: &mut Env<'_>) {
         for stage in self.stages.iter_mut().filter(|stage| stage.running.is_none()) {
-            let Some((id, Queued { step, mut fetch, timing, charge, mut window, .. })) = stage.pop(env)
-            else {
+            let Some((id, Queued { step, mut fetch, timing, charge, window, .. })) = stage.pop(env) else {
                 continue;
             };
             if views::renew(fetch.view_mut(), env) == PinnedSpace::Critical {
                 env.fail(id, &status::response_crowds_quota());
                 continue;
             }
-
-            let bytes_max = env.budget.window_bytes_max(&window);
-            fetch.limit_window(bytes_max);
-            window.set(fetch.window_bytes());
 
             env.timer.current = timing;
             let read_tx = fetch.view_mut().read_tx().clone();

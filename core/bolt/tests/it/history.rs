@@ -84,7 +84,7 @@ fn value(number: u16, len: usize, salt: usize) -> Vec<u8> {
 }
 
 pub fn options(cache_bytes: usize) -> Options {
-    Options { cache_bytes, page_size: PAGE_SIZE, no_sync: false, defragment_chunk_bytes: 5000 }
+    Options { cache_bytes, page_size: PAGE_SIZE, defragment_chunk_bytes: 5000, ..Options::default() }
 }
 
 pub fn open(disk: &(impl Disk + Clone + 'static), cache_bytes: usize) -> Result<Store> {

@@ -34,9 +34,10 @@ fn fill_percent(store: &Store, sizes: &[usize]) -> usize {
 }
 
 fn leaf_bytes(store: &Store, row: usize) -> usize {
-    let mut last = bolt::LastLeaf::default();
-    store.reader().get_near(b"key", &row.to_be_bytes(), &mut last).unwrap().unwrap();
-    last.bytes_read
+    let read_tx = store.reader();
+    let mut reader = read_tx.list_reader(b"key", |_| None, false);
+    reader.load(&row.to_be_bytes()).unwrap().unwrap();
+    reader.bytes_read()
 }
 
 #[test]

@@ -2,30 +2,13 @@
 
 use crate::{
     links::Links,
-    memory::{FAST, SLOW, WRITER, fill, list, start},
+    memory::{FAST, WRITER, fill, list, start},
 };
 use call::{CallId, Purpose};
 use proto::{
     etcdserverpb::{self as pb, watch_request::RequestUnion},
     method::Rpc,
 };
-
-#[test]
-fn a_window_is_charged_and_shrinks_for_a_slow_reader() {
-    let mut links = start(64 << 20);
-    fill(&mut links, "k", 1000, 4000);
-    let connection = links.connect(SLOW);
-    let call = links.call(connection, Rpc::Range, &list("k"));
-
-    links.run(50);
-    assert!(links.budget.used_for(Purpose::Windows) > 4_000_000);
-    links.run(2000);
-    assert!(links.budget.used_for(Purpose::Windows) < 500_000);
-
-    links.set_speed(connection, FAST);
-    assert_eq!(links.finish::<pb::RangeResponse>(call, 1000).unwrap()[0].kvs.len(), 1000);
-    assert_eq!(links.budget.used_for(Purpose::Windows), 0);
-}
 
 #[test]
 fn a_frozen_list_gives_up_its_view_before_the_quota_is_full() {

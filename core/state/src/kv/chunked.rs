@@ -1,21 +1,45 @@
 //! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! Only one [`Window`] of rows is in memory at a time. The rows come from a view (an immutable snapshot of the database),
-//! whose pages cannot be reused while the response holds it.
+//! The rows are read straight into the chunk, which is then handed to the network. They come from a view (an immutable snapshot of
+//! the database), whose pages cannot be reused while the response holds it.
 
-use super::{ResponseView, backward::Tag, stored_row, window::Window};
+use super::{ResponseView, backward::Tag, missing_row};
 use crate::Error;
 use backend::RowReader;
 use bytes::Bytes;
 use mvcc::{Length, Revision};
 use proto::put_varint;
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::Deref};
 
 /// Target bytes per chunk; only smaller chunks split rows. A chunk delays the work queued behind it by less than a millisecond.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
 /// A remainder of up to this many bytes joins the chunk before it, so that a response does not wait a turn for its last fields.
 const TAIL_BYTES: usize = 64;
+
+/// The room in front of a chunk. It holds a response's header, and the tag and length of a stream's message.
+const HEAD_BYTES_MAX: usize = 64;
+
+/// Encoded bytes of a response, with room to put a few more in front.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chunk(Vec<u8>);
+
+impl Chunk {
+    /// Returns `head`, followed by the chunk.
+    pub fn after(mut self, head: &[u8]) -> Bytes {
+        let start = HEAD_BYTES_MAX - head.len();
+        self.0[start..HEAD_BYTES_MAX].copy_from_slice(head);
+        Bytes::from(self.0).split_off(start)
+    }
+}
+
+impl Deref for Chunk {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0[HEAD_BYTES_MAX..]
+    }
+}
 
 /// The remainder of a large response: a *skeleton* of already encoded bytes, and sections of rows to insert into it.
 #[derive(Clone, Debug)]
@@ -33,9 +57,6 @@ pub struct ChunkedResponse {
     json_len: usize,
     /// The target size of the next chunk.
     chunk_bytes: usize,
-    /// Begins at the next row.
-    window: Window,
-    window_bytes_max: usize,
 }
 
 /// Consecutive rows of one repeated field.
@@ -54,7 +75,6 @@ impl ChunkedResponse {
         skeleton: Vec<Bytes>,
         sections: Vec<Section>,
         length: Length,
-        window: Window,
     ) -> ChunkedResponse {
         ChunkedResponse {
             view,
@@ -66,8 +86,6 @@ impl ChunkedResponse {
             remaining: length.protobuf,
             json_len: length.json,
             chunk_bytes: CHUNK_BYTES,
-            window,
-            window_bytes_max: 0,
         }
     }
 
@@ -90,19 +108,7 @@ impl ChunkedResponse {
         &mut self.view
     }
 
-    pub fn window_bytes(&self) -> usize {
-        self.window.bytes()
-    }
-
-    /// Drops the window if it has more than `bytes`. A new one takes half of them, so that a wavering limit wastes no reads.
-    pub fn limit_window(&mut self, bytes: usize) {
-        if self.window.bytes() > bytes {
-            self.window = Window::default();
-        }
-        self.window_bytes_max = bytes / 2;
-    }
-
-    /// Approximate memory use in bytes, without the window.
+    /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let rows: usize = self.sections.iter().map(|section| section.rows.capacity()).sum();
         size_of::<ChunkedResponse>() + self.skeleton_left + rows * size_of::<Revision>()
@@ -111,10 +117,6 @@ impl ChunkedResponse {
     /// Makes the next chunk contain the whole remainder, so that the view can be released.
     pub fn disable_chunking(&mut self) {
         self.chunk_bytes = usize::MAX;
-        self.window_bytes_max = 0;
-        if !self.window.is_read() {
-            self.window = Window::default();
-        }
     }
 
     /// Makes the next chunks smaller than usual, for a slow client. `bytes` must be above 0.
@@ -122,37 +124,17 @@ impl ChunkedResponse {
         self.chunk_bytes = bytes.min(CHUNK_BYTES);
     }
 
-    /// Encodes the next chunk. Call it while `remaining` is above zero. The chunk is empty if the job has only read a slice of
-    /// the next window.
-    pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
+    /// Encodes the next chunk. Call it while `remaining` is above zero.
+    pub fn next_chunk(&mut self) -> Result<Chunk, Error> {
         let view = self.view.clone();
         let mut reader = view.reader();
-        if !self.read_window(&mut reader)? {
-            return Ok(Bytes::new());
-        }
 
-        let mut chunk =
-            Vec::with_capacity(self.remaining.min(self.chunk_bytes.saturating_add(self.chunk_bytes / 4)));
-        while self.takes_more(chunk.len()) && self.encode_next(&mut reader, &mut chunk)? {}
+        let bytes = self.remaining.min(self.chunk_bytes.saturating_add(self.chunk_bytes / 4));
+        let mut chunk = Chunk(Vec::with_capacity(HEAD_BYTES_MAX + bytes));
+        chunk.0.resize(HEAD_BYTES_MAX, 0);
+        while self.takes_more(chunk.len()) && self.encode_next(&mut reader, &mut chunk.0)? {}
         self.remaining -= chunk.len();
-        Ok(chunk.into())
-    }
-
-    /// Begins the next window if the last one is sent. Returns false while some of its rows are unread.
-    fn read_window(&mut self, reader: &mut RowReader<'_>) -> Result<bool, Error> {
-        let Some(section) = self.sections.front() else { return Ok(true) };
-        let rows = &section.rows[self.encoded_rows..];
-
-        // The next rows may be far larger than the later ones. Their window then begins again with fewer.
-        let mean_bytes = match self.window.is_empty() {
-            true => (self.remaining - self.skeleton_left).checked_div(self.remaining_rows()),
-            false => self.window.excessive_mean(self.window_bytes_max),
-        };
-        if let Some(mean_bytes) = mean_bytes {
-            let count = Window::rows_within(self.window_bytes_max, mean_bytes);
-            self.window = Window::new(&rows[..count.min(rows.len())]);
-        }
-        self.window.read(rows, reader, self.window_bytes_max, |_| {})
+        Ok(chunk)
     }
 
     fn takes_more(&self, chunk_bytes: usize) -> bool {
@@ -161,22 +143,35 @@ impl ChunkedResponse {
 
     /// Appends the rest of a row, or a small chunk's worth of it. Reading it again for the next chunk costs less than
     /// holding it for a client that may have stopped.
-    fn encode_row(&mut self, tag: Tag, row: &[u8], chunk: &mut Vec<u8>) {
-        if self.row_offset == 0 {
+    fn encode_row(
+        &mut self,
+        tag: Tag,
+        at: Revision,
+        reader: &mut RowReader<'_>,
+        chunk: &mut Vec<u8>,
+    ) -> Result<(), Error> {
+        let head = |len: usize, chunk: &mut Vec<u8>| {
             chunk.push(tag.byte());
-            put_varint(row.len() as u64, chunk);
+            put_varint(len as u64, chunk);
+        };
+
+        let piece_bytes = if self.chunk_bytes < CHUNK_BYTES { self.chunk_bytes } else { usize::MAX };
+        let fits =
+            || piece_bytes == usize::MAX || reader.known_len(at.into()).is_some_and(|len| len <= piece_bytes);
+        if self.row_offset == 0 && fits() {
+            self.encoded_rows += 1;
+            return reader.append(at.into(), chunk, head)?.then_some(()).ok_or_else(|| missing_row(at));
         }
 
-        let rest = &row[self.row_offset..];
-        if self.chunk_bytes < CHUNK_BYTES && rest.len() > self.chunk_bytes {
-            chunk.extend_from_slice(&rest[..self.chunk_bytes]);
-            self.row_offset += self.chunk_bytes;
-        } else {
-            chunk.extend_from_slice(rest);
-            self.row_offset = 0;
-            self.encoded_rows += 1;
-            self.window.advance();
+        let row = self.view.row(at)?;
+        if self.row_offset == 0 {
+            head(row.len(), chunk);
         }
+        let end = row.len().min(self.row_offset.saturating_add(piece_bytes));
+        chunk.extend_from_slice(&row[self.row_offset..end]);
+        self.row_offset = if end < row.len() { end } else { 0 };
+        self.encoded_rows += usize::from(end == row.len());
+        Ok(())
     }
 
     /// Appends the next part of the skeleton or the next row. Returns false at the end.
@@ -197,8 +192,7 @@ impl ChunkedResponse {
 
         let Some(section) = section else { return Ok(false) };
         if let Some(at) = section.rows.get(self.encoded_rows) {
-            let row = self.window.first().map_or_else(|| stored_row(reader, *at), Ok)?;
-            self.encode_row(section.tag, &row, chunk);
+            self.encode_row(section.tag, *at, reader, chunk)?;
         } else {
             self.sections.pop_front();
             self.encoded_rows = 0;

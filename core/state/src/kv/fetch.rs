@@ -1,29 +1,28 @@
 //! Builds a response on a reader thread, whole or in chunks, when its values are large or not in memory.
 //!
-//! A message begins with its length, so a large response is measured before its first chunk is sent. That takes many
-//! jobs, between which other responses have their turn. The rows that fit in the first [`Window`] are read only this once.
+//! A message begins with its length, so a large response is measured before its first chunk is sent. That may take many
+//! jobs, between which other responses have their turn.
 
 use super::{
     ResponseView,
     chunked::{CHUNK_BYTES, ChunkedResponse},
     draft::Draft,
-    reply::{EncodeError, KvReply, measure_row},
-    stored_row,
-    window::{self, Window},
+    measure::Measure,
+    missing_row,
+    reply::{EncodeError, KvReply},
     writer::{self, Bounds, Writer, Written},
 };
 use crate::Error;
-use mvcc::Length;
-use std::{
-    cell::{Cell, RefCell},
-    mem,
-};
+use backend::RowReader;
+use bytes::Bytes;
+use mvcc::Revision;
+use std::cell::{Cell, RefCell};
 
 /// A response with fewer rows counts as small, until its first job finds otherwise.
 const LARGE_ROWS: usize = 64;
 /// A small response has at most this many bytes. It never waits for memory, so there may be one for each call.
 pub(super) const SMALL_BYTES: usize = 64 << 10;
-/// A response of up to this many chunks is encoded directly. A larger one is measured first.
+/// A response of up to this many chunks is *short*: it is sent in one piece.
 const SHORT_CHUNKS: usize = 2;
 /// That limit in bytes for a response that cannot be chunked. It covers the usual message of a RangeStream.
 const SHORT_UNCHUNKED_BYTES: usize = 4 << 20;
@@ -48,19 +47,9 @@ pub struct RangeFetch {
     view: ResponseView,
     bytes: usize,
     is_small: bool,
-    is_json: bool,
     first_chunk_bytes: usize,
     stage: FetchStage,
-    /// The encoded bytes of each of the draft's lists of stored rows, as far as they are measured.
-    lengths: Vec<Length>,
-    /// The list at which measuring continues.
-    next_list: usize,
-    /// The row of that list at which `window` begins.
-    next_row: usize,
-    window: Window,
-    /// The window of the response's first rows, once they are measured.
-    first_window: Option<Window>,
-    window_bytes_max: usize,
+    measure: Measure,
 }
 
 /// The result of [`RangeFetch::run`].
@@ -90,15 +79,9 @@ impl RangeFetch {
             draft,
             view,
             is_small,
-            is_json: false,
             first_chunk_bytes: CHUNK_BYTES,
             stage,
-            lengths: Vec::new(),
-            next_list: 0,
-            next_row: 0,
-            window: Window::default(),
-            first_window: None,
-            window_bytes_max: 0,
+            measure: Measure::default(),
         }
     }
 
@@ -120,23 +103,16 @@ impl RangeFetch {
 
     /// Makes a chunked response know its length as JSON too. Call it before the first job.
     pub fn measure_json(&mut self) {
-        self.is_json = true;
-    }
-
-    /// See [`ChunkedResponse::limit_window`].
-    pub fn limit_window(&mut self, bytes: usize) {
-        if self.window_bytes() > bytes {
-            self.first_window.as_mut().unwrap_or(&mut self.window).drop_rows();
-        }
-        self.window_bytes_max = bytes / 2;
+        self.measure.is_json = true;
     }
 
     pub fn view_mut(&mut self) -> &mut ResponseView {
         &mut self.view
     }
 
+    /// The memory for the order in which rows are read ahead.
     pub fn window_bytes(&self) -> usize {
-        self.window.bytes() + self.first_window.as_ref().map_or(0, Window::bytes)
+        self.measure.window_bytes()
     }
 
     /// True if all rows can be read as their chunks are sent.
@@ -159,103 +135,86 @@ impl RangeFetch {
     fn advance(&mut self, bounds: Bounds) -> Result<Option<Fetched>, EncodeError> {
         self.draft.select();
 
-        if self.stage == FetchStage::Short {
-            match self.encode_short(bounds) {
+        let short_bytes =
+            bounds.whole.min(bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| {
+                bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes)
+            }));
+
+        if self.is_small {
+            return match self.encode_directly(short_bytes.min(SMALL_BYTES), &|at| self.view.row(at)) {
                 // A small response has not waited for memory. End the job, so that this one can before it is built.
-                Err(EncodeError::TooLarge(_)) if self.is_small => {
+                Err(EncodeError::TooLarge(_)) => {
                     self.is_small = false;
-                    return Ok(None);
+                    Ok(None)
                 }
+                finished => finished.map(Some),
+            };
+        }
+
+        // The length of keys and of sorted rows shows only when they are encoded.
+        let has_only_stored_rows = self.has_only_stored_rows();
+        if self.stage == FetchStage::Short && !has_only_stored_rows {
+            let reader = RefCell::new(self.view.reader());
+            match self.encode_directly(short_bytes, &|at| copy_row(&mut reader.borrow_mut(), at)) {
                 Err(EncodeError::TooLarge(_)) => self.stage = FetchStage::Measuring,
-                finished => return Ok(Some(Fetched::Reply(finished?))),
+                finished => return finished.map(Some),
             }
         }
 
-        if self.stage == FetchStage::Measuring {
-            if !self.measure_slice(bounds)? {
+        if self.stage != FetchStage::Whole {
+            let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut self.view.reader())?;
+            let bytes = self.measure.total();
+            if bytes > bounds.chunked.unwrap_or(bounds.whole) {
+                return Err(EncodeError::TooLarge(bytes));
+            }
+            if bytes > short_bytes {
+                self.stage = FetchStage::Measuring;
+            }
+            if !is_measured {
                 return Ok(None);
             }
-            if bounds.chunked.is_none() || !self.has_only_stored_rows() {
+            if !has_only_stored_rows || (bounds.chunked.is_none() && bytes > short_bytes) {
                 self.stage = FetchStage::Whole;
                 return Ok(None);
             }
         }
 
-        self.encode_measured(bounds).map(Some)
+        self.encode_measured(bounds, short_bytes).map(Some)
     }
 
-    fn encode_short(&self, bounds: Bounds) -> Result<KvReply, EncodeError> {
+    /// Encodes a response of up to `bytes_max` without measuring it first.
+    fn encode_directly(
+        &self,
+        bytes_max: usize,
+        read: &dyn Fn(Revision) -> Result<Bytes, Error>,
+    ) -> Result<Fetched, EncodeError> {
         // A short response can need many bytes of rows, if it leaves their values out.
-        let read = Cell::new(0);
-        let reader = RefCell::new(self.view.reader());
-        let row = |at| match read.get() {
+        let read_bytes = Cell::new(0);
+        let row = |at| match read_bytes.get() {
             0..SHORT_UNCHUNKED_BYTES => {
-                let row = stored_row(&mut reader.borrow_mut(), at)?;
-                read.set(read.get() + row.len());
+                let row = read(at)?;
+                read_bytes.set(read_bytes.get() + row.len());
                 Ok(row)
             }
             bytes => Err(EncodeError::TooLarge(bytes)),
         };
-
-        let short = bounds
-            .chunked
-            .map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes));
-        let bytes_max = if self.is_small { short.min(SMALL_BYTES) } else { short };
-        writer::encode(&self.draft, bounds.whole.min(bytes_max), &row)
+        writer::encode(&self.draft, bytes_max, &row).map(Fetched::Reply)
     }
 
-    /// Returns true once all stored rows are measured.
-    fn measure_slice(&mut self, bounds: Bounds) -> Result<bool, EncodeError> {
-        let lists = self.draft.stored_rows();
-        self.lengths.resize(lists.len(), Length::default());
-        let mut reader = self.view.reader();
-        // Rows that are sorted by value are not among `lists`, and may come before them.
-        let may_keep = self.has_only_stored_rows();
-
-        while let Some(list) = lists.get(self.next_list) {
-            let Some(rows @ [_, ..]) = list.get(self.next_row..) else {
-                self.next_list += 1;
-                self.next_row = 0;
-                continue;
-            };
-            if self.window.is_empty() {
-                self.window = Window::new(rows);
-            }
-
-            let bytes_max = if may_keep && self.first_window.is_none() { self.window_bytes_max } else { 0 };
-            let length = &mut self.lengths[self.next_list];
-            let measure = |row: &[u8]| *length = *length + measure_row(row, self.is_json);
-            if !self.window.read(rows, &mut reader, bytes_max, measure)? {
-                break;
-            }
-            self.first_window.get_or_insert(mem::take(&mut self.window));
-            self.next_row += window::ROWS_MAX;
-        }
-
-        let bytes = self.lengths.iter().map(|length| length.protobuf).sum();
-        if bytes > bounds.chunked.unwrap_or(bounds.whole) {
-            return Err(EncodeError::TooLarge(bytes));
-        }
-        Ok(self.next_list == lists.len())
-    }
-
-    /// Encodes the first chunk, or everything if the caller cannot take chunks.
-    fn encode_measured(&mut self, bounds: Bounds) -> Result<Fetched, EncodeError> {
+    /// Encodes the first chunk, or everything if the response is short or the caller cannot take chunks.
+    fn encode_measured(&self, bounds: Bounds, short_bytes: usize) -> Result<Fetched, EncodeError> {
         let reader = RefCell::new(self.view.reader());
-        let row = |at| Ok(stored_row(&mut reader.borrow_mut(), at)?);
-        let share_leaf = |row: &[u8]| reader.borrow_mut().share_leaf(row);
-        let mut writer = Writer::new(bounds, &row).skip_rows(&self.lengths, self.is_json);
-        writer.share_leaf = &share_leaf;
+        let row = |at| Ok(copy_row(&mut reader.borrow_mut(), at)?);
+        let writer = Writer::new(bounds, &row).skip_rows(&self.measure.lengths, self.measure.is_json);
         let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
-        let window = self.first_window.take().unwrap_or_default();
-        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length, window));
+        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length));
         rest.limit_chunks(self.first_chunk_bytes);
-        if bounds.chunked.is_none() {
+        if bounds.chunked.is_none() || length.protobuf <= short_bytes {
             rest.disable_chunking();
         }
 
-        let first = KvReply::new(self.draft.revision, vec![rest.next_chunk()?]);
+        let first = KvReply::of_chunk(self.draft.revision, rest.next_chunk()?);
         Ok(if rest.remaining() > 0 { Fetched::Chunked { first, rest } } else { Fetched::Reply(first) })
     }
 
@@ -272,4 +231,11 @@ impl RangeFetch {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
+}
+
+/// Returns a row that keeps no leaf alive.
+fn copy_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
+    let mut row = Vec::new();
+    let exists = reader.append(at.into(), &mut row, |len, row| row.reserve_exact(len))?;
+    exists.then(|| row.into()).ok_or_else(|| missing_row(at))
 }

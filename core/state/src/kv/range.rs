@@ -20,6 +20,7 @@ use crate::{Error, Failure};
 use bytes::Bytes;
 use mvcc::{Revision, Scan};
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
+use std::cell::Cell;
 
 /// Maximum number of keys and rows in a response that is encoded inline, on the calling thread. Larger ones go to a
 /// reader thread.
@@ -49,6 +50,28 @@ impl From<KvResponse> for RangeStep {
             KvResponse::Reply(reply) => RangeStep::Reply(reply),
             KvResponse::Fetch(fetch) => RangeStep::Fetch(fetch),
         }
+    }
+}
+
+/// Gives up an inline response as soon as its first rows show that the rest would not fit.
+struct Forecast {
+    /// The mean size of a row with which the response just fits.
+    row_bytes_max: usize,
+    /// The bytes by which the rows so far exceed that mean.
+    excess: Cell<isize>,
+    excess_max: isize,
+}
+
+impl Forecast {
+    fn new(draft: &Draft, bytes_max: usize) -> Forecast {
+        // This tolerates a few large rows among small ones.
+        let excess_max = (bytes_max / 16) as isize;
+        Forecast { row_bytes_max: bytes_max / draft.len().max(1), excess: Cell::new(0), excess_max }
+    }
+
+    fn check(&self, row: Bytes) -> Result<Bytes, EncodeError> {
+        self.excess.set(self.excess.get() + row.len() as isize - self.row_bytes_max as isize);
+        if self.excess.get() > self.excess_max { Err(EncodeError::TooLarge(row.len())) } else { Ok(row) }
     }
 }
 
@@ -118,6 +141,9 @@ impl KvStore {
     pub(super) fn scan_for(&mut self, request: &RangeRequest, scan: &mut Scan, keys_max: usize) -> usize {
         let found_before = scan.hits.keys.len();
         let walked = self.mvcc.step_scan(scan, keys_max);
+        if scan.done {
+            self.mvcc.remember_count(scan);
+        }
         if !select::needs_rows(request) {
             for info in scan.hits.keys[found_before..].iter_mut().filter(|info| info.is_latest) {
                 info.lease = Some(self.leases.of_key(&info.key).unwrap_or(0));
@@ -143,8 +169,9 @@ impl KvStore {
     pub(super) fn respond(&mut self, mut draft: Draft, oldest_revision: i64) -> Result<KvResponse, Error> {
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
-            let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
             let bytes_max = if self.is_memory_short { SMALL_BYTES } else { INLINE_BYTES_MAX };
+            let forecast = Forecast::new(&draft, bytes_max);
+            let row = |at| forecast.check(self.row_in_memory(at)?.ok_or(EncodeError::Cold)?);
             match writer::encode(&draft, bytes_max, &row) {
                 Ok(reply) => return Ok(KvResponse::Reply(reply)),
                 Err(EncodeError::Fault(fault)) => return Err(fault),
@@ -152,7 +179,7 @@ impl KvStore {
             }
         }
 
-        let view = ResponseView::new(self.buffer.view(), oldest_revision);
+        let view = ResponseView::new(self.buffer.view(), oldest_revision, draft.len());
         Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, view))))
     }
 

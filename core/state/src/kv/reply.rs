@@ -1,10 +1,10 @@
 //! Encodes KV responses directly, without building messages. As with prost and Go, fields are in ascending order and
 //! zero values are omitted.
 
-use super::backward::Tag;
+use super::{Chunk, backward::Tag};
 use crate::Error;
 use bytes::{BufMut, Bytes, BytesMut};
-use mvcc::{KeyInfo, Length, json_len};
+use mvcc::{KeyInfo, json_len};
 use prost::{DecodeError, encoding::encoded_len_varint};
 use proto::{Message, etcdserverpb::ResponseHeader, mvccpb::KeyValue, put_varint};
 use units::{MemberId, Term};
@@ -63,7 +63,8 @@ pub struct KvReply {
 enum Body {
     /// The stored row of a single-key range.
     Row(Bytes),
-    Chunks(Vec<Bytes>),
+    Pieces(Vec<Bytes>),
+    Chunk(Chunk),
 }
 
 /// The response to a single-key range, borrowed from the row cache so that the row is copied only once, into the
@@ -93,8 +94,24 @@ const COUNT_TAG: u8 = 4 << 3;
 const TAIL_OF_ONE: usize = 2;
 
 impl KvReply {
-    pub(super) fn new(revision: i64, chunks: Vec<Bytes>) -> KvReply {
-        KvReply { revision, body: Body::Chunks(chunks) }
+    pub(super) fn new(revision: i64, pieces: Vec<Bytes>) -> KvReply {
+        KvReply { revision, body: Body::Pieces(pieces) }
+    }
+
+    pub(super) fn of_chunk(revision: i64, chunk: Chunk) -> KvReply {
+        KvReply { revision, body: Body::Chunk(chunk) }
+    }
+
+    /// Returns `head`, followed by the response without a header. That takes no copy of a large one.
+    pub fn after(self, head: &[u8]) -> Bytes {
+        if let Body::Chunk(chunk) = self.body {
+            return chunk.after(head);
+        }
+
+        let mut bytes = BytesMut::with_capacity(head.len() + self.body_len());
+        bytes.extend_from_slice(head);
+        self.encode_body(&mut bytes);
+        bytes.freeze()
     }
 
     /// The response to a range of one existing key.
@@ -109,14 +126,15 @@ impl KvReply {
         self.encode_body(out);
     }
 
-    /// Appends the response without a header, as needed for all but the last message of a stream.
+    /// Appends the response without a header.
     pub fn encode_body(&self, out: &mut BytesMut) {
         match &self.body {
             Body::Row(row) => {
                 put_row(row, out);
                 put_tail(false, 1, out);
             }
-            Body::Chunks(chunks) => chunks.iter().for_each(|chunk| out.extend_from_slice(chunk)),
+            Body::Pieces(pieces) => pieces.iter().for_each(|piece| out.extend_from_slice(piece)),
+            Body::Chunk(chunk) => out.extend_from_slice(chunk),
         }
     }
 
@@ -129,8 +147,9 @@ impl KvReply {
     /// The number of bytes that [`KvReply::encode_body`] appends, which is also roughly this reply's memory use.
     pub fn body_len(&self) -> usize {
         match &self.body {
-            Body::Row(row) => row_len(row) + TAIL_OF_ONE,
-            Body::Chunks(chunks) => chunks.iter().map(Bytes::len).sum(),
+            Body::Row(row) => row_len(row.len()) + TAIL_OF_ONE,
+            Body::Pieces(pieces) => pieces.iter().map(Bytes::len).sum(),
+            Body::Chunk(chunk) => chunk.len(),
         }
     }
 
@@ -154,13 +173,9 @@ fn put_field(tag: Tag, row: &[u8], out: &mut impl BufMut) {
     out.put_slice(row);
 }
 
-/// Bytes [`put_field`] appends for a row.
-fn row_len(row: &[u8]) -> usize {
-    1 + encoded_len_varint(row.len() as u64) + row.len()
-}
-
-pub(super) fn measure_row(row: &[u8], is_json: bool) -> Length {
-    Length { protobuf: row_len(row), json: if is_json { json_len::row(row) } else { 0 } }
+/// Bytes [`put_field`] appends for a row of `len` bytes.
+pub(super) fn row_len(len: usize) -> usize {
+    1 + encoded_len_varint(len as u64) + len
 }
 
 /// Appends the `more` and `count` fields, which follow the KeyValues.
@@ -207,7 +222,7 @@ mod tests {
     use super::*;
     use proto::etcdserverpb::RangeResponse;
 
-    /// Both forms of `Body` encode to the same bytes as prost.
+    /// A row and pieces encode to the same bytes as prost.
     #[test]
     fn bytes_equal_the_message() {
         let header = HeaderFields { cluster_id: u64::MAX, member_id: MemberId(1), raft_term: Term(300) };

@@ -1,17 +1,23 @@
 //! The view from which a long response reads its rows. The view's pages cannot be reused while the response holds it.
 
+use super::{INLINE_ROWS_MAX, missing_row};
+use crate::Error;
 use backend::{ReadTx, RowReader, View};
+use bytes::Bytes;
+use mvcc::Revision;
 
 #[derive(Clone, Debug)]
 pub struct ResponseView {
     view: View,
     /// Each row of the response was current at this revision or a later one.
     oldest_revision: i64,
+    /// True if the response has too many rows to be encoded inline, even if they were cached.
+    is_long: bool,
 }
 
 impl ResponseView {
-    pub(super) fn new(view: View, oldest_revision: i64) -> ResponseView {
-        ResponseView { view, oldest_revision }
+    pub(super) fn new(view: View, oldest_revision: i64, rows: usize) -> ResponseView {
+        ResponseView { view, oldest_revision, is_long: rows > INLINE_ROWS_MAX }
     }
 
     /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a compaction may
@@ -30,6 +36,11 @@ impl ResponseView {
     }
 
     pub(super) fn reader(&self) -> RowReader<'_> {
-        self.view.reader()
+        self.view.reader(self.is_long)
+    }
+
+    /// Reads one row, and caches its leaf.
+    pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {
+        self.view.row(at.into())?.ok_or_else(|| missing_row(at))
     }
 }

@@ -7,7 +7,8 @@ use super::{
     chunked::Section,
     decode_row,
     draft::{Draft, Part, Rows},
-    reply::{EncodeError, HeaderFields, KVS, KvReply, key_only, measure_row},
+    measure::measure_row,
+    reply::{EncodeError, HeaderFields, KVS, KvReply, key_only},
     select,
 };
 use crate::Error;
@@ -54,8 +55,6 @@ pub(super) struct Writer<'a> {
     out: Backward,
     bounds: Bounds,
     row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
-    /// See [`backend::RowReader::share_leaf`]. By default, sorting copies each value.
-    pub share_leaf: &'a dyn Fn(&[u8]) -> Option<usize>,
     /// The sections of skipped rows, last one first; `None` if rows are written inline.
     skipped_rows: Option<Vec<Section>>,
     /// The encoded bytes of the lists of stored rows that are still to be skipped.
@@ -66,15 +65,7 @@ pub(super) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub fn new(bounds: Bounds, row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>) -> Writer<'a> {
-        Writer {
-            out: Backward::default(),
-            bounds,
-            row,
-            share_leaf: &|_| None,
-            skipped_rows: None,
-            lengths: &[],
-            json_len: None,
-        }
+        Writer { out: Backward::default(), bounds, row, skipped_rows: None, lengths: &[], json_len: None }
     }
 
     /// Makes the writer leave stored rows out. `lengths` has the encoded bytes of each list of [`Draft::stored_rows`].
@@ -254,11 +245,8 @@ impl<'a> Writer<'a> {
         for Value { at, length, value } in in_file_order {
             let row = (self.row)(*at)?;
             *length = measure_row(&row, self.json_len.is_some());
-            let stored = KeyValueRef::decode(&row).map_err(Error::from)?.value;
-
-            let shared = (self.share_leaf)(&row);
-            *value = if shared.is_some() { row.slice_ref(stored) } else { Bytes::copy_from_slice(stored) };
-            bytes += shared.unwrap_or(stored.len());
+            *value = row.slice_ref(KeyValueRef::decode(&row).map_err(Error::from)?.value);
+            bytes += row.len();
             if bytes > self.bounds.whole {
                 return Err(EncodeError::TooLarge(bytes));
             }

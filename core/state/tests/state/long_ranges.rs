@@ -277,7 +277,7 @@ fn assert_chunks(first: &KvReply, mut rest: ChunkedResponse, whole: &KvReply) {
     whole.encode_body(&mut expected);
     let mut late = rest.clone();
     late.disable_chunking();
-    assert_eq!(late.next_chunk().unwrap(), expected[bytes.len()..]);
+    assert_eq!(late.next_chunk().unwrap()[..], expected[bytes.len()..]);
     assert_eq!(late.remaining(), 0);
     while rest.remaining() > 0 {
         assert_eq!(bytes.len() + rest.remaining(), expected.len());

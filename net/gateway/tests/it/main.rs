@@ -259,7 +259,7 @@ fn a_long_response_is_one_chunk() {
         let client = harness.request("POST", "kv/range", "", false);
         let Event::Call { id, .. } = harness.event() else { panic!("a call") };
         // The first chunk holds the first key-value pair and a part of the second.
-        harness.outbox.chunk(id, bytes.len() - 6, 51, |out| out.extend_from_slice(&bytes[..6]));
+        harness.outbox.chunk(id, bytes.len() - 6, 51, bytes[..6].to_vec().into());
         assert_eq!(harness.responses(), ["open 200 ", "chunk 51 ", r#"part {"kvs":[{"key":"YQ=="}"#]);
         harness.gateway.event(Event::Sent { id: client, bytes: usize::MAX });
         assert!(matches!(harness.event(), Event::Sent { bytes: 6, .. }));
@@ -267,7 +267,7 @@ fn a_long_response_is_one_chunk() {
             harness.outbox.fail(id, &Status { code: 8, message: String::new() });
             assert_eq!(harness.responses(), ["abort"]);
         } else {
-            harness.outbox.chunk(id, 0, 0, |out| out.extend_from_slice(&bytes[6..]));
+            harness.outbox.chunk(id, 0, 0, bytes[6..].to_vec().into());
             assert_eq!(harness.responses(), [r#"part ,{"key":"YQ=="}],"count":"2"}"#, "finish"]);
         }
     }

@@ -21,7 +21,7 @@ use crate::{
     sent_bytes::{SentBytes, push_report},
 };
 use bytes::{Bytes, BytesMut};
-use call::{Budget, Headers, SharedBytes, code};
+use call::{Budget, Headers, Payload, SharedBytes, code};
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -33,6 +33,8 @@ use std::{
 const PARTIAL_BYTES_MAX: usize = 256 << 20;
 /// The lower limit that replaces [`PARTIAL_BYTES_MAX`] while the memory budget is exhausted.
 const PARTIAL_BYTES_MIN: usize = 64 << 10;
+/// A message of up to this many bytes is copied even if it has its own buffer, since it can then leave without a queue.
+const COPIED_BYTES_MAX: usize = 16 << 10;
 
 /// The worker's state that a session borrows while it handles input.
 pub(crate) struct Context<'a> {
@@ -394,11 +396,15 @@ impl Session {
 
     /// Sends one message of a streaming response. Returns the byte count to report in an [`Event::Sent`], if a report
     /// is due.
-    pub(crate) fn send(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) -> Option<usize> {
-        let key = self.message(stream, message, self.is_socket_full, out)?;
+    pub(crate) fn send(&mut self, stream: u32, message: Payload<'_>, out: &mut BytesMut) -> Option<usize> {
+        let len = message.len();
+        let key = match message {
+            Payload::Owned(message) if len > COPIED_BYTES_MAX => self.large_message(stream, message, out)?,
+            _ => self.message(stream, &message, self.is_socket_full, out)?,
+        };
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
-        call.sent_bytes.sent(message.len());
+        call.sent_bytes.sent(len);
         call.sent_bytes.report(queued)
     }
 
@@ -431,7 +437,7 @@ impl Session {
     pub(crate) fn chunk(
         &mut self,
         stream: u32,
-        chunk: &[u8],
+        chunk: Payload<'_>,
         remaining: usize,
         out: &mut BytesMut,
     ) -> Option<usize> {
@@ -441,16 +447,15 @@ impl Session {
         let begins = !call.opened;
         self.open_response(key, out)?;
 
-        let length = chunk.len() + remaining;
+        let len = chunk.len();
         if begins {
-            self.counts.sent(method, length);
+            self.counts.sent(method, len + remaining);
+            self.http2.queue_data(key, |queue| message::begin(queue, len + remaining));
         }
-        self.payload(key, self.is_socket_full, out, |out| {
-            if begins {
-                message::begin(out, length);
-            }
-            out.extend_from_slice(chunk);
-        });
+        match chunk {
+            Payload::Owned(chunk) => self.http2.queue_owned(key, chunk),
+            Payload::Borrowed(chunk) => self.http2.queue_owned(key, Bytes::copy_from_slice(chunk)),
+        }
 
         if remaining == 0 {
             self.succeed_at(key, out);
@@ -459,8 +464,22 @@ impl Session {
 
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
-        call.sent_bytes.sent(chunk.len());
+        call.sent_bytes.sent(len);
         call.sent_bytes.report(queued)
+    }
+
+    /// Queues a message without copying it, unless it is compressed.
+    fn large_message(&mut self, stream: u32, message: Bytes, out: &mut BytesMut) -> Option<Key> {
+        let key = self.http2.find(stream)?;
+        if self.open_response(key, out)? {
+            return self.message(stream, &message, self.is_socket_full, out);
+        }
+
+        let method = self.call(key)?.method;
+        self.counts.sent(method, message.len());
+        self.http2.queue_data(key, |queue| message::begin(queue, message.len()));
+        self.http2.queue_owned(key, message);
+        Some(key)
     }
 
     fn message(&mut self, stream: u32, message: &[u8], must_queue: bool, out: &mut BytesMut) -> Option<Key> {

@@ -1,8 +1,8 @@
-//! The payload that waits for one stream: its own bytes, with shared bytes in between.
+//! The payload that waits for one stream: its own buffer, with shared bytes and large buffers in between.
 //!
 //! The queue keeps the boundaries of messages, because some clients decode at most one message from a DATA frame.
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use call::SharedBytes;
 use std::{
     collections::VecDeque,
@@ -42,8 +42,28 @@ impl SubAssign for Size {
 struct Insertion {
     /// The value of [`Queue::own_sent`] at which these bytes are next.
     position: u64,
-    bytes: Arc<SharedBytes>,
+    bytes: Inserted,
     sent: usize,
+}
+
+#[derive(Debug)]
+enum Inserted {
+    Shared(Arc<SharedBytes>),
+    Owned(Bytes),
+}
+
+impl Inserted {
+    fn as_slice(&self) -> &[u8] {
+        match self {
+            Inserted::Shared(bytes) => bytes,
+            Inserted::Owned(bytes) => bytes,
+        }
+    }
+
+    /// The size of `len` of its bytes.
+    fn size(&self, len: usize) -> Size {
+        Size { total: len, own: if matches!(self, Inserted::Owned(_)) { len } else { 0 } }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -52,7 +72,8 @@ pub(super) struct Queue {
     pub(super) own: BytesMut,
     own_sent: u64,
     insertions: VecDeque<Insertion>,
-    shared_len: usize,
+    /// The unsent part of all insertions.
+    inserted: Size,
     /// The own and shared bytes that have left the queue.
     sent: u64,
     /// The values of `sent` at which a new frame must begin. All lie ahead.
@@ -62,8 +83,8 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn size(&self) -> Size {
         Size {
-            total: self.own.len() + self.shared_len,
-            own: self.own.len() + self.boundaries.len() * size_of::<u64>(),
+            total: self.own.len() + self.inserted.total,
+            own: self.own.len() + self.inserted.own + self.boundaries.len() * size_of::<u64>(),
         }
     }
 
@@ -82,7 +103,15 @@ impl Queue {
     }
 
     pub(super) fn push_shared(&mut self, bytes: Arc<SharedBytes>) {
-        self.shared_len += bytes.len();
+        self.insert(Inserted::Shared(bytes));
+    }
+
+    pub(super) fn push_owned(&mut self, bytes: Bytes) {
+        self.insert(Inserted::Owned(bytes));
+    }
+
+    fn insert(&mut self, bytes: Inserted) {
+        self.inserted += bytes.size(bytes.as_slice().len());
         self.insertions.push_back(Insertion {
             position: self.own_sent + self.own.len() as u64,
             bytes,
@@ -105,11 +134,12 @@ impl Queue {
             let wanted = end - out.len();
             match self.insertions.front_mut() {
                 Some(next) if next.position == self.own_sent => {
-                    let count = wanted.min(next.bytes.len() - next.sent);
-                    out.extend_from_slice(&next.bytes[next.sent..][..count]);
-                    self.shared_len -= count;
+                    let rest = &next.bytes.as_slice()[next.sent..];
+                    let count = wanted.min(rest.len());
+                    out.extend_from_slice(&rest[..count]);
+                    self.inserted -= next.bytes.size(count);
                     next.sent += count;
-                    if next.sent == next.bytes.len() {
+                    if count == rest.len() {
                         self.insertions.pop_front();
                     }
                 }
@@ -139,7 +169,7 @@ mod tests {
     proptest! {
         #[test]
         fn bytes_leave_in_order_and_each_message_begins_a_frame(
-            steps in prop::collection::vec((0..3u8, prop::collection::vec(any::<u8>(), 1..9)), 0..20),
+            steps in prop::collection::vec((0..4u8, prop::collection::vec(any::<u8>(), 1..9)), 0..20),
         ) {
             let budget = Budget::new(0);
             let (mut queue, mut pushed, mut popped) = (Queue::default(), Vec::new(), BytesMut::new());
@@ -155,6 +185,7 @@ mod tests {
                         message_starts.push(pushed.len());
                         queue.push_message(|own| own.extend_from_slice(&bytes));
                     }
+                    2 => queue.push_owned(bytes.clone().into()),
                     _ => queue.push_shared(SharedBytes::new(bytes.clone(), &budget)),
                 }
                 if kind > 0 {

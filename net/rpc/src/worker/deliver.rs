@@ -5,20 +5,20 @@ use crate::{
     worker::ConnectionWorker,
 };
 use bytes::BytesMut;
-use call::{Batch, ResponsePart};
+use call::{Batch, Payload, ResponsePart};
 use std::time::SystemTime;
 
 impl ConnectionWorker {
     /// Encodes the batch in order, ignoring responses to unknown or closed calls.
     pub(crate) fn deliver(&mut self, batch: &mut Batch) {
-        batch.drain(|id, part, message| self.deliver_part(id, part, message));
+        batch.drain_payloads(|id, part, message| self.deliver_part(id, part, message));
     }
 
     #[inline]
-    fn deliver_part(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
+    fn deliver_part(&mut self, id: CallId, part: ResponsePart, message: Payload<'_>) {
         match part {
             ResponsePart::Reply { .. } => {
-                self.with_session(id, |session, out| session.reply(id.stream, message, out))
+                self.with_session(id, |session, out| session.reply(id.stream, &message, out))
             }
             ResponsePart::Chunk { remaining, .. } => {
                 self.stream(id, |session, out| session.chunk(id.stream, message, remaining, out));
@@ -27,7 +27,7 @@ impl ConnectionWorker {
                 self.stream(id, |session, out| session.send(id.stream, message, out))
             }
             ResponsePart::Head { remaining, .. } => {
-                self.with_session(id, |session, out| session.begin(id.stream, message, remaining, out))
+                self.with_session(id, |session, out| session.begin(id.stream, &message, remaining, out))
             }
             ResponsePart::Shared(bytes) => {
                 self.with_session(id, |session, _| session.send_shared(id.stream, bytes))

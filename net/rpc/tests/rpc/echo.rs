@@ -244,7 +244,7 @@ impl Service {
                     let mut remaining = body.len();
                     for chunk in body.chunks(bytes as usize) {
                         remaining -= chunk.len();
-                        self.outbox.chunk(id, remaining, 0, |out| out.put(chunk));
+                        self.outbox.chunk(id, remaining, 0, chunk.to_vec().into());
                     }
                 }
                 None => self.outbox.reply(id, |out| out.put(body)),

@@ -9,7 +9,7 @@ use crate::http2::{
     queue::{Queue, Size},
     streams::Key,
 };
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use call::SharedBytes;
 use std::{
     sync::Arc,
@@ -135,6 +135,11 @@ impl<T> Connection<T> {
     /// Continues the last payload with bytes that are copied only as it is sent.
     pub(crate) fn queue_shared(&mut self, key: Key, bytes: Arc<SharedBytes>) {
         self.append(key, |queue| queue.push_shared(bytes));
+    }
+
+    /// Like [`Connection::queue_shared`], for bytes that are charged to this connection.
+    pub(crate) fn queue_owned(&mut self, key: Key, bytes: Bytes) {
+        self.append(key, |queue| queue.push_owned(bytes));
     }
 
     fn append(&mut self, key: Key, append: impl FnOnce(&mut Queue)) {
