@@ -3,6 +3,7 @@
 //! Wherever the request allows it, a KeyValue in a response is the stored row's bytes, without re-encoding.
 
 mod backward;
+mod by_value;
 pub mod check;
 mod chunked;
 mod cold;

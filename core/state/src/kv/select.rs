@@ -87,18 +87,8 @@ pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
     apply_limit(request, found)
 }
 
-/// Sorts rows by value and applies the limit. Returns whether the limit dropped any.
-pub(super) fn sort_by_value<T>(
-    request: &RangeRequest,
-    rows: &mut Vec<T>,
-    value: impl Fn(&T) -> &[u8],
-) -> bool {
-    if sort_order(request) == Some(SortOrder::Descend) {
-        rows.sort_by(|a, b| value(b).cmp(value(a)));
-    } else {
-        rows.sort_by(|a, b| value(a).cmp(value(b)));
-    }
-    apply_limit(request, rows)
+pub(super) fn is_descending(request: &RangeRequest) -> bool {
+    sort_order(request) == Some(SortOrder::Descend)
 }
 
 fn sort(found: &mut [KeyInfo], descending: bool, by: impl Fn(&KeyInfo) -> i64) {
@@ -122,11 +112,13 @@ fn filter(request: &RangeRequest, found: &mut Vec<KeyInfo>) {
     });
 }
 
+/// The most rows of the response.
+pub(super) fn limit(request: &RangeRequest) -> usize {
+    usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+}
+
 pub(super) fn apply_limit<T>(request: &RangeRequest, rows: &mut Vec<T>) -> bool {
-    let limit = usize::try_from(request.limit).unwrap_or(0);
-    let more = request.limit > 0 && rows.len() > limit;
-    if more {
-        rows.truncate(limit);
-    }
+    let more = rows.len() > limit(request);
+    rows.truncate(limit(request));
     more
 }

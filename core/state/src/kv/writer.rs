@@ -4,16 +4,15 @@
 
 use super::{
     backward::{Backward, Tag},
+    by_value::Sorter,
     chunked::Section,
     decode_row,
     draft::{Draft, Part, Rows},
-    measure::measure_row,
     reply::{EncodeError, HeaderFields, KVS, KvReply, key_only},
     select,
 };
-use crate::Error;
 use bytes::Bytes;
-use mvcc::{KeyValueRef, Length, Revision, json_len};
+use mvcc::{Length, Revision, json_len};
 use proto::Message;
 
 /// Size limits for a response, in bytes.
@@ -40,14 +39,6 @@ pub(super) struct Written {
     pub sections: Vec<Section>,
     /// The length of both together.
     pub length: Length,
-}
-
-/// A row that is sorted by its value.
-#[derive(Default)]
-struct Value {
-    at: Revision,
-    length: Length,
-    value: Bytes,
 }
 
 /// Encodes one response. The field numbers in its methods come from `rpc.proto`.
@@ -180,8 +171,14 @@ impl<'a> Writer<'a> {
                 let mut rows = rows.clone();
                 let mut length = None;
                 if select::sorts_by_value(request) {
-                    let mut values = self.values(&rows)?;
-                    more = select::sort_by_value(request, &mut values, |row| &row.value);
+                    let sorter = Sorter {
+                        read: self.row,
+                        is_descending: select::is_descending(request),
+                        is_json: self.json_len.is_some(),
+                        bytes_max: self.bounds.whole,
+                    };
+                    let values = sorter.sort(&rows, select::limit(request))?;
+                    more = values.len() < rows.len();
                     length = Some(values.iter().fold(Length::default(), |sum, row| sum + row.length));
                     rows = values.iter().map(|row| row.at).collect();
                 }
@@ -233,25 +230,6 @@ impl<'a> Writer<'a> {
         let Bounds { whole, chunked } = self.bounds;
         let fits = self.out.len() <= chunked.unwrap_or(whole) && self.out.stored_len() <= whole;
         if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
-    }
-
-    /// Reads the values of `rows` in the file's order.
-    fn values(&self, rows: &[Revision]) -> Result<Vec<Value>, EncodeError> {
-        let mut values: Vec<Value> = rows.iter().map(|at| Value { at: *at, ..Value::default() }).collect();
-        let mut in_file_order: Vec<&mut Value> = values.iter_mut().collect();
-        in_file_order.sort_unstable_by_key(|value| value.at);
-
-        let mut bytes = rows.len() * size_of::<Value>();
-        for Value { at, length, value } in in_file_order {
-            let row = (self.row)(*at)?;
-            *length = measure_row(&row, self.json_len.is_some());
-            *value = row.slice_ref(KeyValueRef::decode(&row).map_err(Error::from)?.value);
-            bytes += row.len();
-            if bytes > self.bounds.whole {
-                return Err(EncodeError::TooLarge(bytes));
-            }
-        }
-        Ok(values)
     }
 }
 

@@ -328,8 +328,8 @@ fn a_large_transaction_response_is_chunked() {
     let bounds = |pieces| Bounds { whole: 1_200_000, chunked: Some(pieces) };
     let too_large = finished(fetch.clone(), bounds(whole.body_len() - 1));
     assert!(matches!(too_large, Fetched::TooLarge { .. }));
-    // Sorting by value needs all values in memory at once.
-    let held = finished(fetch.clone(), Bounds { whole: 500_000, ..bounds(usize::MAX) });
+    // Sorting needs the values that begin alike in memory at once.
+    let held = finished(fetch.clone(), Bounds { whole: 100_000, ..bounds(usize::MAX) });
     assert!(matches!(held, Fetched::TooLarge { .. }));
     let Fetched::Chunked { first, rest } = finished(fetch, bounds(whole.body_len())) else {
         panic!("as a whole")

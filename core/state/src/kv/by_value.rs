@@ -1,0 +1,156 @@
+//! Sorts rows by their values, without holding all values in memory.
+//!
+//! Each value is compared with one of them, the *pivot*. The place at which the two differ and the next few bytes usually settle the
+//! order, even if all values begin alike. Only the values that agree in those bytes too are read again, and compared whole.
+
+use super::{measure::measure_row, reply::EncodeError};
+use crate::Error;
+use bytes::Bytes;
+use mvcc::{KeyValueRef, Length, Revision};
+use std::cmp::Ordering;
+
+const EXCERPT_BYTES: usize = 31;
+
+/// Values with different summaries have the order of their summaries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Summary {
+    /// Negative below the pivot, and positive above it. It is closer to 0 the longer the prefix that both share.
+    distance: isize,
+    /// The bytes after that prefix, padded with zeroes.
+    excerpt: [u8; EXCERPT_BYTES],
+    excerpt_len: u8,
+}
+
+impl Summary {
+    fn new(value: &[u8], pivot: &[u8]) -> Summary {
+        let shared = shared_len(value, pivot);
+        let rest = &value[shared..value.len().min(shared + EXCERPT_BYTES)];
+        let mut excerpt = [0; EXCERPT_BYTES];
+        excerpt[..rest.len()].copy_from_slice(rest);
+
+        let side = value.get(shared).cmp(&pivot.get(shared)) as isize;
+        Summary { distance: side * (isize::MAX - shared as isize), excerpt, excerpt_len: rest.len() as u8 }
+    }
+
+    /// True if all values with this summary are equal.
+    fn is_complete(&self) -> bool {
+        usize::from(self.excerpt_len) < EXCERPT_BYTES
+    }
+}
+
+fn shared_len(a: &[u8], b: &[u8]) -> usize {
+    // Blocks compare faster than single bytes.
+    const BLOCK_BYTES: usize = 64;
+    let blocks =
+        a.chunks_exact(BLOCK_BYTES).zip(b.chunks_exact(BLOCK_BYTES)).take_while(|(a, b)| a == b).count();
+    let start = blocks * BLOCK_BYTES;
+    start + a[start..].iter().zip(&b[start..]).take_while(|(a, b)| a == b).count()
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Row {
+    pub at: Revision,
+    pub length: Length,
+    /// The place in the order of the keys, which decides between equal values.
+    position: usize,
+    summary: Summary,
+}
+
+pub(super) struct Sorter<'a> {
+    pub read: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
+    pub is_descending: bool,
+    pub is_json: bool,
+    /// The limit on the memory for sorting.
+    pub bytes_max: usize,
+}
+
+impl Sorter<'_> {
+    /// Returns the first `limit` rows in the order of their values. `rows` are in the order of their keys.
+    pub fn sort(&self, rows: &[Revision], limit: usize) -> Result<Vec<Row>, EncodeError> {
+        let bytes = rows.len() * size_of::<Row>();
+        if bytes > self.bytes_max {
+            return Err(EncodeError::TooLarge(bytes));
+        }
+
+        let row = |(position, at): (usize, &Revision)| Row { at: *at, position, ..Row::default() };
+        let mut rows: Vec<Row> = rows.iter().enumerate().map(row).collect();
+        // This is the file's order.
+        rows.sort_unstable_by_key(|row| row.at);
+        let mut pivot = None;
+        for row in &mut rows {
+            let (stored, value) = self.read(row.at)?;
+            row.length = measure_row(&stored, self.is_json);
+            row.summary = Summary::new(&value, pivot.get_or_insert_with(|| value.clone()));
+        }
+        rows.sort_unstable_by(|a, b| {
+            self.directed(a.summary.cmp(&b.summary)).then(a.position.cmp(&b.position))
+        });
+
+        let mut sorted = 0;
+        for alike in rows.chunk_by_mut(|a, b| a.summary == b.summary) {
+            if sorted < limit && alike.len() > 1 && !alike[0].summary.is_complete() {
+                self.sort_whole(alike, bytes)?;
+            }
+            sorted += alike.len();
+        }
+        rows.truncate(limit);
+        Ok(rows)
+    }
+
+    /// `bytes` is the memory that is in use already.
+    fn sort_whole(&self, rows: &mut [Row], mut bytes: usize) -> Result<(), EncodeError> {
+        rows.sort_unstable_by_key(|row| row.at);
+        let mut values = Vec::new();
+        for row in &*rows {
+            let (stored, value) = self.read(row.at)?;
+            values.push((value, *row));
+            bytes += stored.len() + size_of::<(Bytes, Row)>();
+            if bytes > self.bytes_max {
+                return Err(EncodeError::TooLarge(bytes));
+            }
+        }
+
+        values.sort_unstable_by(|a, b| self.directed(a.0.cmp(&b.0)).then(a.1.position.cmp(&b.1.position)));
+        rows.iter_mut().zip(values).for_each(|(row, (_, sorted))| *row = sorted);
+        Ok(())
+    }
+
+    /// Returns a stored row, and the value in it.
+    fn read(&self, at: Revision) -> Result<(Bytes, Bytes), EncodeError> {
+        let stored = (self.read)(at)?;
+        let value = stored.slice_ref(KeyValueRef::decode(&stored).map_err(Error::from)?.value);
+        Ok((stored, value))
+    }
+
+    fn directed(&self, order: Ordering) -> Ordering {
+        if self.is_descending { order.reverse() } else { order }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use proto::{Message, mvccpb::KeyValue};
+
+    proptest! {
+        /// The values consist of a few long runs, so that they agree far beyond an excerpt.
+        #[test]
+        fn the_order_is_that_of_a_stable_sort(
+            values in prop::collection::vec(prop::collection::vec((0..2u8, prop::sample::select(&[1, 30, 31, 70][..])), 0..4), 0..40),
+            is_descending: bool,
+            limit in 1..60usize,
+        ) {
+            let values: Vec<Bytes> = values.iter().map(|runs| runs.iter().flat_map(|(byte, len)| vec![*byte; *len]).collect()).collect();
+            let value = |at: &Revision| values[at.main as usize].clone();
+            let read = |at| Ok(KeyValue { value: value(&at), ..KeyValue::default() }.encode_to_vec().into());
+            let mut rows: Vec<Revision> = (0..values.len() as i64).rev().map(|main| Revision { main, sub: 0 }).collect();
+
+            let sorter = Sorter { read: &read, is_descending, is_json: false, bytes_max: usize::MAX };
+            let sorted: Vec<Revision> = sorter.sort(&rows, limit).unwrap().iter().map(|row| row.at).collect();
+            rows.sort_by(|a, b| sorter.directed(value(a).cmp(&value(b))));
+            rows.truncate(limit);
+            prop_assert_eq!(sorted, rows);
+        }
+    }
+}
