@@ -13,6 +13,11 @@ use tls::secret::{Pass, Standing};
 /// in a TLS record of its own.
 const OVERHEAD_BYTES_MAX: usize = 16 << 10;
 
+/// A long write begins with a short record. Otherwise rustls would copy each record from the start of a memory page to five bytes
+/// after the start of another, and on AMD's processors, glibc before 2.40 takes several times as long for such a copy.
+const FIRST_RECORD_BYTES: usize = 512;
+const LONG_WRITE_BYTES: usize = 16 << 10;
+
 pub struct Session {
     connection: Connection,
     /// The number of bytes from the caller's last write that are encrypted but not yet fully flushed to the socket.
@@ -163,7 +168,10 @@ impl Session {
     pub(crate) fn write(&mut self, socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
         // After `WouldBlock` the caller repeats its bytes, which must not be encrypted twice.
         if self.unflushed == 0 {
-            self.unflushed = self.connection.writer().write(bytes)?;
+            let mut writer = self.connection.writer();
+            let first =
+                if bytes.len() > LONG_WRITE_BYTES { writer.write(&bytes[..FIRST_RECORD_BYTES])? } else { 0 };
+            self.unflushed = first + writer.write(&bytes[first..])?;
         }
         self.flush(socket)?;
         Ok(std::mem::take(&mut self.unflushed))
