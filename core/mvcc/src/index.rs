@@ -72,8 +72,8 @@ impl Index {
         latest
     }
 
-    /// Adds a row read at restart. Rows must arrive in ascending order. Returns true if the row is the first version of
-    /// its key.
+    /// Adds a row read at restart. The rows of each key must arrive in ascending order. Returns true if the row is the first version
+    /// of its key.
     pub fn restore(&mut self, key: &[u8], state: KeyState) -> bool {
         let mut is_first = false;
         self.keys.update(key, |known| {
@@ -91,6 +91,11 @@ impl Index {
             is_first.then_some(state)
         });
         is_first
+    }
+
+    /// Call it after the last [`Index::restore`].
+    pub fn finish_restoring(&mut self) {
+        self.ignored.sort_unstable();
     }
 
     /// Deletes every live key of the range, in key order. `write` receives each key and its last state, and returns the

@@ -3,6 +3,9 @@
 //! The rows can come from the same pass over the file that finds its free pages. For a large file, a second thread
 //! builds the index meanwhile.
 
+mod batch;
+
+use self::batch::{Batch, Sorted};
 use super::{compact::Compactor, counts::Counts, hash::CompactionHashes};
 use crate::{
     Error, Mvcc, Operations, Revision,
@@ -38,12 +41,12 @@ pub struct Restored {
 /// Runs a closure on a new thread. The shell supplies it, because the core starts no threads.
 pub type SpawnThread = fn(Box<dyn FnOnce() + Send>);
 
-/// Number of rows passed to the index builder at once.
-const BATCH_ROWS: usize = 4096;
+/// A batch has this many bytes for each row before it. So it grows with the index, and takes a fraction of its memory.
+const BATCH_BYTES_PER_ROW: usize = 12;
+const BATCH_BYTES_MIN: usize = 256 << 10;
+const BATCH_BYTES_MAX: usize = 64 << 20;
 /// After this many rows, index building moves to a second thread, if one can be spawned.
-const SPAWN_THRESHOLD_ROWS: usize = 8 * BATCH_ROWS;
-/// Maximum number of batches queued for the second thread.
-const BATCHES_MAX: usize = 8;
+const SPAWN_THRESHOLD_ROWS: usize = 32 << 10;
 
 /// Builds the index from the rows of the `key` bucket, which must be added in order.
 #[derive(Debug)]
@@ -51,7 +54,7 @@ pub struct Indexer {
     work: Builder,
     spawn: Option<SpawnThread>,
     batch: Batch,
-    /// Number of rows passed to the builder so far.
+    /// Number of rows so far.
     rows: usize,
     /// Revision of the last row.
     last: Option<Revision>,
@@ -63,7 +66,7 @@ pub struct Indexer {
 #[derive(Debug)]
 enum Builder {
     Inline(Box<Built>),
-    Thread { batches: SyncSender<Batch>, built: Receiver<Built> },
+    Thread { batches: SyncSender<Sorted>, built: Receiver<Built> },
 }
 
 /// The index and lease attachments built so far.
@@ -75,32 +78,14 @@ struct Built {
     first_repeat: Option<i64>,
 }
 
-/// The rows that are passed to the index builder at once.
-#[derive(Debug, Default)]
-struct Batch {
-    /// The user keys of all rows, concatenated.
-    keys: Vec<u8>,
-    rows: Vec<BatchRow>,
-}
-
-#[derive(Debug)]
-struct BatchRow {
-    /// The offset in [`Batch::keys`] at which the row's key ends.
-    key_end: usize,
-    state: KeyState,
-    lease: i64,
-}
-
 impl Built {
-    fn add(&mut self, batch: &Batch) {
-        let mut begin = 0;
-        for BatchRow { key_end, state, lease } in &batch.rows {
-            let key = &batch.keys[begin..*key_end];
-            self.leases.attach(key, *lease);
-            if !self.index.restore(key, *state) {
-                self.first_repeat.get_or_insert(state.row().main);
+    fn add(&mut self, batch: &Sorted) {
+        for (key, state, lease) in batch.rows() {
+            self.leases.attach(key, lease);
+            if !self.index.restore(key, state) {
+                let main = state.row().main;
+                self.first_repeat = Some(self.first_repeat.map_or(main, |first| first.min(main)));
             }
-            begin = *key_end;
         }
     }
 }
@@ -150,22 +135,19 @@ impl Indexer {
         let lease = if row.tombstone { 0 } else { kv.lease };
         let state = KeyState::read(row, kv.create_revision, kv.version)?;
 
-        self.batch.keys.extend_from_slice(kv.key);
-        self.batch.rows.push(BatchRow { key_end: self.batch.keys.len(), state, lease });
-        if self.batch.rows.len() == BATCH_ROWS {
+        self.batch.push(kv.key, state, lease);
+        self.rows += 1;
+        if self.batch.bytes() >= (self.rows * BATCH_BYTES_PER_ROW).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX) {
             self.flush_batch();
         }
         Ok(())
     }
 
     fn flush_batch(&mut self) {
-        self.rows += self.batch.rows.len();
+        let batch = std::mem::take(&mut self.batch).sorted();
         match &mut self.work {
             Builder::Inline(built) => {
-                built.add(&self.batch);
-                self.batch.keys.clear();
-                self.batch.rows.clear();
-
+                built.add(&batch);
                 if self.rows >= SPAWN_THRESHOLD_ROWS
                     && let Some(spawn) = self.spawn
                 {
@@ -173,7 +155,7 @@ impl Indexer {
                 }
             }
             // The send's result can be ignored, because the receiving thread runs until this sender is dropped.
-            Builder::Thread { batches, .. } => _ = batches.send(std::mem::take(&mut self.batch)),
+            Builder::Thread { batches, .. } => _ = batches.send(batch),
         }
     }
 
@@ -184,7 +166,7 @@ impl Indexer {
             return Err(fault);
         }
 
-        let built = match self.work {
+        let mut built = match self.work {
             Builder::Inline(built) => *built,
             Builder::Thread { batches, built } => {
                 // The thread sends its result only after the channel is closed.
@@ -192,6 +174,7 @@ impl Indexer {
                 built.recv().expect("the thread gives what it has built")
             }
         };
+        built.index.finish_restoring();
         Ok((built, self.last.map_or(0, |last| last.main).max(FIRST_REVISION)))
     }
 }
@@ -199,7 +182,8 @@ impl Indexer {
 impl Builder {
     /// Moves the partly built index to a second thread.
     fn begin(mut built: Built, spawn: SpawnThread) -> Builder {
-        let (batches, queue) = mpsc::sync_channel::<Batch>(BATCHES_MAX);
+        // One batch is filled while the other is added.
+        let (batches, queue) = mpsc::sync_channel::<Sorted>(0);
         let (done, result) = mpsc::sync_channel(1);
         spawn(Box::new(move || {
             for batch in &queue {
@@ -312,7 +296,7 @@ mod tests {
             #[expect(clippy::disallowed_methods, reason = "the test is the shell")]
             std::thread::spawn(work);
         }
-        let rows = SPAWN_THRESHOLD_ROWS + 2 * BATCH_ROWS + 5;
+        let rows = SPAWN_THRESHOLD_ROWS + 20_000;
         let [(inline, revision), (threaded, other)] =
             [None, Some(spawn as SpawnThread)].map(|spawn| indexer(spawn, rows, false).finish().unwrap());
         assert_eq!((revision, revision), (other, rows as i64 + 1));

@@ -1,0 +1,107 @@
+//! The rows that are passed to the index builder at once.
+//!
+//! Rows come in the order of their revisions, so each would lead to another part of an index that is far larger than the processor's
+//! cache. A batch is therefore sorted by key first. The order only saves time, except that the rows of one key must keep theirs.
+
+use crate::versions::KeyState;
+
+/// Keys that are equal up to this many bytes are not sorted further.
+const SORTED_BYTES_MAX: usize = 256;
+/// So few rows lie close to each other in the index, in any order.
+const UNSORTED_ROWS_MAX: usize = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    /// The user keys of all rows, concatenated.
+    keys: Vec<u8>,
+    rows: Vec<Row>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Row {
+    /// The place of the row's key in [`Batch::keys`].
+    key_start: u32,
+    key_len: u32,
+    state: KeyState,
+    lease: i64,
+}
+
+impl Batch {
+    /// The batch must stay below 2 GiB.
+    pub fn push(&mut self, key: &[u8], state: KeyState, lease: i64) {
+        self.rows.push(Row { key_start: self.keys.len() as u32, key_len: key.len() as u32, state, lease });
+        self.keys.extend_from_slice(key);
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.keys.len() + self.rows.len() * size_of::<Row>()
+    }
+
+    pub fn sorted(self) -> Sorted {
+        let mut order: Vec<_> = (0..self.rows.len() as u32).map(|row| (0, row)).collect();
+        self.sort(&mut order, 0);
+        Sorted { order: order.into_iter().map(|(_, row)| row).collect(), batch: self }
+    }
+
+    /// Sorts rows whose keys are equal up to `offset`. Each has room for its next eight bytes, which compare faster than whole keys.
+    fn sort(&self, rows: &mut [(u64, u32)], offset: usize) {
+        let mut has_more = false;
+        for (word, row) in rows.iter_mut() {
+            let rest = self.key(&self.rows[*row as usize]).get(offset..).unwrap_or_default();
+            let short = || rest.iter().zip((0..8).rev()).map(|(byte, at)| u64::from(*byte) << (8 * at)).sum();
+            *word = rest.first_chunk().map_or_else(short, |bytes| u64::from_be_bytes(*bytes));
+            has_more |= rest.len() > 8;
+        }
+        rows.sort_unstable();
+
+        if has_more && offset < SORTED_BYTES_MAX {
+            let equal = rows.chunk_by_mut(|a, b| a.0 == b.0);
+            equal.filter(|rows| rows.len() > UNSORTED_ROWS_MAX).for_each(|rows| self.sort(rows, offset + 8));
+        }
+    }
+
+    fn key(&self, row: &Row) -> &[u8] {
+        &self.keys[row.key_start as usize..][..row.key_len as usize]
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Sorted {
+    batch: Batch,
+    order: Vec<u32>,
+}
+
+impl Sorted {
+    /// Each row's key, state and lease.
+    pub fn rows(&self) -> impl Iterator<Item = (&[u8], KeyState, i64)> {
+        let rows = self.order.iter().map(|row| &self.batch.rows[*row as usize]);
+        rows.map(|row| (self.batch.key(row), row.state, row.lease))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Revision;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn the_rows_of_a_key_keep_their_order(
+            keys in prop::collection::vec((prop::sample::select(&[0, 7, 8, 20, 300][..]), prop::collection::vec(0..2u8, 0..3)), 0..200),
+        ) {
+            let keys: Vec<Vec<u8>> = keys.into_iter().map(|(prefix, rest)| [vec![b'/'; prefix], rest].concat()).collect();
+            let mut batch = Batch::default();
+            for (n, key) in keys.iter().enumerate() {
+                batch.push(key, KeyState::first(Revision { main: n as i64, sub: 0 }), n as i64);
+            }
+
+            let sorted = batch.sorted();
+            let mut rows: Vec<(&[u8], i64)> = sorted.rows().map(|(key, _, lease)| (key, lease)).collect();
+            rows.sort_by_key(|(key, _)| *key);
+            let mut expected: Vec<(&[u8], i64)> = keys.iter().map(Vec::as_slice).zip(0..).collect();
+            expected.sort_unstable();
+            prop_assert_eq!(rows, expected);
+        }
+    }
+}
