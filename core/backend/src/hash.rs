@@ -43,14 +43,24 @@ impl FileHash {
     }
 
     /// Reads about `bytes` of rows. Returns the hash after the last slice.
-    pub fn read_slice(&mut self, mut bytes: usize) -> Result<Option<u32>> {
+    pub fn read_slice(&mut self, bytes: usize) -> Result<Option<u32>> {
+        self.visit_slice(bytes, |_, _| Ok(()))
+    }
+
+    /// Like [`FileHash::read_slice`], and also passes the key and the value of each row of the `key` bucket to `row`.
+    pub fn visit_slice(
+        &mut self,
+        mut bytes: usize,
+        mut row: impl FnMut(&[u8], &[u8]) -> Result<()>,
+    ) -> Result<Option<u32>> {
         for bucket in self.read_tx.buckets()?.into_iter().skip(self.buckets_done) {
             let skips = self.scope == HashScope::Comparable && bucket == Bucket::Meta.name();
+            let has_rows = bucket == Bucket::Key.name();
             let cursor = match &mut self.cursor {
                 Some(cursor) => cursor,
                 none => {
                     self.hash = crc32c_append(self.hash, &bucket);
-                    none.insert(self.read_tx.cursor(&bucket)?)
+                    none.insert(self.read_tx.cursor(&bucket)?.in_runs())
                 }
             };
 
@@ -59,6 +69,9 @@ impl FileHash {
                     continue;
                 }
 
+                if has_rows {
+                    row(&key, &value)?;
+                }
                 self.hash = crc32c_append(crc32c_append(self.hash, &key), &value);
                 bytes = bytes.saturating_sub(key.len() + value.len());
                 if bytes == 0 {

@@ -105,6 +105,12 @@ pub struct RowCursor {
 }
 
 impl RowCursor {
+    /// See [`bolt::Cursor::in_runs`].
+    #[must_use]
+    pub fn in_runs(self) -> RowCursor {
+        RowCursor { committed: self.committed.map(bolt::Cursor::in_runs), ..self }
+    }
+
     /// The next row, or `None` at the end.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<(RowKey, Bytes)>> {

@@ -8,6 +8,7 @@ use crate::{
     file::Keep,
     meta::NO_FREELIST,
     page::{BucketRoot, BucketValue, Header, PAGE_HEADER, Page},
+    runs::Children,
     scan::Used,
 };
 
@@ -16,14 +17,19 @@ pub const PROBLEMS_MAX: usize = 1000;
 
 /// Returns one line per problem found. Fails only if the file cannot be read.
 pub fn check(commit: &Commit) -> Result<Vec<String>> {
-    let mut check = Check { commit, used: Used::new(commit.meta.high_water), problems: Vec::new() };
+    let mut check = Check {
+        commit,
+        used: Used::new(commit.meta.high_water),
+        children: Children::default(),
+        problems: Vec::new(),
+    };
 
     // Pages 0 and 1 are the meta pages.
     check.mark(0, 2);
     if commit.meta.freelist != NO_FREELIST {
         check.freelist(commit.meta.freelist)?;
     }
-    check.tree(commit.meta.root, None, None, 0)?;
+    check.root(commit.meta.root, 0)?;
 
     // The walk skips the subtree of a bad page, so the two counts are comparable only without problems.
     let unreached = check.used.unmarked();
@@ -39,6 +45,7 @@ pub fn check(commit: &Commit) -> Result<Vec<String>> {
 struct Check<'a> {
     commit: &'a Commit,
     used: Used,
+    children: Children,
     problems: Vec<String>,
 }
 
@@ -67,9 +74,14 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Reads and marks a page. Reports a problem and returns `None` if the page is unusable.
-    fn page(&mut self, id: u64) -> Result<Option<Page>> {
-        match self.commit.file.page(id, &self.commit.meta, Keep::No) {
+    fn root(&mut self, id: u64, depth: usize) -> Result<()> {
+        let read = self.commit.file.page(id, &self.commit.meta, Keep::No);
+        self.tree(id, read, None, None, depth).map(drop)
+    }
+
+    /// Marks a page that was read. Reports a problem and returns `None` if the page is unusable.
+    fn page(&mut self, id: u64, read: Result<Page>) -> Result<Option<Page>> {
+        match read {
             Ok(page) => {
                 if self.commit.inventory.as_ref().is_some_and(|inventory| !inventory.heads.contains(id)) {
                     self.report(format!("page {id}: it is reachable, but not known as used"));
@@ -89,6 +101,7 @@ impl Check<'_> {
     fn tree(
         &mut self,
         id: u64,
+        read: Result<Page>,
         low: Option<&[u8]>,
         high: Option<&[u8]>,
         depth: usize,
@@ -98,7 +111,7 @@ impl Check<'_> {
             return Ok(None);
         }
 
-        let Some(page) = self.page(id)? else { return Ok(None) };
+        let Some(page) = self.page(id, read)? else { return Ok(None) };
         self.order(id, &page, low, high);
         if page.is_leaf() {
             self.nested(id, &page, depth)?;
@@ -113,7 +126,8 @@ impl Check<'_> {
             }
 
             let next = if index + 1 < page.count() { Some(page.key(index + 1)) } else { high };
-            greatest = self.tree(page.child_id(index), Some(key), next, depth + 1)?;
+            let read = self.children.page(&self.commit.file, &self.commit.meta, &page, index);
+            greatest = self.tree(page.child_id(index), read, Some(key), next, depth + 1)?;
         }
         Ok(greatest)
     }
@@ -144,9 +158,7 @@ impl Check<'_> {
             }
 
             match BucketValue::parse(page.bytes().slice(element.value())) {
-                Ok(BucketValue { root: BucketRoot::Page(child), .. }) => {
-                    self.tree(child, None, None, depth + 1)?;
-                }
+                Ok(BucketValue { root: BucketRoot::Page(child), .. }) => self.root(child, depth + 1)?,
                 Ok(BucketValue { root: BucketRoot::Inline(inline), .. }) => {
                     self.order(id, &inline, None, None)
                 }

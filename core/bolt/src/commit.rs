@@ -10,6 +10,7 @@ use crate::{
     meta::Meta,
     page::{BucketRoot, BucketValue, Element, Page},
     page_set::PageSet,
+    runs::Children,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -196,11 +197,13 @@ pub struct Walk {
     /// The pages from the top down to the leaf, each with an index. In a branch, the index selects the current child.
     /// In the leaf, it selects the next element to return.
     path: Vec<(Page, usize)>,
+    /// If set, moving forwards reads runs of pages.
+    pub children: Option<Children>,
 }
 
 impl Walk {
     pub fn new(top: Page) -> Walk {
-        Walk { top, path: Vec::new() }
+        Walk { top, path: Vec::new(), children: None }
     }
 
     /// Moves to `target`, searching from the top page.
@@ -275,8 +278,11 @@ impl Walk {
 
             if !page.is_leaf() && *index + 1 < page.count() {
                 *index += 1;
-                let child = page.child_id(*index);
-                self.go_down(commit, commit.page_once(child)?, Seek::First)?;
+                let child = match &mut self.children {
+                    Some(children) => children.page(&commit.file, &commit.meta, page, *index)?,
+                    None => commit.page_once(page.child_id(*index))?,
+                };
+                self.go_down(commit, child, Seek::First)?;
                 continue;
             }
 

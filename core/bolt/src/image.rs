@@ -36,7 +36,7 @@ impl Image {
     /// Reads the next bytes of the image, at most `max`. Returns empty bytes at the end.
     pub fn read(&mut self, max: usize) -> Result<Bytes> {
         if self.ready.is_empty() && self.remaining() > 0 {
-            self.fill(max)?;
+            self.fill(max.max(disk::PIECE_BYTES as usize))?;
         }
         Ok(self.ready.split_to(max.min(self.ready.len())))
     }

@@ -10,7 +10,7 @@ use crate::{
     commit::{Bucket, Commit, Seek, Walk, try_lookup},
     file::Keep,
     page::{Element, Page},
-    runs::Sweep,
+    runs::{Children, Sweep},
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -178,6 +178,16 @@ pub struct Cursor {
 }
 
 impl Cursor {
+    /// Makes the cursor read neighbouring leaves in one call, which suits long walks. A key or value then keeps up to 256 KiB in
+    /// memory.
+    #[must_use]
+    pub fn in_runs(mut self) -> Cursor {
+        if let Some(walk) = &mut self.walk {
+            walk.children = Some(Children::default());
+        }
+        self
+    }
+
     /// Moves to the first key `>= key`. The next call of `next` returns it.
     pub fn seek(&mut self, key: &[u8]) -> Result<()> {
         self.descend(Seek::Key(key))

@@ -6,7 +6,7 @@
 use crate::{
     Error, Result,
     commit::DEPTH_MAX,
-    file::{PagedFile, check_number, corrupt},
+    file::{Keep, PagedFile, check_number, corrupt},
     flaw::Flaw,
     meta::Meta,
     page::{Header, Page},
@@ -18,16 +18,18 @@ const READ_BYTES_MAX: usize = 256 << 10;
 /// Maximum difference between successive page IDs of a run. The pages in such a gap are read too.
 const GAP_PAGES_MAX: u64 = 4;
 
+/// Whether the page `next` may follow `last` in a run that begins at `first`.
+fn continues(first: u64, last: u64, next: u64, page_size: usize) -> bool {
+    last < next && next - last <= GAP_PAGES_MAX && next - first < (READ_BYTES_MAX / page_size) as u64
+}
+
 /// Splits page IDs into runs. A run ends where the next ID does not ascend or is too far away.
 pub fn runs(pages: &[u64], page_size: usize) -> impl Iterator<Item = &[u64]> {
-    let span_max = (READ_BYTES_MAX / page_size).max(1) as u64;
     let mut rest = pages;
     std::iter::from_fn(move || {
         let first = *rest.first()?;
-        let near = |pair: &[u64]| {
-            pair[0] < pair[1] && pair[1] - pair[0] <= GAP_PAGES_MAX && pair[1] - first < span_max
-        };
-        let len = 1 + rest.windows(2).take_while(|pair| near(pair)).count();
+        let len =
+            1 + rest.windows(2).take_while(|pair| continues(first, pair[0], pair[1], page_size)).count();
 
         let (run, tail) = rest.split_at(len);
         rest = tail;
@@ -41,11 +43,17 @@ pub struct Run {
     first: u64,
     page_size: usize,
     bytes: Bytes,
+    /// Begins with `bytes`. It keeps its length when it is used again, which saves zeroing it.
+    buffer: Bytes,
 }
 
 impl Run {
     fn offset(&self, id: u64) -> usize {
         (id - self.first) as usize * self.page_size
+    }
+
+    fn contains(&self, id: u64) -> bool {
+        (self.first..self.first + (self.bytes.len() / self.page_size) as u64).contains(&id)
     }
 
     /// The bytes of page `id`, without its overflow pages. The page must be in this run.
@@ -85,17 +93,58 @@ impl RunReader {
     pub fn read(&mut self, file: &PagedFile, run: &[u64]) -> Result<Run> {
         let first = run[0];
         let last = run[run.len() - 1];
-        let mut bytes = self.spare.pop().unwrap_or_default();
-        bytes.resize((last - first + 1) as usize * file.page_size, 0);
-        file.expect(first, bytes.len());
-        file.read_exact(&mut bytes, first, 0)?;
-        Ok(Run { first, page_size: file.page_size, bytes: bytes.freeze() })
+        let len = (last - first + 1) as usize * file.page_size;
+        let mut buffer = self.spare.pop().unwrap_or_default();
+        buffer.resize(len.max(buffer.len()), 0);
+        file.expect(first, len);
+        file.read_exact(&mut buffer[..len], first, 0)?;
+
+        let buffer = buffer.freeze();
+        Ok(Run { first, page_size: file.page_size, bytes: buffer.slice(..len), buffer })
     }
 
     /// Recycles the buffer of a run, unless a page still refers to it.
     pub fn reuse(&mut self, run: Run) {
-        if let Ok(buffer) = run.bytes.try_into_mut() {
+        drop(run.bytes);
+        if let Ok(buffer) = run.buffer.try_into_mut() {
             self.spare.push(buffer);
+        }
+    }
+}
+
+/// Reads the children of branches in runs, for a walk that visits them in order.
+#[derive(Debug, Default)]
+pub struct Children {
+    reader: RunReader,
+    run: Option<Run>,
+}
+
+impl Children {
+    pub fn page(&mut self, file: &PagedFile, meta: &Meta, branch: &Page, index: usize) -> Result<Page> {
+        let id = branch.child_id(index);
+        check_number(id, meta.high_water)?;
+        if let Some(run) = self.run.as_ref().filter(|run| run.contains(id)) {
+            return run.page(file, meta, id);
+        }
+        if let Some(page) = file.cache.peek(id) {
+            return Ok(page);
+        }
+
+        if let Some(run) = self.run.take() {
+            self.reader.reuse(run);
+        }
+        let mut run = vec![id];
+        for next in (index + 1..branch.count()).map(|index| branch.child_id(index)) {
+            if next >= meta.high_water || !continues(id, run[run.len() - 1], next, file.page_size) {
+                break;
+            }
+            run.push(next);
+        }
+
+        match self.reader.read(file, &run) {
+            Ok(run) => self.run.insert(run).page(file, meta, id),
+            // A bad sector in a free page does no harm.
+            Err(_) => file.page(id, meta, Keep::No),
         }
     }
 }

@@ -13,6 +13,9 @@ use crate::{
 use bytes::Bytes;
 use std::ops::Range;
 
+/// Room for the overflow pages of a usual last leaf, so that they need no copy of the others.
+const OVERFLOW_BYTES: usize = 32 << 10;
+
 /// The first page of each branch and leaf. A file opened read-only has to be scanned for them.
 pub fn heads(commit: &Commit) -> Result<PageSet> {
     match &commit.inventory {
@@ -30,7 +33,8 @@ pub fn read_verified(
 ) -> Result<Bytes> {
     let Commit { file, meta, .. } = commit;
     let offset = |id: u64| (id - pages.start) as usize * meta.page_size;
-    let mut bytes = vec![0; offset(pages.end)];
+    let mut bytes = Vec::with_capacity(offset(pages.end) + OVERFLOW_BYTES);
+    bytes.resize(offset(pages.end), 0);
     read(&mut bytes, pages.start)?;
 
     let mut spans: Vec<Range<u64>> = Vec::new();

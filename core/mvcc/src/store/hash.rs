@@ -23,7 +23,7 @@ use backend::{
     row_key::{RowKey, TOMBSTONE_BYTES},
 };
 use crc32c::{crc32c, crc32c_append};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
@@ -99,7 +99,7 @@ impl Mvcc {
             current_revision,
             collects_from: was_compacted.then_some(self.distinct_below),
             rows: None,
-            changed: BTreeMap::new(),
+            changed: HashMap::new(),
             hasher: hasher(false),
             if_nothing_kept: was_compacted.then(|| hasher(true)),
         })))
@@ -120,7 +120,7 @@ pub struct HashWork {
     collects_from: Option<i64>,
     /// The position in the current pass.
     rows: Option<RowCursor>,
-    changed: BTreeMap<Key, Newest>,
+    changed: HashMap<Key, Newest>,
     hasher: RowHasher,
     /// The result if no row is kept. It is dropped at the first that is.
     if_nothing_kept: Option<RowHasher>,
@@ -154,7 +154,7 @@ impl HashWork {
             Some(rows) => rows,
             None => {
                 self.view.read_tx.begin_pass();
-                self.view.rows(self.collects_from.unwrap_or(0), 0)?
+                self.view.rows(self.collects_from.unwrap_or(0), 0)?.in_runs()
             }
         };
 
