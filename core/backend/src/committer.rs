@@ -118,6 +118,13 @@ impl Committer {
             Some(Defragmentation::begin_beside_writers(&self.store, reserve_space, bytes_max));
     }
 
+    /// See [`Defragmentation::set_step_chunks`].
+    pub fn set_defragmentation_step(&mut self, chunks: usize) {
+        if let Some(defragmentation) = &mut self.defragmentation {
+            defragmentation.set_step_chunks(chunks);
+        }
+    }
+
     pub fn is_defragmenting(&self) -> bool {
         self.defragmentation.is_some()
     }

@@ -36,7 +36,7 @@ pub use page::KEY_MAX;
 pub use read::{Cursor, ReadTx, list::ListReader, scrub::Slice};
 pub use store::{
     Store,
-    defragment::{Copied, Defragmentation, Progress, ReplacedFile},
+    defragment::{Copied, Defragmentation, Progress, ReplacedFile, STEP_CHUNKS_MAX},
     verified::Verified,
     write::{Phase, WriteTx},
 };

@@ -12,6 +12,7 @@
 pub mod auto_compaction;
 pub mod committed;
 pub mod consensus;
+mod demand;
 pub mod fault;
 pub mod journal;
 pub mod log_reader;
@@ -30,6 +31,7 @@ pub mod timeline;
 pub mod times;
 
 pub use backend::{Abandoned, ReadTx};
+pub use demand::Demand;
 pub use fault::{Cause, Fault, Part};
 pub use member::{ApplyRule, Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{Notice, Outputs, SnapshotJob, Totals};

@@ -31,6 +31,8 @@ const ROW_BYTES: usize = 100;
 const PACE_FACTOR: usize = 2;
 /// A copy that is behind takes up to this many chunks as one. Commits wait meanwhile, and each chunk costs a sync.
 const CATCH_UP_CHUNKS_MAX: usize = 16;
+/// The limit for a copy that is not behind. It bounds the unsynced bytes, behind which a sync of the log may have to wait.
+pub const STEP_CHUNKS_MAX: usize = 8;
 /// A copy beside other writers starts only if it leaves its own size free, or this many bytes: two segments of the log.
 const SPARE_BYTES_MAX: u64 = 128 << 20;
 
@@ -48,6 +50,8 @@ pub struct Defragmentation {
     bytes_max: u64,
     /// The bytes by which the copy trails its pace; see [`Defragmentation::is_behind`]. It is negative while the copy is ahead.
     owed_bytes: i64,
+    /// The number of chunks that a step takes as one, unless the copy is behind.
+    step_chunks: usize,
 }
 
 /// The part of the database that is already copied: all buckets before `bucket`, and the keys of `bucket` up to and
@@ -145,6 +149,7 @@ impl Defragmentation {
             free_bytes_min: 0,
             bytes_max: u64::MAX,
             owed_bytes: 0,
+            step_chunks: 1,
         }
     }
 
@@ -189,7 +194,7 @@ impl Defragmentation {
         let usual_bytes = store.options.defragment_chunk_bytes;
         let chunk_bytes = usize::try_from(self.owed_bytes)
             .unwrap_or(0)
-            .clamp(usual_bytes, CATCH_UP_CHUNKS_MAX * usual_bytes);
+            .clamp(self.step_chunks * usual_bytes, CATCH_UP_CHUNKS_MAX * usual_bytes);
         self.owed_bytes -= chunk_bytes as i64;
 
         let is_complete = match &mut self.copy {
@@ -220,6 +225,11 @@ impl Defragmentation {
                 Ok(Some(Progress::Abandoned(error)))
             }
         }
+    }
+
+    /// Makes the next steps copy this many chunks for each sync, up to [`STEP_CHUNKS_MAX`].
+    pub fn set_step_chunks(&mut self, chunks: usize) {
+        self.step_chunks = chunks.clamp(1, STEP_CHUNKS_MAX);
     }
 
     /// Counts a row of this many bytes that a commit has added to the store.
@@ -368,8 +378,7 @@ fn write_chunk(copy: &mut Store, chunk: &Chunk, no_sync: bool) -> Result<()> {
 /// Reads the rows after `copied.key` until `bytes_left` is used up or the bucket ends.
 fn read_rows(store: &Store, copied: &mut Copied, bytes_left: &mut usize) -> Result<Vec<(Bytes, Bytes)>> {
     let mut rows = Vec::new();
-    let mut cursor = store.reader().cursor(&copied.bucket)?;
-    cursor.seek(&copied.key)?;
+    let mut cursor = store.reader().cursor_at(&copied.bucket, &copied.key)?.in_runs();
     let mut last = Bytes::copy_from_slice(&copied.key);
 
     while *bytes_left > 0

@@ -199,7 +199,7 @@ fn on_smb_only_a_closed_file_is_defragmented() {
     transact(&mut store, &mut model, &step, 1).unwrap();
 
     let before = store.reader().size();
-    let store = store.into_defragmented().unwrap();
+    let store = store.into_defragmented(|_| {}).unwrap();
     assert!(store.reader().size() < before);
     assert_eq!(store.check_file(), Ok(()));
     disk.crash(Crash::DropUnsynced);

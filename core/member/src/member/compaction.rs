@@ -8,9 +8,11 @@
 //! longer. Without rests, a compaction would take more CPU time than a busy member has left.
 //!
 //! Rests and etcd's default pauses end while a compaction does not outrun the writes, or the database would grow without end.
+//! They also end while no client uses the member.
 
 use super::Member;
 use crate::{
+    Demand,
     auto_compaction::AutoCompaction,
     outputs::{Notice, Outputs},
     reader::ReadJob,
@@ -66,6 +68,7 @@ pub(super) struct Compaction {
     /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
     written_rows: u64,
     removed_rows: u64,
+    demand: Demand,
     wake_at: Time,
     /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
@@ -87,6 +90,7 @@ impl Compaction {
             begun_at: Time::ZERO,
             written_rows: 0,
             removed_rows: 0,
+            demand: Demand::default(),
             wake_at: Time::ZERO,
             needs_batch: None,
             deleting: VecDeque::new(),
@@ -100,6 +104,7 @@ impl Compaction {
             self.begun_at = now;
             self.written_rows = 0;
             self.removed_rows = 0;
+            self.demand = Demand::default();
         }
 
         self.active = true;
@@ -133,6 +138,7 @@ impl Member {
             return;
         }
 
+        self.is_busy_beside_compaction();
         let step = self.state.compaction_step();
         self.stats.times.compacted();
         self.compaction_stepped(&step, out);
@@ -157,7 +163,7 @@ impl Member {
             self.compaction.wake_at = self.now + YIELD_MS;
             return;
         }
-        if self.compaction.is_behind() {
+        if self.compaction.is_behind() || !self.is_busy_beside_compaction() {
             if !self.settings.is_compaction_pause_given {
                 self.compaction.wake_at = self.now;
             }
@@ -174,6 +180,11 @@ impl Member {
             let rest_ms = (self.now.since(start.at) * REST_FACTOR).min(REST_MS_MAX);
             self.compaction.wake_at = self.compaction.wake_at.max(self.now + rest_ms);
         }
+    }
+
+    fn is_busy_beside_compaction(&mut self) -> bool {
+        let request_count = self.request_count();
+        self.compaction.demand.is_busy(request_count, self.now)
     }
 
     /// A compaction that has another queued behind it waits only for the last of the room, whose views are about to end.

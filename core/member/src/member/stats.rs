@@ -35,6 +35,11 @@ impl Member {
         self.stats.totals.operations + self.state.mvcc().operations()
     }
 
+    /// A number that changes with each entry that is applied, and with each read of keys.
+    pub fn request_count(&self) -> u64 {
+        self.queue.applied_index.0 + self.state.mvcc().operations().ranges
+    }
+
     pub fn times(&self) -> &Times {
         &self.stats.times
     }

@@ -414,6 +414,7 @@ impl Driver for Shell {
                 self.clients.web.probed(server, &self.metrics);
             }
             Phase::Delivering => {
+                self.workers.stages.set_request_count(server.member().request_count());
                 self.clients.web.operator.deliver(server.outbox());
                 if let Some(audit) = &mut self.clients.audit {
                     audit.before_delivery(server);

@@ -29,7 +29,11 @@ use std::{
     fs, io,
     os::unix::fs::MetadataExt,
     path::Path,
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+        mpsc,
+    },
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
@@ -147,6 +151,7 @@ pub struct Stages {
     log: mpsc::Sender<LogWork>,
     commit: mpsc::Sender<commit::Work>,
     file_jobs: mpsc::Sender<FileJob>,
+    request_count: Arc<AtomicU64>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -175,12 +180,14 @@ impl Stages {
 
         let (commit, commit_queue) = mpsc::channel();
         let commit_sender = to_main.clone();
+        let request_count = Arc::new(AtomicU64::new(0));
+        let requests = request_count.clone();
         let commit_thread = thread::Builder::new()
             .name("commit".into())
-            .spawn(move || commit::run(backend, &commit_queue, &commit_sender))
+            .spawn(move || commit::run(backend, &commit_queue, &requests, &commit_sender))
             .map_err(notation::os_context("start thread commit"))?;
 
-        Ok(Stages { log, commit, file_jobs, threads: vec![log_thread, commit_thread] })
+        Ok(Stages { log, commit, file_jobs, request_count, threads: vec![log_thread, commit_thread] })
     }
 
     pub fn log(&self, job: LogJob) {
@@ -206,6 +213,11 @@ impl Stages {
     /// Queues a defragmentation. `requested` is true if a client asked for it.
     pub fn defragment(&self, requested: bool, bytes_max: u64) {
         let _ = self.commit.send(commit::Work::Defragment { requested, bytes_max });
+    }
+
+    /// Tells a defragmentation [`member::Member::request_count`].
+    pub fn set_request_count(&self, count: u64) {
+        self.request_count.store(count, Relaxed);
     }
 
     /// Installs a received snapshot after the batches that are already queued.

@@ -3,7 +3,7 @@
 //! An SMB share cannot rename over an open file, and may delete that file in the attempt. So the rename is first tried on two empty
 //! files. A running member always has readers, so it keeps its old file there. A stopped member's file can be closed first.
 
-use super::{Defragmentation, Progress, ReplacedFile, TARGET_SUFFIX, create, ended};
+use super::{Defragmentation, Progress, ReplacedFile, STEP_CHUNKS_MAX, TARGET_SUFFIX, create, ended};
 use crate::{Error, Result, Store, store::parent};
 use disk::OpenMode;
 use std::{io, mem};
@@ -53,13 +53,16 @@ impl Defragmentation {
 }
 
 impl Store {
-    /// Defragments a file that has no readers, and returns the store of the new file.
-    pub fn into_defragmented(self) -> Result<Store> {
+    /// Defragments a file that has no readers, and returns the store of the new file. `on_progress` gets the size of the copy.
+    pub fn into_defragmented(self, mut on_progress: impl FnMut(u64)) -> Result<Store> {
         let must_close = rehearse(&self).is_err();
         let mut defragmentation = Defragmentation::of(&self, create(&self, false));
+        defragmentation.set_step_chunks(STEP_CHUNKS_MAX);
         while let Some(progress) = defragmentation.copy_chunk(&self)? {
             match progress {
-                Progress::InProgress => {}
+                Progress::InProgress => {
+                    on_progress(defragmentation.copy.as_ref().map_or(0, |copy| copy.reader().size()))
+                }
                 Progress::Abandoned(error) => return Err(error),
                 Progress::Done(_) | Progress::Outgrown => {
                     unreachable!("this copy has no limit, and is not renamed")

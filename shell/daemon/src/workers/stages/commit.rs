@@ -1,8 +1,10 @@
 //! The thread `commit`: commits batches, installs databases received as snapshots, and defragments between those jobs.
 //!
-//! Defragmentation copies the database in chunks, with rests between them unless the writes outrun it. The old file is then
-//! freed in steps.
+//! Defragmentation copies the database in steps ([`Pace`]). The old file is then freed in steps too.
 
+mod pace;
+
+use self::pace::{PAUSE_MAX, Pace};
 use super::{CommitTiming, Done, ResultSender};
 use crate::{damage, failpoints::pass};
 use backend::{Batch, Committer};
@@ -14,17 +16,11 @@ use member::{
 use std::{
     sync::{
         Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
         mpsc::{Receiver, RecvTimeoutError},
     },
-    time::{Duration, Instant},
+    time::Instant,
 };
-
-/// The pause between two steps of freeing the old database file. It also caps the duration of a chunk, from which the
-/// rest after that chunk is computed.
-const PAUSE_MAX: Duration = Duration::from_millis(100);
-
-/// Nobody waits for an automatic defragmentation, so it rests this many times as long as it works.
-const AUTOMATIC_REST_FACTOR: u32 = 4;
 
 /// The committer, and the settings needed to reopen it on a received database.
 #[derive(Debug)]
@@ -50,8 +46,15 @@ pub(super) enum Work {
     Stop,
 }
 
-pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
-    let mut defragmenting_since: Option<Instant> = None;
+/// The main loop keeps `requests` at [`member::Member::request_count`].
+pub(super) fn run(
+    mut backend: Backend,
+    queue: &Receiver<Work>,
+    requests: &AtomicU64,
+    to_main: &ResultSender,
+) {
+    // Set during a defragmentation.
+    let mut pace: Option<Pace> = None;
     let mut is_automatic = false;
     let mut copy_bytes_max = u64::MAX;
     // When to copy the next defragmentation chunk, or to free the next part of the old database file.
@@ -68,13 +71,13 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
                 is_automatic = !requested;
                 copy_bytes_max = bytes_max;
                 backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
-                defragmenting_since = Some(Instant::now());
+                pace = Some(Pace::new(is_automatic, requests.load(Relaxed)));
                 due = Some(Instant::now());
             }
             Ok(Work::Install(job)) => {
                 backend = install(backend, job, to_main);
                 // `install` has abandoned the copy of the old database.
-                if defragmenting_since.is_some() {
+                if pace.is_some() {
                     backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
                 }
             }
@@ -92,11 +95,11 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
         }
 
         if due.is_some_and(|due| Instant::now() >= due) || backend.committer.is_defragmentation_behind() {
-            let rest_factor = if is_automatic { AUTOMATIC_REST_FACTOR } else { 1 };
-            let next = defragmenting_since
-                .and_then(|started| defragment_chunk(&mut backend.committer, started, rest_factor, to_main));
+            let next = pace
+                .as_mut()
+                .and_then(|pace| defragment_step(&mut backend.committer, pace, requests, to_main));
             if next.is_none() {
-                defragmenting_since = None;
+                pace = None;
             }
 
             let more = backend.committer.shrink_replaced_file();
@@ -140,20 +143,20 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
     Backend { committer, disk, layout, options }
 }
 
-/// Copies one chunk. Returns the time at which the next chunk is due, or `None` if the defragmentation has ended. The
-/// rest between chunks leaves the volume to the clients. It is `rest_factor` times as long as this chunk took.
-fn defragment_chunk(
+/// Returns the time at which the next step is due, or `None` if the defragmentation has ended.
+fn defragment_step(
     committer: &mut Committer,
-    started: Instant,
-    rest_factor: u32,
+    pace: &mut Pace,
+    requests: &AtomicU64,
     to_main: &ResultSender,
 ) -> Option<Instant> {
-    let chunk_start = Instant::now();
+    let step_start = Instant::now();
+    committer.set_defragmentation_step(pace.chunks);
     let end = committer.defragment_step().unwrap_or_else(|error| damage::stop(error));
     let Some(end) = end else {
-        return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX) * rest_factor);
+        return Some(Instant::now() + pace.rest_after(step_start.elapsed(), requests.load(Relaxed)));
     };
 
-    to_main.send(Done::Defragmented { read_tx: end, took: started.elapsed() });
+    to_main.send(Done::Defragmented { read_tx: end, took: pace.started.elapsed() });
     None
 }
