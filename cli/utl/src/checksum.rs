@@ -1,9 +1,9 @@
 //! The checksum of a saved snapshot: the file of `snapshot save` ends with the SHA-256 of all bytes before it.
 
-use std::io;
+use std::{io, sync::mpsc, thread};
 
+use aws_lc_rs::digest;
 use disk::File;
-use sha2::{Digest, Sha256};
 
 /// The size of the checksum.
 pub const BYTES: u64 = 32;
@@ -12,6 +12,8 @@ pub const BYTES: u64 = 32;
 const SECTOR_BYTES: u64 = 512;
 /// The number of bytes read from the file at a time.
 const CHUNK_BYTES: usize = 1 << 20;
+/// The number of chunks that are read, or wait to be hashed.
+const BUFFERS: usize = 3;
 
 pub struct Mismatch {
     pub stored: [u8; BYTES as usize],
@@ -30,35 +32,49 @@ pub fn read(
     end: u64,
     mut consume: impl FnMut(&[u8], u64) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut buffer = vec![0; CHUNK_BYTES];
+    let mut buffer = Vec::new();
     for offset in (0..end).step_by(CHUNK_BYTES) {
-        let chunk = &mut buffer[..(end - offset).min(CHUNK_BYTES as u64) as usize];
-        if file.read_at(chunk, offset)? < chunk.len() {
-            return Err(io::Error::new(
-                io::ErrorKind::UnexpectedEof,
-                "the snapshot shrank while it was read",
-            ));
-        }
+        let chunk = read_chunk(file, offset, end, &mut buffer)?;
         consume(chunk, offset)?;
     }
     Ok(())
 }
 
-/// Like [`read`], but also hashes the bytes and compares the hash with the checksum stored at offset `end`. Returns
+fn read_chunk<'a>(file: &dyn File, offset: u64, end: u64, buffer: &'a mut Vec<u8>) -> io::Result<&'a [u8]> {
+    buffer.resize((end - offset).min(CHUNK_BYTES as u64) as usize, 0);
+    if file.read_at(buffer, offset)? < buffer.len() {
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot shrank while it was read"));
+    }
+    Ok(buffer)
+}
+
+/// Like [`read`], but also hashes the bytes on another thread, and compares the hash with the checksum stored at offset `end`. Returns
 /// `None` if they match.
 pub fn verify(
     file: &dyn File,
     end: u64,
     mut consume: impl FnMut(&[u8], u64) -> io::Result<()>,
 ) -> io::Result<Option<Mismatch>> {
-    let mut hash = Sha256::new();
-    read(file, end, |chunk, offset| {
-        hash.update(chunk);
-        consume(chunk, offset)
+    let (to_hash, unhashed) = mpsc::channel::<Vec<u8>>();
+    let (to_reuse, reusable) = mpsc::channel();
+    let hasher = thread::Builder::new().spawn(move || {
+        let mut hash = digest::Context::new(&digest::SHA256);
+        for chunk in unhashed {
+            hash.update(&chunk);
+            let _unwanted = to_reuse.send(chunk);
+        }
+        hash.finish()
     })?;
 
-    let mut stored = [0; BYTES as usize];
-    let computed = hash.finalize().into();
-    file.read_at(&mut stored, end)?;
-    Ok((stored != computed).then_some(Mismatch { stored, computed }))
+    let buffers = std::iter::repeat_n(Vec::new(), BUFFERS).chain(reusable);
+    for (offset, mut buffer) in (0..end).step_by(CHUNK_BYTES).zip(buffers) {
+        consume(read_chunk(file, offset, end, &mut buffer)?, offset)?;
+        to_hash.send(buffer).expect("the thread runs until the last chunk");
+    }
+    drop(to_hash);
+
+    let mut sums = Mismatch { stored: [0; BYTES as usize], computed: [0; BYTES as usize] };
+    sums.computed.copy_from_slice(hasher.join().expect("hashing does not panic").as_ref());
+    file.read_at(&mut sums.stored, end)?;
+    Ok((sums.stored != sums.computed).then_some(sums))
 }

@@ -8,6 +8,7 @@ use bolt::{ReadTx, Store};
 use cobra::exit::{self, Failure, Outcome};
 use disk::RealDisk;
 use notation::{GoDuration, si_size};
+use terminal::Progress;
 
 use crate::files;
 use crate::table::Invocation;
@@ -34,7 +35,9 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
         "defragmenting"
     );
 
-    let store = store.into_defragmented().map_err(|error| Failure::new(exit::ERROR, error))?;
+    let mut progress = Progress::job("defragmenting", in_use);
+    let store = store.into_defragmented(move |bytes| progress.set(bytes, in_use));
+    let store = store.map_err(|error| Failure::new(exit::ERROR, error))?;
 
     let (new_size, new_in_use) = sizes(&store.reader());
     log::info!(

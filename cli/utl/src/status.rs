@@ -6,8 +6,9 @@
 use std::collections::HashSet;
 use std::io;
 use std::path::Path;
+use std::thread;
 
-use backend::{Bucket, HashScope, meta, row_key::RowKey};
+use backend::{Bucket, FileHash, HashScope, meta, row_key::RowKey};
 use bolt::{ReadTx, Store};
 use cobra::exit::{self, Failure, Outcome};
 use cobra::format::Format;
@@ -37,20 +38,25 @@ pub fn run(run: &Invocation) -> Outcome {
     })?;
     let read_tx = opened.map_err(unreadable)?;
 
+    let trailer =
+        thread::Builder::new().spawn(move || check_trailer(&path)).map_err(exit::with(exit::ERROR))?;
     let problems = read_tx.check().map_err(unreadable)?;
-    let wrong_checksum = check_trailer(&path).map_err(exit::with(exit::ERROR))?;
-    if !problems.is_empty() {
+    let items = problems.is_empty().then(|| summary(&read_tx));
+
+    let wrong_checksum =
+        trailer.join().expect("the check does not panic").map_err(exit::with(exit::ERROR))?;
+    let Some(items) = items else {
         let count = problems.len();
         let list = problems.join("\n");
         let verdict = damaged(wrong_checksum.as_deref().unwrap_or("its pages are inconsistent"));
         let text = format!("snapshot file integrity check failed. {count} errors found.\n{list}\n{verdict}");
         return Err(Failure::new(exit::ERROR, text));
-    }
+    };
     if let Some(reason) = wrong_checksum {
         return Err(Failure::new(exit::ERROR, damaged(&reason)));
     }
 
-    show(format, &summary(&read_tx).map_err(unreadable)?)
+    show(format, &items.map_err(unreadable)?)
 }
 
 /// Returns what is wrong with the checksum at the end of the file, or `None` if it is correct or entirely absent.
@@ -82,8 +88,7 @@ fn unreadable(error: bolt::Error) -> Failure {
 
 /// Computes the values to print. `read_tx` is a read transaction on the database.
 fn summary(read_tx: &ReadTx) -> backend::Result<[Item; 5]> {
-    let hash = backend::hash(read_tx, HashScope::Everything)?;
-    let (revision, keys) = keys(read_tx)?;
+    let (hash, revision, keys) = read_rows(read_tx)?;
     let size = read_tx.size();
     let version = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.unwrap_or_default();
     let version = String::from_utf8_lossy(&version).into_owned();
@@ -103,22 +108,27 @@ fn summary(read_tx: &ReadTx) -> backend::Result<[Item; 5]> {
     ])
 }
 
-/// Returns the latest revision and the number of live keys. Holds all live keys in memory while counting.
-fn keys(read_tx: &ReadTx) -> backend::Result<(i64, usize)> {
+/// Returns the hash, the latest revision and the number of live keys. Holds all live keys in memory while counting.
+fn read_rows(read_tx: &ReadTx) -> backend::Result<(u32, i64, usize)> {
     let mut revision = 0;
     let mut live: HashSet<Box<[u8]>> = HashSet::new();
-
-    let mut rows = read_tx.cursor(Bucket::Key.name())?;
-    while let Some((row, value)) = rows.next()? {
-        let row = RowKey::read(&row)?;
-        let key = KeyValueRef::decode(&value)?.key;
+    let mut count = |row: &[u8], value: &[u8]| {
+        let row = RowKey::read(row)?;
+        let key = KeyValueRef::decode(value)?.key;
         revision = row.main;
         if row.tombstone {
-            live.remove(key);
-        } else if !live.contains(key) {
-            live.insert(key.into());
-        }
-    }
+            live.remove(key)
+        } else {
+            live.insert(key.into())
+        };
+        Ok(())
+    };
 
-    Ok((revision, live.len()))
+    let mut work = FileHash::new(read_tx.clone(), HashScope::Everything);
+    let hash = loop {
+        if let Some(hash) = work.visit_slice(usize::MAX, &mut count)? {
+            break hash;
+        }
+    };
+    Ok((hash, revision, live.len()))
 }

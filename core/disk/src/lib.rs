@@ -150,6 +150,11 @@ pub trait File: Send + Sync + Debug {
     fn uncache(&self) -> io::Result<()>;
     /// Like [`File::uncache`], for `len` bytes from `offset`. Bytes that were cached in one unit with others may stay.
     fn uncache_range(&self, _offset: u64, _len: u64) {}
+    /// Has the kernel start to write `len` bytes from `offset` that were just changed, so that a later sync has less to wait for.
+    fn begin_writeback(&self, offset: u64, len: u64) {
+        // Linux writes changed pages before it can evict them, and keeps those that are still on their way.
+        self.uncache_range(offset, len);
+    }
     /// Takes a lock without waiting; returns false if another open file description holds a conflicting one. The lock
     /// is released when the last `Arc` of this file is dropped.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;

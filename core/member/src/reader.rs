@@ -4,15 +4,16 @@
 //! into its result, so that the main loop can find the call that waits for it.
 
 use crate::log_reader::{LogChunk, LogRead};
+use aws_lc_rs::digest;
 use backend::{FileHash, HashScope, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
     Census, CompactionRead, HashKv, HashWork, UsageWalk,
     watch::{Allowance, CatchUp, History, Part, REVISIONS_PER_PASS_MAX, StoredEvents},
 };
-use sha2::{Digest, Sha256};
 use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
 use std::{
+    fmt,
     ops::ControlFlow,
     sync::{Arc, Weak},
 };
@@ -235,20 +236,25 @@ pub struct Chunk {
 }
 
 /// Streams a database image followed by its SHA-256.
-#[derive(Debug)]
 pub struct ImageReader {
     image: bolt::Image,
-    hash: Sha256,
-    finished: bool,
+    /// `None` once the checksum is returned. Without the processor's SHA extensions, aws-lc is twice as fast as the crate `sha2`.
+    hash: Option<digest::Context>,
+}
+
+impl fmt::Debug for ImageReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ImageReader").field("image", &self.image).finish_non_exhaustive()
+    }
 }
 
 impl ImageReader {
     pub fn new(read_tx: &ReadTx) -> Self {
-        ImageReader { image: read_tx.image(), hash: Sha256::new(), finished: false }
+        ImageReader { image: read_tx.image(), hash: Some(digest::Context::new(&digest::SHA256)) }
     }
 
     pub fn is_finished(&self) -> bool {
-        self.finished
+        self.hash.is_none()
     }
 
     /// Reads a full chunk, or the remainder. A single read of the image may return less.
@@ -267,18 +273,14 @@ impl ImageReader {
     }
 
     fn next(&mut self) -> backend::Result<Option<Chunk>> {
-        if self.finished {
-            return Ok(None);
-        }
-
+        let Some(mut hash) = self.hash.take() else { return Ok(None) };
         let bytes = self.fill()?;
         if bytes.is_empty() {
-            self.finished = true;
-            let digest = std::mem::take(&mut self.hash).finalize();
-            return Ok(Some(Chunk { remaining: 0, bytes: Bytes::copy_from_slice(&digest) }));
+            return Ok(Some(Chunk { remaining: 0, bytes: Bytes::copy_from_slice(hash.finish().as_ref()) }));
         }
 
-        self.hash.update(&bytes);
+        hash.update(&bytes);
+        self.hash = Some(hash);
         Ok(Some(Chunk { remaining: self.image.remaining(), bytes }))
     }
 }

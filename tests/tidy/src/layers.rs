@@ -101,6 +101,7 @@ const LAYERS: &[Layer] = &[
         "utl",
         "cli/utl",
         &[
+            "terminal",
             "units",
             "member",
             "state",

@@ -13,6 +13,7 @@ use std::time::Instant;
 use client::{CallOptions, Client, ServerStream, method};
 use notation::{GoDuration, os_error, si_size};
 use proto::etcdserverpb as pb;
+use terminal::Progress;
 
 use super::text;
 use crate::cli::Invocation;
@@ -108,6 +109,7 @@ async fn receive(
 
     let mut version = None;
     let mut size = 0;
+    let mut progress = Progress::job("saving the snapshot", 0);
     loop {
         let message = stream.next().await.map_err(|error| match version {
             Some(_) => Failure::new(exit::ERROR, format!("could not write snapshot: {error}")),
@@ -122,7 +124,9 @@ async fn receive(
         file.write_all(&message.blob)
             .or_else(|error| fail(format!("could not write snapshot: write {path}: {}", os_error(&error))))?;
         size += message.blob.len() as u64;
+        progress.set(size, size + message.remaining_bytes);
     }
+    drop(progress);
     client_info("completed snapshot read; closing");
 
     let Some(version) = version else { return fail("EOF".to_owned()) };
