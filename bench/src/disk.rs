@@ -1,4 +1,5 @@
 //! Measures the syncs of the bare disk, so that the reader of a long run can tell the disk's latency from the server's.
+//! Also keeps the disk out of a measurement, by reading files ahead of it.
 
 use crate::histogram::Histogram;
 use std::fs::{self, File};
@@ -37,4 +38,9 @@ pub fn measure_syncs(directory: &Path) -> io::Result<String> {
     }
 
     Ok(format!("bare disk: {syncs} synced writes of 4 KiB in {LENGTH:?}; {latency}"))
+}
+
+/// Reads a file into the kernel's page cache. Some hosts evict unused files within seconds.
+pub fn read_into_cache(file: &Path) -> io::Result<()> {
+    io::copy(&mut File::open(file)?, &mut io::sink()).map(drop)
 }

@@ -4,6 +4,7 @@
 //! the measured process is verified to own its port. `bench --help` lists the loads. Start at [`run::run`].
 
 mod capacity;
+mod client;
 mod connection;
 mod connects;
 mod costs;
@@ -13,6 +14,7 @@ mod headers;
 mod held;
 mod histogram;
 mod hosts;
+mod jobs;
 mod kubernetes;
 mod large;
 mod load;
@@ -52,6 +54,7 @@ bench records ...                       either form: 10 million keys and 13,000 
 bench costs ...                         either form: the CPU time of calls, of a quiet member and of a restart
 bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
 bench reads ...                         either form: the CPU time of large lists, beside its targets
+bench jobs ...                          either form: the time of jobs over the whole database, beside its targets
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
@@ -123,12 +126,19 @@ bench reads runs --pairs (3) of each row on single members, and fails if a list 
   --reads A,B,...   only these of range, stream, pages-10000, pages-500, range-old, stream-tls, sorted
   --states A,B,...  only these of repeated, restarted, compacted
 
+bench jobs runs --pairs (3) of each job, and fails if a result is wrong or misses its target. It needs etcdctl and
+etcdutl beside each ETCD, and openssl. The server of --one must be Quorate. It takes:
+  --sets A,B        only these of small (1000000 values of 256 bytes) and large (100000 of 3000)
+  --jobs A,B,...    only these of restart, join, hashkv, save, status, restore, compact, defrag
+  --scale F         multiplies the number of keys by F, from 0.01 to 20 (1)
+
 bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
   --first-seed N    the first seed (0)
   --seeds N         how many seeds (10)
 ";
 
-const COMMANDS: [&str; 7] = ["kubernetes", "capacity", "records", "costs", "proxy", "reads", "workloads"];
+const COMMANDS: [&str; 8] =
+    ["kubernetes", "capacity", "records", "costs", "proxy", "reads", "jobs", "workloads"];
 
 const CAPACITY_OPTIONS: [&str; 10] = [
     "nodes",
@@ -152,6 +162,7 @@ enum Task {
     Costs(Vec<costs::Row>),
     Proxy(proxy::Plan),
     Reads(reads::Plan),
+    Jobs(jobs::Plan),
     Workloads(std::ops::Range<u64>),
 }
 
@@ -159,7 +170,7 @@ impl Task {
     fn is_long(&self) -> bool {
         match self {
             Task::Loads(loads) => loads.iter().any(|load| matches!(load.kind, load::Kind::Large { .. })),
-            Task::Proxy(_) | Task::Reads(_) => false,
+            Task::Proxy(_) | Task::Reads(_) | Task::Jobs(_) => false,
             _ => true,
         }
     }
@@ -230,6 +241,8 @@ fn run_task(arguments: &Arguments) -> bool {
     };
     let length = arguments.length;
     let is_ours = |setup: &Setup| setup.binary == arguments.ours;
+    let ours = arguments.setup(&arguments.ours);
+    let go = arguments.go.as_ref().map(|go| arguments.setup(go));
 
     match &arguments.task {
         Task::Loads(loads) => {
@@ -276,23 +289,23 @@ fn run_task(arguments: &Arguments) -> bool {
         Task::Proxy(plan) => {
             let mut is_correct = true;
             let has_run = print(&plan.to_string(), arguments.pairs, &mut |setup| {
-                let outcome = plan.run(&arguments.setup(&arguments.ours), &setup.binary)?;
+                let outcome = plan.run(&ours, &setup.binary)?;
                 is_correct &= outcome.is_correct || !is_ours(setup);
                 Ok(outcome.figures)
             });
             has_run && is_correct
         }
-        Task::Reads(plan) => {
-            let go = arguments.go.as_ref().map(|go| arguments.setup(go));
-            let outcome = reads::run(plan, &arguments.setup(&arguments.ours), go);
-            outcome.inspect_err(|error| eprintln!("{error}")).unwrap_or(false)
-        }
+        Task::Reads(plan) => passes(reads::run(plan, &ours, go)),
+        Task::Jobs(plan) => passes(jobs::run(plan, ours, go)),
         Task::Workloads(seeds) => {
-            let go = arguments.setup(arguments.go.as_ref().expect("parse has demanded it"));
-            let outcome = workloads::run(&arguments.setup(&arguments.ours), &go, seeds.clone());
-            outcome.inspect_err(|error| eprintln!("{error}")).unwrap_or(false)
+            passes(workloads::run(&ours, &go.expect("parse has demanded it"), seeds.clone()))
         }
     }
+}
+
+/// Prints the error of a task that has not reached a verdict.
+fn passes(verdict: io::Result<bool>) -> bool {
+    verdict.inspect_err(|error| eprintln!("{error}")).unwrap_or(false)
 }
 
 /// One run of a load against one server.
@@ -335,6 +348,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("costs") => ([&costs::OPTIONS[..], &["pairs"]].concat(), 3, 8.0, 3),
         Some("proxy") => (proxy::OPTIONS.to_vec(), 3, 20.0, 1),
         Some("reads") => (reads::OPTIONS.to_vec(), 3, 1.0, 1),
+        Some("jobs") => (jobs::OPTIONS.to_vec(), 3, 1.0, 1),
         Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
         None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
@@ -377,6 +391,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("costs") => Task::Costs(costs::parse(&given, length)?),
         Some("proxy") => Task::Proxy(proxy::Plan::parse(&given, length)?),
         Some("reads") => Task::Reads(reads::Plan::parse(&given, pairs)?),
+        Some("jobs") => Task::Jobs(jobs::Plan::parse(&given, pairs)?),
         Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),

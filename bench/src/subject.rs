@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The flags of every server.
-const FLAGS: [&str; 2] = ["--log-level=warn", "--quota-backend-bytes=68719476736"];
+pub const FLAGS: [&str; 2] = ["--log-level=warn", "--quota-backend-bytes=68719476736"];
 
 /// Waits until a member serves at its target.
 pub type Ready = fn(&mut Member, &Target) -> io::Result<()>;

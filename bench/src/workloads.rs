@@ -2,7 +2,6 @@
 //!
 //! The other loads are those that we chose. These look for a shape of data on which we need more than Go etcd.
 
-mod client;
 mod reads;
 mod run;
 mod shape;

@@ -6,6 +6,7 @@ use super::{
     plan::{Method, Read},
 };
 use crate::{
+    disk,
     driver::{self, Driver, Request},
     process::{self, Setup, Target},
     request::{self, path},
@@ -18,7 +19,7 @@ use proto::etcdserverpb::{
     range_request::{SortOrder, SortTarget},
     request_op,
 };
-use std::{fs, io, thread, time::Duration};
+use std::{io, time::Duration};
 
 /// The puts in one transaction. With single puts, Go etcd's filling would take most of the run.
 const PUTS_PER_TXN: usize = 10;
@@ -26,11 +27,6 @@ const PUTS_PER_TXN: usize = 10;
 const TXNS_IN_FLIGHT: usize = 64;
 /// The longest wait for a start or a response. A start or a compaction of several GB takes minutes on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// A server is idle if it uses less than [`IDLE_CPU_MAX`] during this time.
-const IDLE_INTERVAL: Duration = Duration::from_millis(100);
-const IDLE_CPU_MAX: Duration = Duration::from_millis(2);
-/// The most intervals to wait for an idle server. Go's garbage collection after a list ends well within these 10 s.
-const IDLE_INTERVALS_MAX: usize = 100;
 
 pub struct Server {
     subject: Subject,
@@ -98,14 +94,12 @@ impl Server {
 
     /// Lists all keys and checks them. Returns the server's CPU time, including the work that the list leaves behind.
     pub fn list(&self, read: Read, objects: &Objects) -> io::Result<Duration> {
-        // Some hosts evict unused files from the kernel's page cache within seconds.
-        let file = self.subject.leader().data.join("member/snap/db");
-        io::copy(&mut fs::File::open(file)?, &mut io::sink())?;
+        disk::read_into_cache(&self.subject.leader().data.join("member/snap/db"))?;
 
         let mut driver = self.connect(read.uses_tls)?;
         driver.connections[0].flush()?;
 
-        let before = self.cpu_time_when_idle()?;
+        let before = process::cpu_time_when_idle(self.pid()?)?;
         receive(&mut driver, read.method, self.request(read), Check::new(objects, read)).map_err(
             |error| {
                 io::Error::other(format!(
@@ -115,7 +109,7 @@ impl Server {
                 ))
             },
         )?;
-        Ok(self.cpu_time_when_idle()? - before)
+        Ok(process::cpu_time_when_idle(self.pid()?)? - before)
     }
 
     fn request(&self, read: Read) -> pb::RangeRequest {
@@ -137,19 +131,6 @@ impl Server {
             request.revision = self.old_revision.cast_signed();
         }
         request
-    }
-
-    fn cpu_time_when_idle(&self) -> io::Result<Duration> {
-        let pid = self.pid()?;
-        let mut time = process::cpu_time(pid)?;
-        for _ in 0..IDLE_INTERVALS_MAX {
-            thread::sleep(IDLE_INTERVAL);
-            let before = std::mem::replace(&mut time, process::cpu_time(pid)?);
-            if time - before < IDLE_CPU_MAX {
-                break;
-            }
-        }
-        Ok(time)
     }
 }
 

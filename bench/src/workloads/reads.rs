@@ -1,10 +1,10 @@
 //! Makes the reads that a workload ends with.
 
 use super::{
-    client::{Call, Client},
     shape::{Read, Shape},
     writes::{OBJECTS, object_key},
 };
+use crate::client::{Call, Client};
 use crate::{
     request::path,
     response::{KeyValue, field, fields},

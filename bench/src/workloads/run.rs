@@ -1,12 +1,12 @@
 //! Runs one workload on a single member, and measures what it costs.
 
 use super::{
-    client::Client,
     reads,
     shape::{Compaction, Shape},
     writes::Writes,
 };
 use crate::{
+    client::Client,
     process::{self, Setup},
     request::{self, path},
     run::ready,

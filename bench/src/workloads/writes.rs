@@ -1,7 +1,10 @@
 //! Turns the shape of a workload into its writes, round by round. They depend on nothing but the seed.
 
-use super::{client::Call, shape::Shape};
-use crate::request::{self, path};
+use super::shape::Shape;
+use crate::{
+    client::Call,
+    request::{self, path},
+};
 use prost::{Message, bytes::Bytes};
 use proto::etcdserverpb::{self as pb, request_op::Request};
 use seeded::Rng;
