@@ -5,6 +5,7 @@
 
 mod calls;
 mod catch_up;
+mod cold_list;
 mod distance;
 mod jobs;
 mod site;
@@ -22,7 +23,8 @@ const HELP: &str = "\
 bench hosts --ours ETCD --go ETCD [options]   needs root; exits with 1 if a row misses its limit
 
   --hosts A,B,...   only these of small, medium, distant, narrow
-  --rows A,B,...    only these of first-start, cold-start, steady, scrub, swap, wear, calls, jobs, leases, space, log, snapshot
+  --rows A,B,...    only these of first-start, cold-start, cold-list, steady, scrub, swap, wear, calls, jobs, leases,
+                    space, log, snapshot
   --dir D           where the members' logs go (target/bench/hosts)
 ";
 
@@ -34,7 +36,7 @@ struct Scenario {
 
 const VOLUMES: &[Host] = &[SMALL, MEDIUM];
 const ALL: &[Host] = &[SMALL, MEDIUM, DISTANT, NARROW];
-const WITH_AGED_DATA: [&str; 5] = ["cold-start", "steady", "scrub", "jobs", "swap"];
+const WITH_AGED_DATA: [&str; 6] = ["cold-start", "cold-list", "steady", "scrub", "jobs", "swap"];
 /// This scenario runs for one server at a time, because one's jobs would take the CPU from the other's puts.
 const ONE_AT_A_TIME: &str = "jobs";
 
@@ -42,6 +44,7 @@ const ONE_AT_A_TIME: &str = "jobs";
 const STAGES: &[(usize, &[Scenario])] = &[
     (5, &[Scenario { name: "first-start", hosts: VOLUMES, run: storage::first_start }]),
     (3, &[Scenario { name: "cold-start", hosts: VOLUMES, run: storage::cold_start }]),
+    (1, &[Scenario { name: "cold-list", hosts: VOLUMES, run: cold_list::run }]),
     (
         1,
         &[

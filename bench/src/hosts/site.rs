@@ -7,7 +7,7 @@ use std::sync::{Barrier, Mutex, MutexGuard, Once};
 use std::{fmt, fs, io, ops::Range, time::Duration};
 
 /// The keys of the aged database, which then has about 60 MB.
-const AGED_KEYS: u64 = 8000;
+pub const AGED_KEYS: u64 = 8000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Host {
