@@ -120,7 +120,8 @@ bench proxy runs --pairs (3) of --seconds (20), without TLS. The member is alway
   --slow N          how many of them read only 10 kB a second (a fiftieth)
   --rate N          puts per second (200)
 
-bench reads runs --pairs (3) of each row on single members, and fails if a list is wrong or misses its target. It takes:
+bench reads runs --pairs (3) of each row on single members, and fails if a list is wrong or misses its target. With both
+range and pages-500, it also fails if our pages cost over 1.5 times our range. It takes:
   --value-bytes A,B,...  mean sizes of a value (300,2500,10000)
   --megabytes A,B,...    sizes of all values together (16,300); above 1000, only stream with 2500 bytes runs
   --reads A,B,...   only these of range, stream, pages-10000, pages-500, range-old, stream-tls, sorted

@@ -5,6 +5,7 @@
 
 mod check;
 mod objects;
+mod paging;
 mod plan;
 mod server;
 
@@ -12,6 +13,7 @@ pub use plan::{OPTIONS, Plan};
 
 use self::{
     objects::Objects,
+    paging::Paging,
     plan::{DataSet, Read, State},
     server::Server,
 };
@@ -37,6 +39,7 @@ pub fn run(plan: &Plan, ours: &Setup, go: Option<Setup>) -> io::Result<bool> {
         // Compactions leave the database fragmented, so each read then needs a new one.
         let reads = plan.reads_of(set);
         let reads_per_fill = if plan.states.contains(&State::Compacted) { 1 } else { reads.len() };
+        let mut paging = Paging::default();
         for reads in reads.chunks(reads_per_fill) {
             let mut comparison = Comparison::fill(set, &setups)?;
             for &read in reads {
@@ -44,8 +47,14 @@ pub fn run(plan: &Plan, ours: &Setup, go: Option<Setup>) -> io::Result<bool> {
                     let row = comparison.measure(read, state, plan.pairs)?;
                     println!("  {:<40}{}", format!("{}, {}", read.name, state.label()), row.columns());
                     meets_targets &= !row.misses();
+                    paging.record(read, state, median(&row.ours));
                 }
             }
+        }
+
+        for ratio in paging.ratios() {
+            println!("  {ratio}");
+            meets_targets &= !ratio.misses();
         }
     }
     Ok(meets_targets)

@@ -32,10 +32,11 @@ pub struct Read {
     pub uses_tls: bool,
 }
 
-const SMALL_PAGES: Method = Method::Pages(500);
+pub const SMALL_PAGES: Method = Method::Pages(500);
+pub const WHOLE_RANGE: Read = Read::new("range", Method::Range);
 const STREAM: Read = Read::new("stream", Method::Stream);
 const READS: [Read; 7] = [
-    Read::new("range", Method::Range),
+    WHOLE_RANGE,
     STREAM,
     Read::new("pages-10000", Method::Pages(10_000)),
     Read::new("pages-500", SMALL_PAGES),
