@@ -20,9 +20,6 @@ const FILE_FLOOR_MIB: f64 = 2.0;
 const MEMORY_FLOOR_MIB: f64 = 8.0;
 const CPU_FLOOR_MS: f64 = 30.0;
 
-/// The size of Quorate's page cache on a host with ample memory.
-const CACHE_MIB: f64 = 32.0;
-
 pub fn parse(given: &Arguments) -> Result<Range<u64>, String> {
     if given.text("go").is_none() || given.text("seconds").is_some() {
         return Err("bench workloads wants --ours and --go, and takes no --seconds".into());
@@ -66,10 +63,8 @@ fn compare(shape: &Shape, ours: &Costs, go: &Costs) -> Vec<Line> {
         line("CPU of writes, ms", 1.0, CPU_FLOOR_MS, &|costs| costs.writes_ms),
     ];
     for (index, read) in shape.reads.iter().enumerate() {
-        // Go maps its file. Quorate copies and verifies each page that its cache lacks.
-        let ratio_max = if read.is_list() && ours.in_use / MIB > CACHE_MIB { 1.5 } else { 1.0 };
         let name = format!("CPU of {read}, ms");
-        lines.push(line(&name, ratio_max, CPU_FLOOR_MS, &|costs| costs.reads_ms[index]));
+        lines.push(line(&name, 1.0, CPU_FLOOR_MS, &|costs| costs.reads_ms[index]));
     }
     lines
 }

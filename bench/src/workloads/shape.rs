@@ -45,11 +45,6 @@ pub enum Read {
 impl Read {
     pub const LISTS: [Read; 4] = [Read::List, Read::Pages(500), Read::Pages(10_000), Read::Stream];
     pub const OTHERS: [Read; 5] = [Read::Gets, Read::Keys, Read::Count, Read::ByRevision, Read::ByValue];
-
-    /// True if it needs the values of all objects.
-    pub fn is_list(self) -> bool {
-        !matches!(self, Read::Gets | Read::Keys | Read::Count)
-    }
 }
 
 #[derive(Debug)]
