@@ -305,10 +305,7 @@ impl Peers {
 
     pub fn send_snapshot(&self, job: SnapshotJob) {
         let image = job.read_tx.image();
-        let image = Image {
-            bytes: image.remaining(),
-            reader: Box::new(SnapshotBody { image, rest: Vec::new(), at: 0 }),
-        };
+        let image = Image { bytes: image.remaining(), reader: Box::new(SnapshotBody(image)) };
         self.transport.send_snapshot(job.message, image);
     }
 
@@ -330,16 +327,7 @@ impl Peers {
 }
 
 /// A database image as a stream of bytes, for the transport's snapshot thread.
-struct SnapshotBody {
-    image: bolt::Image,
-    /// The chunk last read from `image`.
-    rest: Vec<u8>,
-    /// The offset of the first unread byte in `rest`.
-    at: usize,
-}
-
-/// Bytes read from the file at a time.
-const IMAGE_READ_BYTES: usize = 256 << 10;
+struct SnapshotBody(bolt::Image);
 
 /// Treats damage as this member's fault. Any other error fails only the transfer, which raft repeats.
 fn failed_read(error: bolt::Error) -> io::Error {
@@ -352,14 +340,8 @@ fn failed_read(error: bolt::Error) -> io::Error {
 
 impl Read for SnapshotBody {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        if self.at == self.rest.len() {
-            self.rest = self.image.read(IMAGE_READ_BYTES).map_err(failed_read)?.to_vec();
-            self.at = 0;
-        }
-
-        let n = out.len().min(self.rest.len() - self.at);
-        out[..n].copy_from_slice(&self.rest[self.at..self.at + n]);
-        self.at += n;
-        Ok(n)
+        let bytes = self.0.read(out.len()).map_err(failed_read)?;
+        out[..bytes.len()].copy_from_slice(&bytes);
+        Ok(bytes.len())
     }
 }

@@ -16,13 +16,14 @@
 //! key can first repeat, usually at the last finished compaction. An older row is kept unless that pass has met its key.
 //! Memory therefore follows the keys that have changed since. The index supplies the revision at which that pass starts.
 //! The stored mark of the last compaction would not do, since a defect of Go etcd may have left rows behind it.
+//! No row after the last compaction is skipped, so the first pass hashes those as it goes, and the second ends before them.
 
 use crate::{Error, Mvcc, Reject, key::Key, row::KeyValueRef};
 use backend::{
     Bucket, Buffer, RowCursor, View,
     row_key::{RowKey, TOMBSTONE_BYTES},
 };
-use crc32c::{crc32c, crc32c_append};
+use crc32c::{crc32c, crc32c_append, crc32c_combine};
 use std::collections::HashMap;
 
 /// Number of recent compaction hashes that are kept.
@@ -99,6 +100,7 @@ impl Mvcc {
             current_revision,
             collects_from: was_compacted.then_some(self.distinct_below),
             rows: None,
+            tail: None,
             changed: HashMap::new(),
             hasher: hasher(false),
             if_nothing_kept: was_compacted.then(|| hasher(true)),
@@ -121,9 +123,18 @@ pub struct HashWork {
     /// The position in the current pass.
     rows: Option<RowCursor>,
     changed: HashMap<Key, Newest>,
+    tail: Option<Tail>,
     hasher: RowHasher,
     /// The result if no row is kept. It is dropped at the first that is.
     if_nothing_kept: Option<RowHasher>,
+}
+
+/// The last rows, which the first pass has hashed.
+#[derive(Debug)]
+struct Tail {
+    first: RowKey,
+    hash: u32,
+    bytes: usize,
 }
 
 /// The newest row of a key up to the hashed revision.
@@ -158,7 +169,9 @@ impl HashWork {
             }
         };
 
-        while let Some((row, value)) = rows.next()?.filter(|(row, _)| row.main <= hash_revision) {
+        let end = self.tail.as_ref().filter(|_| self.collects_from.is_none()).map(|tail| tail.first);
+        let is_wanted = |row: &RowKey| row.main <= hash_revision && end.is_none_or(|end| *row < end);
+        while let Some((row, value)) = rows.next()?.filter(|(row, _)| is_wanted(row)) {
             match self.collects_from {
                 Some(_) => self.collect(row, &value)?,
                 None => self.hash(row, &value)?,
@@ -173,10 +186,14 @@ impl HashWork {
 
         // After the first pass, the next call starts over to hash the rows.
         if self.collects_from.take().is_some() {
+            if self.changed.values().any(|newest| matches!(newest, Newest::Put { .. })) {
+                self.if_nothing_kept = None;
+            }
             return Ok(None);
         }
 
         let hash = self.if_nothing_kept.as_ref().unwrap_or(&self.hasher).finish();
+        let hash = self.tail.as_ref().map_or(hash, |tail| crc32c_combine(hash, tail.hash, tail.bytes));
         Ok(Some(HashKv { hash, hash_revision, compact_revision, current_revision: self.current_revision }))
     }
 
@@ -186,6 +203,14 @@ impl HashWork {
     }
 
     fn collect(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
+        if row.main > self.hasher.compacted {
+            let tail = self.tail.get_or_insert(Tail { first: row, hash: 0, bytes: 0 });
+            for bytes in [row.encode(&mut [0; TOMBSTONE_BYTES]), value] {
+                tail.hash = crc32c_append(tail.hash, bytes);
+                tail.bytes += bytes.len();
+            }
+        }
+
         let newest = match row.tombstone {
             true if row.main == self.hasher.revision => Newest::FinalTombstone,
             true => Newest::Tombstone,

@@ -81,8 +81,11 @@ struct Built {
 impl Built {
     fn add(&mut self, batch: &Sorted) {
         for (key, state, lease) in batch.rows() {
-            self.leases.attach(key, lease);
-            if !self.index.restore(key, state) {
+            let is_first = self.index.restore(key, state);
+            if lease != 0 || !is_first {
+                self.leases.attach(key, lease);
+            }
+            if !is_first {
                 let main = state.row().main;
                 self.first_repeat = Some(self.first_repeat.map_or(main, |first| first.min(main)));
             }

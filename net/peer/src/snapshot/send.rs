@@ -28,6 +28,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 const VERIFIED_BYTES_PER_SECOND: u64 = 20 << 20;
 /// Time limit for each read of the response body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The room for the line that begins a chunk. It is a whole cache line, which keeps the copy behind it fast.
+const SIZE_ROOM_BYTES: usize = 64;
 const PATH: &str = "/raft/snapshot";
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// The number of bytes of a receiver's error text that are logged. They suffice for a path and a cause.
@@ -128,11 +130,12 @@ impl Sender {
         put_chunk(&mut out, envelope);
         socket.write_all(&out, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
 
-        let mut chunk = vec![0; CHUNK_BYTES];
+        // The image is read between the size of a chunk and its end, which saves a copy.
+        let mut chunk = vec![0; SIZE_ROOM_BYTES + CHUNK_BYTES + 2];
         let mut left = self.image.bytes;
         while left > 0 {
             let wanted = usize::try_from(left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
-            let read = match self.image.reader.read(&mut chunk[..wanted]) {
+            let read = match self.image.reader.read(&mut chunk[SIZE_ROOM_BYTES..][..wanted]) {
                 Ok(0) => {
                     return Err(WriteError::Image(format!(
                         "the image is {left} bytes shorter than announced"
@@ -144,9 +147,11 @@ impl Sender {
             };
 
             left -= read as u64;
-            out.clear();
-            put_chunk(&mut out, &chunk[..read]);
-            socket.write_all(&out, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
+            let size = format!("{read:x}\r\n");
+            let framed = &mut chunk[SIZE_ROOM_BYTES - size.len()..SIZE_ROOM_BYTES + read + 2];
+            framed[..size.len()].copy_from_slice(size.as_bytes());
+            framed[size.len() + read..].copy_from_slice(b"\r\n");
+            socket.write_all(framed, WRITE_TIMEOUT).map_err(WriteError::Socket)?;
         }
 
         socket.write_all(b"0\r\n\r\n", WRITE_TIMEOUT).map_err(WriteError::Socket)

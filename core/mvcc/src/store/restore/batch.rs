@@ -4,11 +4,14 @@
 //! cache. A batch is therefore sorted by key first. The order only saves time, except that the rows of one key must keep theirs.
 
 use crate::versions::KeyState;
+use prefetch_index::prefetch_index;
 
 /// Keys that are equal up to this many bytes are not sorted further.
 const SORTED_BYTES_MAX: usize = 256;
 /// So few rows lie close to each other in the index, in any order.
 const UNSORTED_ROWS_MAX: usize = 4;
+/// A row's key is prefetched this many rows ahead, and the row itself twice as many.
+const PREFETCH_ROWS: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Batch {
@@ -74,8 +77,17 @@ pub(super) struct Sorted {
 impl Sorted {
     /// Each row's key, state and lease.
     pub fn rows(&self) -> impl Iterator<Item = (&[u8], KeyState, i64)> {
-        let rows = self.order.iter().map(|row| &self.batch.rows[*row as usize]);
-        rows.map(|row| (self.batch.key(row), row.state, row.lease))
+        let Batch { keys, rows } = &self.batch;
+        let ahead = |at: usize| self.order.get(at).map_or(0, |row| *row as usize);
+        self.order.iter().enumerate().map(move |(at, row)| {
+            prefetch_index(rows, ahead(at + 2 * PREFETCH_ROWS));
+            let Row { key_start, key_len, .. } = rows[ahead(at + PREFETCH_ROWS)];
+            prefetch_index(keys, key_start as usize);
+            prefetch_index(keys, (key_start + key_len) as usize);
+
+            let row = &rows[*row as usize];
+            (self.batch.key(row), row.state, row.lease)
+        })
     }
 }
 
