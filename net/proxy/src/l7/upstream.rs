@@ -55,7 +55,7 @@ impl Upstream {
         loop {
             tokio::time::sleep(interval).await;
             if let Err(error) = self.sync().await {
-                log::info!(error:% = error; "Auto sync endpoints failed.");
+                log::warn!(error:% = error; "Auto sync endpoints failed.");
             }
         }
     }

@@ -8,6 +8,7 @@ mod broadcast;
 mod catch_up;
 mod feed;
 mod source;
+mod turns;
 mod watcher;
 
 use super::store::Store;
@@ -17,7 +18,7 @@ use crate::serve::{
 };
 use broadcast::Broadcasts;
 use bytes::Bytes;
-use catch_up::{CatchUp, Turns};
+use catch_up::CatchUp;
 use client::{Error, EtcdError};
 use proto::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
@@ -27,6 +28,7 @@ use source::Source;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tonic::Status;
+use turns::Turns;
 use watcher::{Stream, Watcher};
 
 pub struct Watches {

@@ -1,57 +1,26 @@
 //! Reads the events that a client's paused watchers have missed, on an upstream stream of their own.
 //!
 //! That stream is read only as fast as the client reads, so the member sends each event once, and no other client waits
-//! behind those events. Each such stream can fill a receive window, so only a few clients catch up at once. They take turns.
+//! behind those events. Each such stream can fill a receive window, so the clients take [turns](super::turns).
 
 use super::{
     broadcast::{Broadcasts, CaughtUp},
     source::Source,
+    turns::{Turn, Turns},
     watcher::Stream,
 };
 use client::watch::{Notification, WatchNumber, Watcher};
-use std::{
-    collections::BTreeMap,
-    convert::Infallible,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
-    time::Duration,
-};
+use prost::Message;
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::{
-    sync::{Semaphore, SemaphorePermit, mpsc},
+    sync::mpsc,
     time::{Instant, timeout},
 };
 
-/// How many clients catch up at once.
-const TURNS: usize = 8;
-/// A turn ends after this time if another client waits. The events that were fetched ahead are then lost.
-const TURN_TIME: Duration = Duration::from_secs(2);
+/// The interval at which a wait for the member or the client is reviewed.
+const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// A member that sends nothing for this long has no older events left. If it is only slow, the watchers pause again.
 const QUIET: Duration = Duration::from_secs(1);
-
-pub struct Turns {
-    free: Semaphore,
-    waiting: AtomicUsize,
-}
-
-impl Default for Turns {
-    fn default() -> Turns {
-        Turns { free: Semaphore::new(TURNS), waiting: AtomicUsize::new(0) }
-    }
-}
-
-impl Turns {
-    async fn take(&self) -> SemaphorePermit<'_> {
-        struct Waiting<'a>(&'a AtomicUsize);
-        impl Drop for Waiting<'_> {
-            fn drop(&mut self) {
-                self.0.fetch_sub(1, Relaxed);
-            }
-        }
-
-        self.waiting.fetch_add(1, Relaxed);
-        let _waiting = Waiting(&self.waiting);
-        self.free.acquire().await.expect("the semaphore is never closed")
-    }
-}
 
 /// The catching up of one client's stream.
 pub struct CatchUp<'a> {
@@ -73,26 +42,39 @@ struct Behind {
 
 impl CatchUp<'_> {
     pub async fn run(mut self) -> Infallible {
+        let mut was_slow = false;
         loop {
             let first = self.paused.recv().await.expect("the stream holds the sender");
             self.stream.outbox.room().await;
 
-            let _turn = self.turns.take().await;
+            let mut turn = self.turns.take(was_slow).await;
             let mut behind = BTreeMap::new();
-            self.take_turn(first, &mut behind).await;
+            self.take_turn(&mut turn, first, &mut behind).await;
+            was_slow = turn.is_slow();
             behind.into_values().for_each(|Behind { id, .. }| self.stream.pause(id));
         }
     }
 
     /// Returns when the turn is over. The watchers that are then in `behind` need another one.
-    async fn take_turn(&mut self, first: i64, behind: &mut BTreeMap<WatchNumber, Behind>) {
-        let end = Instant::now() + TURN_TIME;
+    async fn take_turn(
+        &mut self,
+        turn: &mut Turn<'_>,
+        first: i64,
+        behind: &mut BTreeMap<WatchNumber, Behind>,
+    ) {
         let mut upstream = self.source.watcher(&self.stream.token);
         self.start(Some(first), &mut upstream, behind);
 
-        while let Ok(Some((number, notification))) = timeout(QUIET, upstream.next()).await {
+        while let Some((number, notification)) = next(&mut upstream).await {
             if notification.created {
                 behind.entry(number).and_modify(|watch| watch.created_at = notification.header.revision);
+                continue;
+            }
+
+            // The member has no older events left. Its revision is not used: Go etcd before 3.5.13 may report it too early.
+            if notification.events.is_empty() && !notification.canceled {
+                self.resume(behind.remove(&number));
+                upstream.cancel(number);
                 continue;
             }
 
@@ -102,14 +84,19 @@ impl CatchUp<'_> {
                     upstream.cancel(number);
                     break;
                 }
-                if !self.wait_for_room(end).await {
+                turn.count_sent(piece.events.iter().map(Message::encoded_len).sum());
+                if !self.wait_for_room(turn).await {
                     return;
                 }
             }
             self.start(None, &mut upstream, behind);
         }
 
-        for Behind { id, .. } in std::mem::take(behind).into_values() {
+        self.resume(std::mem::take(behind).into_values());
+    }
+
+    fn resume(&self, watches: impl IntoIterator<Item = Behind>) {
+        for Behind { id, .. } in watches {
             self.broadcasts.lock().resume(self.stream.outbox.id(), id);
         }
     }
@@ -137,12 +124,28 @@ impl CatchUp<'_> {
     }
 
     /// Waits until the client has room. Returns false if the turn has ended instead.
-    async fn wait_for_room(&self, end: Instant) -> bool {
-        while Instant::now() < end || self.turns.waiting.load(Relaxed) == 0 {
-            if timeout(TURN_TIME / 4, self.stream.outbox.room()).await.is_ok() {
+    async fn wait_for_room(&self, turn: &mut Turn<'_>) -> bool {
+        while turn.may_go_on() {
+            let start = Instant::now();
+            let has_room = timeout(CHECK_INTERVAL, self.stream.outbox.room()).await.is_ok();
+            turn.count_waited(start.elapsed());
+            if has_room {
                 return true;
             }
         }
         false
     }
+}
+
+/// Returns `None` once no watch is left, or the member is quiet. While it sends nothing, it is asked for its progress, which it reports
+/// only when all watches have caught up.
+async fn next(upstream: &mut Watcher) -> Option<(WatchNumber, Notification)> {
+    let end = Instant::now() + QUIET;
+    while Instant::now() < end {
+        match timeout(CHECK_INTERVAL, upstream.next()).await {
+            Ok(next) => return next,
+            Err(_) => upstream.request_progress(),
+        }
+    }
+    None
 }
