@@ -162,7 +162,7 @@ impl Leasing {
         keys: Vec<Keys>,
         request: Request,
     ) -> Result<(Option<ResponseHeader>, Response), Error> {
-        let _writing = self.owned.write(keys.clone());
+        let writing = self.owned.write(keys.clone());
         loop {
             // The write succeeds only if no ownership key is newer than this proxy's own claims.
             let mut txn = TxnRequest { success: vec![op(request.clone())], ..TxnRequest::default() };
@@ -183,6 +183,7 @@ impl Leasing {
             let response = self.store.txn(caller, txn).await?;
             let mut parts = response.responses.into_iter().filter_map(|op| op.response);
             if response.succeeded {
+                writing.finish();
                 return Ok((response.header, parts.next().ok_or(Error::UnexpectedEof)?));
             }
 

@@ -10,7 +10,7 @@ use crate::l7::keys::Keys;
 use bytes::Bytes;
 use proto::etcdserverpb::RangeResponse;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -36,6 +36,8 @@ struct Inner {
     bytes: usize,
     /// The key ranges of each write in flight, by the write's number.
     writes: HashMap<u64, Vec<Keys>>,
+    /// The owned keys that a failed or abandoned write may still change. They are not cached until they are released.
+    doubtful: HashSet<Bytes>,
     /// When each recently released key was released.
     released: HashMap<Bytes, Instant>,
     /// A counter that gives each read and write in flight a unique number.
@@ -82,7 +84,7 @@ impl Owned {
         let keys = Keys::one(key);
         let written = inner.writes.values().flatten().any(|write| write.overlap(&keys));
         let full = inner.revisions.len().max(inner.values.len()) >= KEYS_MAX || inner.bytes >= BYTES_MAX;
-        if written || full || inner.released.contains_key(key) {
+        if written || full || inner.doubtful.contains(key) || inner.released.contains_key(key) {
             return Read::Forward;
         }
 
@@ -91,7 +93,7 @@ impl Owned {
         Read::Fill(CacheFill { owned: self, key: key.clone(), token: token.clone(), number })
     }
 
-    /// Evicts the values of `keys`, and keeps them uncached until the guard is dropped.
+    /// Evicts the values of `keys`, and keeps them uncached until [`WriteGuard::finish`].
     pub fn write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
         let mut inner = self.lock();
         for keys in &keys {
@@ -117,6 +119,7 @@ impl Owned {
         let mut inner = self.lock();
         inner.evict(&Keys::one(key));
         inner.revisions.remove(key);
+        inner.doubtful.remove(key);
         inner.released.insert(key.clone(), Instant::now());
     }
 
@@ -124,6 +127,7 @@ impl Owned {
     pub fn clear(&self) {
         let mut inner = self.lock();
         inner.revisions.clear();
+        inner.doubtful.clear();
         inner.values.clear();
         inner.bytes = 0;
     }
@@ -204,9 +208,21 @@ pub struct WriteGuard<'a> {
     number: u64,
 }
 
-impl Drop for WriteGuard<'_> {
-    fn drop(&mut self) {
+impl WriteGuard<'_> {
+    /// Call it once the write is applied.
+    pub fn finish(self) {
         self.owned.lock().writes.remove(&self.number);
+    }
+}
+
+impl Drop for WriteGuard<'_> {
+    /// An unfinished write can still be applied under the present claims. A later claim makes its comparison fail.
+    fn drop(&mut self) {
+        let Inner { writes, revisions, doubtful, .. } = &mut *self.owned.lock();
+        if let Some(written) = writes.remove(&self.number) {
+            let is_written = |key: &&Bytes| written.iter().any(|keys| keys.overlap(&Keys::one(key)));
+            doubtful.extend(revisions.keys().filter(is_written).cloned());
+        }
     }
 }
 
@@ -247,6 +263,19 @@ mod tests {
         drop(owned.write(vec![Keys::one(&KEY)]));
         fill.complete(RangeResponse::default());
         assert!(matches!(owned.read(&KEY, &None), Read::Fill(_)));
+    }
+
+    #[test]
+    fn a_key_is_not_cached_while_an_abandoned_write_may_change_it() {
+        let owned = Owned::default();
+        owned.own(KEY, 5);
+        owned.write(vec![Keys::one(&KEY)]).finish();
+        drop(fill(&owned));
+
+        drop(owned.write(vec![Keys::one(&KEY)]));
+        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
+        owned.clear();
+        drop(fill(&owned));
     }
 
     #[test]
