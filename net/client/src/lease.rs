@@ -18,6 +18,8 @@ use crate::stream::{Receiver, Sender};
 const RETRY_WAIT: Duration = Duration::from_millis(500);
 /// The lease counts as expired if its first renewal takes longer than the dial timeout plus this time.
 const FIRST_RENEWAL_SLACK: Duration = Duration::from_secs(1);
+/// The limit for that renewal without a dial timeout.
+const FIRST_RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Renews a lease once, retrying after transient errors.
 ///
@@ -69,7 +71,10 @@ impl KeepAlive {
     #[must_use]
     pub fn new(client: &Client, id: i64) -> KeepAlive {
         let now = Instant::now();
-        let expires = now + client.dial_timeout() + FIRST_RENEWAL_SLACK;
+        let expires = match client.dial_timeout() {
+            Duration::ZERO => now + FIRST_RENEWAL_TIMEOUT,
+            timeout => now + timeout + FIRST_RENEWAL_SLACK,
+        };
         KeepAlive { client: client.clone(), id, stream: None, in_flight: false, due: now, expires }
     }
 
