@@ -10,7 +10,15 @@ use units::Time;
 const PUTS: usize = 1500;
 
 fn written() -> World {
-    let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
+    written_with_pause(false)
+}
+
+/// `is_given` is true for an explicit `--compaction-sleep-interval`.
+fn written_with_pause(is_given: bool) -> World {
+    let give = |settings: &mut member::Settings| settings.is_compaction_pause_given = is_given;
+    let mut world =
+        World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), give).unwrap();
+    world.until(|w| w.notices.contains(&Notice::Published));
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     for _ in 0..PUTS {
         world.member.propose(Payload::Put(&put)).unwrap();
@@ -28,19 +36,21 @@ fn finished(world: &World) -> Option<u64> {
 
 /// Compaction finishes even if turns run only at `wake_at`.
 #[test]
-fn it_says_when_the_next_slice_is_due() -> Result<(), Fault> {
-    let mut world = written();
-    let request = pb::CompactionRequest { revision: world.member.state().revision(), physical: false };
-    world.member.propose(Payload::Compaction(&request))?;
-    world.quiet_turn()?;
-    let begun_at = world.now;
-    while finished(&world).is_none() {
-        let wake_at = world.member.wake_at().expect("there is more to do");
-        world.now = world.now.max(wake_at);
-        assert!(world.now < begun_at + 1000, "it sleeps for long");
+fn an_idle_member_makes_only_the_pauses_that_a_flag_asks_for() -> Result<(), Fault> {
+    for is_given in [false, true] {
+        let mut world = written_with_pause(is_given);
+        let request = pb::CompactionRequest { revision: world.member.state().revision(), physical: false };
+        world.member.propose(Payload::Compaction(&request))?;
         world.quiet_turn()?;
+        let begun_at = world.now;
+        while finished(&world).is_none() {
+            let wake_at = world.member.wake_at().expect("there is more to do");
+            world.now = world.now.max(wake_at);
+            assert!(world.now < begun_at + 1000, "it sleeps for long");
+            world.quiet_turn()?;
+        }
+        assert_eq!(world.now > begun_at, is_given);
     }
-    assert!(world.now > begun_at, "others had their turn in between");
     Ok(())
 }
 
@@ -70,11 +80,11 @@ fn pause_after_read(physical: bool, meanwhile: Option<Payload<'_>>) -> Result<u6
 fn it_rests_while_clients_write_unless_it_is_awaited() -> Result<(), Fault> {
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     let next = pb::CompactionRequest { revision: PUTS as i64 + 1, physical: false };
-    let idle_ms = pause_after_read(false, None)?;
-    assert_eq!(idle_ms, written().member.settings().compaction_pause_ms);
+    let pause_ms = written().member.settings().compaction_pause_ms;
+    assert_eq!(pause_after_read(false, None)?, 0);
     assert_eq!(pause_after_read(false, Some(Payload::Put(&put)))?, 60);
-    assert_eq!(pause_after_read(true, Some(Payload::Put(&put)))?, idle_ms);
-    assert_eq!(pause_after_read(false, Some(Payload::Compaction(&next)))?, idle_ms);
+    assert_eq!(pause_after_read(true, Some(Payload::Put(&put)))?, pause_ms);
+    assert_eq!(pause_after_read(false, Some(Payload::Compaction(&next)))?, pause_ms);
     Ok(())
 }
 
@@ -143,7 +153,7 @@ fn leftover_work_wakes_the_member_at_once() -> Result<(), Fault> {
 #[test]
 fn a_physical_compaction_is_answered_when_its_rows_are_gone() -> Result<(), Fault> {
     for physical in [false, true] {
-        let mut world = written();
+        let mut world = written_with_pause(true);
         let revision = world.member.state().revision();
         let id = world.member.propose(Payload::Compaction(&pb::CompactionRequest { revision, physical }))?;
         while world.replies.iter().all(|(done, _)| *done != id) {
