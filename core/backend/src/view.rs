@@ -46,7 +46,11 @@ impl View {
 
 /// Packs the key of a put into 64 bits. No list returns a tombstone, and the rare row that does not fit only takes longer to read.
 fn number_of_put(key: &[u8]) -> Option<u64> {
-    let at = RowKey::decode(key).filter(|_| key.len() == PUT_BYTES)?;
+    if key.len() != PUT_BYTES {
+        return None;
+    }
+
+    let at = RowKey::decode(key)?;
     let sub = u16::try_from(at.sub).ok()?;
     Some((at.main as u64).checked_mul(1 << u16::BITS)? | u64::from(sub))
 }

@@ -4,10 +4,10 @@
 
 use crate::{
     Error, Result,
-    commit::{Commit, DEPTH_MAX, Inventory},
+    commit::{Commit, Inventory},
     file::Keep,
     meta::NO_FREELIST,
-    page::{BucketRoot, BucketValue, Header, PAGE_HEADER, Page},
+    page::{BucketRoot, BucketValue, DEPTH_MAX, Header, PAGE_HEADER, Page},
     runs::Children,
     scan::Used,
 };

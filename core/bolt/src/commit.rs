@@ -8,16 +8,13 @@ use crate::{
     file::{Keep, PagedFile, corrupt},
     flaw::Flaw,
     meta::Meta,
-    page::{BucketRoot, BucketValue, Element, Page},
+    page::{BucketRoot, BucketValue, DEPTH_MAX, Element, Page},
     page_set::PageSet,
     runs::Children,
 };
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Maximum depth of a tree; a deeper tree is treated as corrupt. With at least two children per branch, a valid tree of
-/// this depth would not fit in any file.
-pub const DEPTH_MAX: usize = 64;
 /// Maximum number of buckets whose top page a [`Commit`] keeps in memory. A lookup in such a bucket starts directly at
 /// that page.
 const CACHED_BUCKETS_MAX: usize = 16;

@@ -40,6 +40,10 @@ pub const COUNT_MAX: usize = 0xffff;
 /// Maximum bytes of a page with its overflow, so that offsets within it fit in 32 bits.
 pub const PAGE_BYTES_MAX: u64 = u32::MAX as u64;
 
+/// Maximum depth of a tree; a deeper tree is treated as corrupt. With at least two children per branch, a valid tree of
+/// this depth would not fit in any file.
+pub const DEPTH_MAX: usize = 64;
+
 /// Page sizes accepted: powers of two in this range.
 pub const PAGE_SIZES: Range<usize> = 1024..(16 << 20) + 1;
 

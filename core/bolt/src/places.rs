@@ -98,7 +98,9 @@ impl Places {
 
         let mut values = Vec::with_capacity(page.count());
         for element in (0..page.count()).map(|index| page.element(index)) {
-            if let Some(number) = numbering(&page.bytes()[element.key()]).filter(|_| !element.is_bucket()) {
+            if !element.is_bucket()
+                && let Some(number) = numbering(&page.bytes()[element.key()])
+            {
                 let value = element.value();
                 let sum = crc32c::crc32c(&page.bytes()[value.clone()]);
                 values.push(Value { number, start: value.start as u32, len: value.len() as u32, sum });

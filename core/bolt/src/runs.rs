@@ -5,11 +5,10 @@
 
 use crate::{
     Error, Result,
-    commit::DEPTH_MAX,
     file::{Keep, PagedFile, check_number, corrupt},
     flaw::Flaw,
     meta::Meta,
-    page::{Header, Page},
+    page::{DEPTH_MAX, Header, Page},
 };
 use bytes::{Bytes, BytesMut};
 

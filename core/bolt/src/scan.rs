@@ -5,12 +5,11 @@
 
 use crate::{
     Result,
-    commit::DEPTH_MAX,
     file::{Keep, PagedFile, check_number, corrupt},
     flaw::Flaw,
     freelist::{Extent, FreePages},
     meta::{Meta, NO_FREELIST},
-    page::{BucketRoot, BucketValue, FREELIST_FLAG, Header, PAGE_HEADER, Page},
+    page::{BucketRoot, BucketValue, DEPTH_MAX, FREELIST_FLAG, Header, PAGE_HEADER, Page},
     page_set::PageSet,
     runs::{RunReader, Sweep, runs},
 };

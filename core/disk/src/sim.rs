@@ -36,7 +36,7 @@ pub struct SimDisk {
     state: Arc<Mutex<State>>,
 }
 
-/// What [`File::is_cached`] reports for every byte.
+/// The result of [`File::is_cached`] for every byte.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum PageCache {
     #[default]

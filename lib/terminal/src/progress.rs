@@ -81,7 +81,7 @@ impl Progress {
         };
 
         let line = format!("{label}: {percent} % ({} of {})", unit(done), unit(total));
-        let Some(took) = took.filter(|_| (1..total).contains(&done)) else { return line };
+        let (Some(took), true) = (took, (1..total).contains(&done)) else { return line };
         let seconds = took.as_secs_f64() * (total - done) as f64 / done as f64;
         format!("{line}, {} left", GoDuration::from(Duration::from_secs(seconds.ceil() as u64)))
     }

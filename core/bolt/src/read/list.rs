@@ -5,10 +5,10 @@
 
 use crate::{
     ReadTx, Result,
-    commit::{Commit, DEPTH_MAX, find_in_leaf},
+    commit::{Commit, find_in_leaf},
     file::{Keep, corrupt},
     flaw::Flaw,
-    page::Page,
+    page::{DEPTH_MAX, Page},
     places::{Numbering, Place},
 };
 use bytes::Bytes;

@@ -169,7 +169,7 @@ impl HashWork {
             }
         };
 
-        let end = self.tail.as_ref().filter(|_| self.collects_from.is_none()).map(|tail| tail.first);
+        let end = if self.collects_from.is_none() { self.tail.as_ref().map(|tail| tail.first) } else { None };
         let is_wanted = |row: &RowKey| row.main <= hash_revision && end.is_none_or(|end| *row < end);
         while let Some((row, value)) = rows.next()?.filter(|(row, _)| is_wanted(row)) {
             match self.collects_from {

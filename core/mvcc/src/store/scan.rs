@@ -157,7 +157,7 @@ impl Mvcc {
             *known = self.counts.nearest(range, *before).cloned().map(Box::new);
         }
         // With a known count, no key beyond the limit may be needed.
-        if let Some(limit) = limit.filter(|_| known.is_some() && limit_key.is_none()) {
+        if let (Some(limit), Some(_), None) = (limit, &known, &limit_key) {
             keys = keys.min(limit.max(PAGE_KEYS_MIN));
         }
 
@@ -175,7 +175,7 @@ impl Mvcc {
         });
 
         *done = resume.is_none();
-        if let Some(total) = total.filter(|_| limit_key.is_some()) {
+        if let (Some(total), Some(_)) = (*total, limit_key) {
             hits.count = total;
             *done = true;
         }

@@ -19,7 +19,7 @@ const BATCH_ROWS: usize = 1024;
 /// The sample takes one in this many rows.
 const SAMPLE_STEP: usize = 64;
 
-/// What it takes to measure a row whose length is known.
+/// The work that measuring a row needs although its length is known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     #[default]

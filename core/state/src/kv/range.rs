@@ -167,7 +167,8 @@ impl KvStore {
     /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread. Each of its
     /// rows was current at `oldest_revision` or later.
     pub(super) fn respond(&mut self, mut draft: Draft, oldest_revision: i64) -> Result<KvResponse, Error> {
-        if draft.len() <= INLINE_ROWS_MAX {
+        let is_long = draft.len() > INLINE_ROWS_MAX;
+        if !is_long {
             draft.select();
             let bytes_max = if self.is_memory_short { SMALL_BYTES } else { INLINE_BYTES_MAX };
             let forecast = Forecast::new(&draft, bytes_max);
@@ -179,7 +180,7 @@ impl KvStore {
             }
         }
 
-        let view = ResponseView::new(self.buffer.view(), oldest_revision, draft.len());
+        let view = ResponseView::new(self.buffer.view(), oldest_revision, is_long);
         Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, view))))
     }
 

@@ -1,6 +1,6 @@
 //! The view from which a long response reads its rows. The view's pages cannot be reused while the response holds it.
 
-use super::{INLINE_ROWS_MAX, missing_row};
+use super::missing_row;
 use crate::Error;
 use backend::{ReadTx, RowReader, View};
 use bytes::Bytes;
@@ -16,8 +16,8 @@ pub struct ResponseView {
 }
 
 impl ResponseView {
-    pub(super) fn new(view: View, oldest_revision: i64, rows: usize) -> ResponseView {
-        ResponseView { view, oldest_revision, is_long: rows > INLINE_ROWS_MAX }
+    pub(super) fn new(view: View, oldest_revision: i64, is_long: bool) -> ResponseView {
+        ResponseView { view, oldest_revision, is_long }
     }
 
     /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a compaction may
