@@ -26,16 +26,11 @@ pub fn trailer_bytes(file_bytes: u64) -> u64 {
     file_bytes % SECTOR_BYTES
 }
 
-/// Reads the first `end` bytes of the file in chunks, and calls `consume` with each chunk and its offset.
-pub fn read(
-    file: &dyn File,
-    end: u64,
-    mut consume: impl FnMut(&[u8], u64) -> io::Result<()>,
-) -> io::Result<()> {
+/// Reads the first `end` bytes of the file in chunks, and calls `consume` with each chunk.
+pub fn read(file: &dyn File, end: u64, mut consume: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
     let mut buffer = Vec::new();
     for offset in (0..end).step_by(CHUNK_BYTES) {
-        let chunk = read_chunk(file, offset, end, &mut buffer)?;
-        consume(chunk, offset)?;
+        consume(read_chunk(file, offset, end, &mut buffer)?)?;
     }
     Ok(())
 }
@@ -53,7 +48,7 @@ fn read_chunk<'a>(file: &dyn File, offset: u64, end: u64, buffer: &'a mut Vec<u8
 pub fn verify(
     file: &dyn File,
     end: u64,
-    mut consume: impl FnMut(&[u8], u64) -> io::Result<()>,
+    mut consume: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Option<Mismatch>> {
     let (to_hash, unhashed) = mpsc::channel::<Vec<u8>>();
     let (to_reuse, reusable) = mpsc::channel();
@@ -68,7 +63,7 @@ pub fn verify(
 
     let buffers = std::iter::repeat_n(Vec::new(), BUFFERS).chain(reusable);
     for (offset, mut buffer) in (0..end).step_by(CHUNK_BYTES).zip(buffers) {
-        consume(read_chunk(file, offset, end, &mut buffer)?, offset)?;
+        consume(read_chunk(file, offset, end, &mut buffer)?)?;
         to_hash.send(buffer).expect("the thread runs until the last chunk");
     }
     drop(to_hash);

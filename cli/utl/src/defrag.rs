@@ -36,10 +36,12 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
     );
 
     let mut progress = Progress::job("defragmenting", in_use);
-    let store = store.into_defragmented(move |bytes| progress.set(bytes, in_use));
+    let store = store.into_defragmented(|bytes| progress.set(bytes, in_use));
     let store = store.map_err(|error| Failure::new(exit::ERROR, error))?;
 
     let (new_size, new_in_use) = sizes(&store.reader());
+    progress.set(new_size, new_size);
+    drop(progress);
     log::info!(
         path:% = path.display(),
         "current-db-size-bytes-diff" = difference(new_size, size),

@@ -65,7 +65,7 @@ fn check_trailer(path: &Path) -> io::Result<Option<String>> {
     let len = file.len()?;
     Ok(match checksum::trailer_bytes(len) {
         0 => None,
-        checksum::BYTES => checksum::verify(&*file, len - checksum::BYTES, |_, _| Ok(()))?
+        checksum::BYTES => checksum::verify(&*file, len - checksum::BYTES, |_| Ok(()))?
             .map(|_| "checksum does not match".into()),
         bytes => Some(format!("the file ends with {bytes} bytes where a checksum has {}", checksum::BYTES)),
     })

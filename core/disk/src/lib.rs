@@ -8,6 +8,7 @@
 //! does not write them, so it must [`rewrite`] whatever it relies on and does not know to be durable.
 
 pub mod ancestors;
+mod appender;
 pub mod error;
 pub mod lost;
 pub mod real;
@@ -18,6 +19,7 @@ pub mod unsynced;
 
 use std::{fmt::Debug, io, path::Path, sync::Arc};
 
+pub use appender::Appender;
 pub use lost::Lost;
 pub use real::RealDisk;
 
@@ -150,11 +152,6 @@ pub trait File: Send + Sync + Debug {
     fn uncache(&self) -> io::Result<()>;
     /// Like [`File::uncache`], for `len` bytes from `offset`. Bytes that were cached in one unit with others may stay.
     fn uncache_range(&self, _offset: u64, _len: u64) {}
-    /// Has the kernel start to write `len` bytes from `offset` that were just changed, so that a later sync has less to wait for.
-    fn begin_writeback(&self, offset: u64, len: u64) {
-        // Linux writes changed pages before it can evict them, and keeps those that are still on their way.
-        self.uncache_range(offset, len);
-    }
     /// Takes a lock without waiting; returns false if another open file description holds a conflicting one. The lock
     /// is released when the last `Arc` of this file is dropped.
     fn try_lock(&self, kind: LockKind) -> io::Result<bool>;

@@ -4,13 +4,12 @@
 //! name. The server appends a checksum to the database. This command checks from the length that the checksum is
 //! present, but does not verify its value. The temporary file is removed on any error.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use client::{CallOptions, Client, ServerStream, method};
+use disk::{Appender, Disk as _, File, OpenMode, RealDisk};
 use notation::{GoDuration, os_error, si_size};
 use proto::etcdserverpb as pb;
 use terminal::Progress;
@@ -28,8 +27,6 @@ use zap::Level;
 const SECTOR_BYTES: u64 = 512;
 /// The size of the SHA-256 checksum at the end of a snapshot.
 const CHECKSUM_BYTES: u64 = 32;
-/// Only the owner may read a backup.
-const FILE_MODE: u32 = 0o600;
 /// The `caller` field of this module's log lines.
 const CALLER: &str = "command/snapshot.rs";
 
@@ -80,12 +77,14 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
 
     let part = PartialFile(PathBuf::from(format!("{path}.part")));
     let shown = part.0.display().to_string();
-    let file = create(&part.0)
-        .or_else(|error| fail(format!("could not open {shown} (open {shown}: {})", os_error(&error))))?;
+    // Only the owner may read the new file.
+    let file = RealDisk
+        .open(&part.0, OpenMode::Truncate)
+        .or_else(|error| fail(format!("could not open {shown} ({error})")))?;
     info("created temporary db file", &[("path", &shown)]);
 
     let start = Instant::now();
-    let version = receive(&client, call, file, &shown, endpoint, start).await?;
+    let version = receive(&client, call, &*file, endpoint, start).await?;
 
     fs::rename(&part.0, path)
         .or_else(|error| fail(format!("could not rename {shown} to {path} ({})", os_error(&error))))?;
@@ -96,8 +95,7 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
 async fn receive(
     client: &Client,
     call: CallOptions,
-    mut file: File,
-    path: &str,
+    file: &dyn File,
     endpoint: &str,
     start: Instant,
 ) -> Result<String, Failure> {
@@ -109,6 +107,7 @@ async fn receive(
 
     let mut version = None;
     let mut size = 0;
+    let mut appender = Appender::new(file);
     let mut progress = Progress::job("saving the snapshot", 0);
     loop {
         let message = stream.next().await.map_err(|error| match version {
@@ -121,9 +120,9 @@ async fn receive(
             info("fetching snapshot", &[("endpoint", endpoint)]);
         }
         version.get_or_insert(message.version);
-        file.write_all(&message.blob)
-            .or_else(|error| fail(format!("could not write snapshot: write {path}: {}", os_error(&error))))?;
-        size += message.blob.len() as u64;
+        size = appender
+            .append(&message.blob)
+            .or_else(|error| fail(format!("could not write snapshot: {error}")))?;
         progress.set(size, size + message.remaining_bytes);
     }
     drop(progress);
@@ -134,18 +133,13 @@ async fn receive(
         return fail(format!("sha256 checksum not found [bytes: {size}]"));
     }
 
-    file.sync_all()
-        .or_else(|error| fail(format!("could not fsync snapshot: sync {path}: {}", os_error(&error))))?;
+    file.sync_data().or_else(|error| fail(format!("could not fsync snapshot: {error}")))?;
 
     let took = GoDuration::from(start.elapsed()).to_string();
     let fields =
         [("endpoint", endpoint), ("size", &si_size(size)), ("took", &took), ("etcd-version", &version)];
     info("fetched snapshot", &fields);
     Ok(version)
-}
-
-fn create(path: &Path) -> std::io::Result<File> {
-    OpenOptions::new().write(true).create(true).truncate(true).mode(FILE_MODE).open(path)
 }
 
 fn info(message: &str, fields: &[(&str, &str)]) {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use backend::Bucket;
-use disk::{Disk, OpenMode};
+use disk::{Appender, Disk, OpenMode};
 use member::restart::restored;
 use terminal::Progress;
 
@@ -32,12 +32,8 @@ pub fn copy(disk: &dyn Disk, snapshot: &Path, target: &Path, verify_checksum: bo
     let end = if has_checksum { len - checksum::BYTES } else { len };
     let copy = disk.open(target, OpenMode::Truncate).map_err(text)?;
     let mut progress = Progress::job("restoring the snapshot", end);
-    let write = |chunk: &[u8], offset| {
-        copy.write_at(chunk, offset)?;
-        copy.begin_writeback(offset, chunk.len() as u64);
-        progress.add(chunk.len() as u64);
-        Ok(())
-    };
+    let mut appender = Appender::new(&*copy);
+    let write = |chunk: &[u8]| appender.append(chunk).map(|len| progress.set(len, end));
     if !verify_checksum {
         checksum::read(&*source, end, write).map_err(text)?;
     } else if let Some(Mismatch { stored, computed }) =
