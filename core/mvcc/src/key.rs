@@ -1,11 +1,6 @@
 //! An owned user key that needs no allocation if it is short.
 
-use std::{
-    borrow::Borrow,
-    cmp::Ordering,
-    fmt,
-    hash::{Hash, Hasher},
-};
+use std::{borrow::Borrow, cmp::Ordering, fmt};
 
 /// Maximum bytes of an inline key, chosen so that [`Key`] has 24 bytes.
 const INLINE_BYTES_MAX: usize = 22;
@@ -47,12 +42,6 @@ impl PartialEq for Key {
 }
 
 impl Eq for Key {}
-
-impl Hash for Key {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.as_slice().hash(hasher);
-    }
-}
 
 impl PartialOrd for Key {
     fn partial_cmp(&self, other: &Key) -> Option<Ordering> {

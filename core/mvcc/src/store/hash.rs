@@ -18,13 +18,14 @@
 //! The stored mark of the last compaction would not do, since a defect of Go etcd may have left rows behind it.
 //! No row after the last compaction is skipped, so the first pass hashes those as it goes, and the second ends before them.
 
-use crate::{Error, Mvcc, Reject, key::Key, row::KeyValueRef};
+use crate::{Error, Mvcc, Reject, row::KeyValueRef};
 use backend::{
     Bucket, Buffer, RowCursor, View,
     row_key::{RowKey, TOMBSTONE_BYTES},
 };
 use crc32c::{crc32c, crc32c_append, crc32c_combine};
-use std::collections::HashMap;
+use rustc_hash::FxHashMap;
+use std::hash::{BuildHasher, RandomState};
 
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
@@ -101,7 +102,7 @@ impl Mvcc {
             collects_from: was_compacted.then_some(self.distinct_below),
             rows: None,
             tail: None,
-            changed: HashMap::new(),
+            changed: Changed::default(),
             hasher: hasher(false),
             if_nothing_kept: was_compacted.then(|| hasher(true)),
         })))
@@ -122,11 +123,28 @@ pub struct HashWork {
     collects_from: Option<i64>,
     /// The position in the current pass.
     rows: Option<RowCursor>,
-    changed: HashMap<Key, Newest>,
+    changed: Changed,
     tail: Option<Tail>,
     hasher: RowHasher,
     /// The result if no row is kept. It is dropped at the first that is.
     if_nothing_kept: Option<RowHasher>,
+}
+
+/// The newest row of each key that the first pass has met.
+///
+/// A key is held as a digest of 128 bits, which has the same size however long the key is. The digest has a random secret, so nobody can
+/// choose two keys that share one.
+#[derive(Debug, Default)]
+struct Changed {
+    secrets: [RandomState; 2],
+    by_digest: FxHashMap<[u64; 2], Newest>,
+}
+
+impl Changed {
+    fn digest(&self, row: &[u8]) -> Result<[u64; 2], Error> {
+        let key = KeyValueRef::decode(row)?.key;
+        Ok(self.secrets.each_ref().map(|secret| secret.hash_one(key)))
+    }
 }
 
 /// The last rows, which the first pass has hashed.
@@ -186,7 +204,7 @@ impl HashWork {
 
         // After the first pass, the next call starts over to hash the rows.
         if self.collects_from.take().is_some() {
-            if self.changed.values().any(|newest| matches!(newest, Newest::Put { .. })) {
+            if self.changed.by_digest.values().any(|newest| matches!(newest, Newest::Put { .. })) {
                 self.if_nothing_kept = None;
             }
             return Ok(None);
@@ -199,7 +217,7 @@ impl HashWork {
 
     /// The number of keys that the hash holds in memory.
     pub fn keys_held(&self) -> usize {
-        self.changed.len()
+        self.changed.by_digest.len()
     }
 
     fn collect(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
@@ -217,7 +235,8 @@ impl HashWork {
             false => Newest::Put { main: row.main, sub: row.sub as u32 },
         };
 
-        match self.changed.entry(Key::new(KeyValueRef::decode(value)?.key)).or_insert(newest) {
+        let digest = self.changed.digest(value)?;
+        match self.changed.by_digest.entry(digest).or_insert(newest) {
             Newest::FinalTombstone => {}
             known => *known = newest,
         }
@@ -227,7 +246,7 @@ impl HashWork {
     fn hash(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
         let matters = row.main <= self.hasher.compacted || self.if_nothing_kept.is_some();
         let is_kept = matters
-            && match self.changed.get(KeyValueRef::decode(value)?.key) {
+            && match self.changed.by_digest.get(&self.changed.digest(value)?) {
                 None => !row.tombstone,
                 Some(Newest::Put { main, sub }) => (*main, i64::from(*sub)) == (row.main, row.sub),
                 Some(Newest::Tombstone | Newest::FinalTombstone) => false,
