@@ -13,7 +13,10 @@ use std::{
 };
 
 /// The memory that a leaf takes in both maps, beside its values.
-const LEAF_BYTES: usize = 80;
+const LEAF_BYTES: usize = 100;
+
+/// A leaf is *recent* until this many further values are read. That covers a short list.
+const RECENT_READS: u32 = 1024;
 
 /// Gives a key a number that takes less memory. The numbers must ascend with the keys. A key without one is not remembered.
 pub type Numbering = fn(&[u8]) -> Option<u64>;
@@ -27,6 +30,8 @@ pub struct Place {
     pub len: usize,
     /// The value's CRC-32C.
     pub sum: u32,
+    /// True if a value of the same leaf was read a short time ago.
+    pub is_recent: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +46,8 @@ struct Value {
 #[derive(Debug)]
 struct Leaf {
     id: u64,
+    /// [`Table::reads`] at the last read of one of its values.
+    read_at: u32,
     values: Box<[Value]>,
 }
 
@@ -59,6 +66,8 @@ struct Table {
     /// The first page of each branch and leaf of the newest commit. It stays empty for a file that is opened read-only.
     heads: PageSet,
     free_bytes: usize,
+    /// The number of values that were read. It wraps around.
+    reads: u32,
 }
 
 impl Table {
@@ -77,17 +86,19 @@ impl Places {
         Places(Mutex::new(Table { free_bytes: bytes_max, ..Table::default() }))
     }
 
-    /// `heads` are those of the reader's commit.
-    pub fn find(&self, number: u64, heads: &PageSet) -> Option<Place> {
-        let table = self.table();
-        let (_, leaf) = table.leaves.range(..=number).next_back()?;
+    /// `heads` are those of the reader's commit. Set `is_read` if the value is going to be read.
+    pub fn find(&self, number: u64, heads: &PageSet, is_read: bool) -> Option<Place> {
+        let Table { leaves, reads, .. } = &mut *self.table();
+        let (_, leaf) = leaves.range_mut(..=number).next_back()?;
         let Value { start, len, sum, .. } = *leaf.values.iter().find(|value| { value.number } == number)?;
-        heads.contains(leaf.id).then_some(Place {
-            leaf: leaf.id,
-            start: start as usize,
-            len: len as usize,
-            sum,
-        })
+
+        let is_recent = reads.wrapping_sub(leaf.read_at) < RECENT_READS;
+        if is_read {
+            *reads = reads.wrapping_add(1);
+            leaf.read_at = *reads;
+        }
+        let place = Place { leaf: leaf.id, start: start as usize, len: len as usize, sum, is_recent };
+        heads.contains(leaf.id).then_some(place)
     }
 
     /// Adds the values of a verified leaf. The caller must hold a commit to which it belongs.
@@ -107,10 +118,10 @@ impl Places {
             }
         }
         let Some(first) = values.first().map(|value| value.number) else { return };
-        let leaf = Leaf { id, values: values.into() };
+        let mut table = self.table();
+        let leaf = Leaf { id, read_at: table.reads.wrapping_sub(RECENT_READS), values: values.into() };
 
         // Only a damaged tree has one key in two leaves.
-        let mut table = self.table();
         if table.wants(id, leaf.bytes()) && !table.leaves.contains_key(&first) {
             table.free_bytes -= leaf.bytes();
             table.first_numbers.insert(id, first);
@@ -158,7 +169,8 @@ mod tests {
     fn a_reader_gets_only_the_places_that_its_commit_shares_with_the_newest() {
         let [old, new] = [heads(&[2, 3]), heads(&[2, 4])];
         let places = Places::new(usize::MAX);
-        let leaves = |heads| [1, 2, 5].map(|number| places.find(number, heads).map(|place| place.leaf));
+        let leaves =
+            |heads| [1, 2, 5].map(|number| places.find(number, heads, false).map(|place| place.leaf));
         places.on_commit(&old, []);
         places.remember(2, &leaf(2, &[1, 3]), NUMBERING);
         places.remember(3, &leaf(3, &[5, 6]), NUMBERING);
@@ -179,10 +191,10 @@ mod tests {
         places.on_commit(&all, []);
         places.remember(2, &leaf(2, &[1]), NUMBERING);
         places.remember(3, &leaf(3, &[5]), NUMBERING);
-        assert!(places.find(1, &all).is_some() && places.find(5, &all).is_none());
+        assert!(places.find(1, &all, false).is_some() && places.find(5, &all, false).is_none());
 
         places.on_commit(&heads(&[3]), [2]);
         places.remember(3, &leaf(3, &[5]), NUMBERING);
-        assert!(places.find(5, &all).is_some());
+        assert!(places.find(5, &all, false).is_some());
     }
 }

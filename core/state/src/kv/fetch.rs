@@ -47,7 +47,7 @@ pub struct RangeFetch {
     view: ResponseView,
     bytes: usize,
     is_small: bool,
-    first_chunk_bytes: usize,
+    starts_slowly: bool,
     stage: FetchStage,
     measure: Measure,
 }
@@ -79,7 +79,7 @@ impl RangeFetch {
             draft,
             view,
             is_small,
-            first_chunk_bytes: CHUNK_BYTES,
+            starts_slowly: false,
             stage,
             measure: Measure::default(),
         }
@@ -96,8 +96,15 @@ impl RangeFetch {
     /// Makes a response begin with a small chunk, unless it is small itself. It then takes little memory until its client
     /// has shown that it reads.
     pub fn start_slowly(&mut self) {
-        if self.has_only_stored_rows() {
-            self.first_chunk_bytes = SMALL_BYTES / SHORT_CHUNKS;
+        self.starts_slowly = true;
+    }
+
+    /// [`Draft::select`] must have been called.
+    fn first_chunk_bytes(&self) -> usize {
+        if self.starts_slowly && self.has_only_stored_rows() {
+            SMALL_BYTES / SHORT_CHUNKS
+        } else {
+            CHUNK_BYTES
         }
     }
 
@@ -135,10 +142,9 @@ impl RangeFetch {
     fn advance(&mut self, bounds: Bounds) -> Result<Option<Fetched>, EncodeError> {
         self.draft.select();
 
-        let short_bytes =
-            bounds.whole.min(bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| {
-                bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes)
-            }));
+        let short_bytes = bounds.whole.min(bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| {
+            bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes())
+        }));
 
         if self.is_small {
             return match self.encode_directly(short_bytes.min(SMALL_BYTES), &|at| self.view.row(at)) {
@@ -209,7 +215,7 @@ impl RangeFetch {
         let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
         let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length));
-        rest.limit_chunks(self.first_chunk_bytes);
+        rest.limit_chunks(self.first_chunk_bytes());
         if bounds.chunked.is_none() || length.protobuf <= short_bytes {
             rest.disable_chunking();
         }

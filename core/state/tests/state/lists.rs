@@ -2,7 +2,7 @@
 
 use crate::{
     parse,
-    world::{World, fetched},
+    world::{World, fetched, finished},
 };
 use bytes::{Bytes, BytesMut};
 use disk::{
@@ -81,6 +81,30 @@ fn a_list_reads_each_leaf_once_and_then_only_what_it_sends() {
     let fetch = list_all(&mut open(&disk, usize::MAX));
     let first = total(&disk.reads_of(|| drop(fetched(fetch))));
     assert!(first <= file_bytes + sent, "{first} for {sent}");
+}
+
+#[test]
+fn a_list_with_known_places_still_starts_slowly() {
+    let mut world = filled(&SimDisk::new(), 2000);
+    fetched(list_all(&mut world));
+
+    let mut fetch = list_all(&mut world);
+    fetch.start_slowly();
+    let Fetched::Chunked { first, .. } = finished(fetch, BOUNDS) else { panic!("as a whole") };
+    assert!(first.body_len() < 40_000, "{}", first.body_len());
+}
+
+#[test]
+fn a_short_list_that_is_repeated_gets_into_the_cache() {
+    let disk = SimDisk::new();
+    drop(filled(&disk, 2000));
+    let options = bolt::Options { cache_bytes: 900_000, ..Default::default() };
+    let committer = backend::Committer::open(Arc::new(disk), "db".as_ref(), options).unwrap();
+    let mut world = World::open(committer, Options::default());
+    fetched(list_all(&mut world));
+
+    let is_inline = [(); 3].map(|()| scan(&mut world, parse::range("k 0 limit=100")).0.map(fetched).is_err());
+    assert!(!is_inline[0] && is_inline[2], "{is_inline:?}");
 }
 
 #[test]
