@@ -60,9 +60,9 @@ impl Inserted {
         }
     }
 
-    /// The size of `len` of its bytes.
-    fn size(&self, len: usize) -> Size {
-        Size { total: len, own: if matches!(self, Inserted::Owned(_)) { len } else { 0 } }
+    /// The memory that is not shared. It stays in use until the last byte has left.
+    fn own_bytes(&self) -> usize {
+        if let Inserted::Owned(bytes) = self { bytes.len() } else { 0 }
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) struct Queue {
     pub(super) own: BytesMut,
     own_sent: u64,
     insertions: VecDeque<Insertion>,
-    /// The unsent part of all insertions.
+    /// The size of all insertions.
     inserted: Size,
     /// The own and shared bytes that have left the queue.
     sent: u64,
@@ -111,7 +111,7 @@ impl Queue {
     }
 
     fn insert(&mut self, bytes: Inserted) {
-        self.inserted += bytes.size(bytes.as_slice().len());
+        self.inserted += Size { total: bytes.as_slice().len(), own: bytes.own_bytes() };
         self.insertions.push_back(Insertion {
             position: self.own_sent + self.own.len() as u64,
             bytes,
@@ -137,9 +137,10 @@ impl Queue {
                     let rest = &next.bytes.as_slice()[next.sent..];
                     let count = wanted.min(rest.len());
                     out.extend_from_slice(&rest[..count]);
-                    self.inserted -= next.bytes.size(count);
+                    self.inserted.total -= count;
                     next.sent += count;
                     if count == rest.len() {
+                        self.inserted.own -= next.bytes.own_bytes();
                         self.insertions.pop_front();
                     }
                 }
