@@ -63,6 +63,8 @@ struct State {
     events: usize,
     /// The bytes of the first response that the connection has taken.
     taken: usize,
+    /// The bytes of all responses that it has taken.
+    sent_bytes: u64,
     /// The status that follows the queued responses. Once it is set, no response is added.
     end: Option<Status>,
     reader: Option<Waker>,
@@ -77,6 +79,7 @@ impl Outbox {
             weight: 0,
             events: 0,
             taken: 0,
+            sent_bytes: 0,
             end: None,
             reader: None,
         };
@@ -92,6 +95,11 @@ impl Outbox {
     /// Identifies the stream.
     pub fn id(&self) -> u64 {
         self.0.registration.id
+    }
+
+    /// The bytes that the connection has taken so far.
+    pub fn sent_bytes(&self) -> u64 {
+        self.0.state().sent_bytes
     }
 
     pub fn is_full(&self) -> bool {
@@ -194,6 +202,7 @@ impl State {
         let may_join = self.taken == 0 && self.responses.len() > UNJOINED_MAX;
         let count = if may_join { message::joinable(&self.responses) } else { 1 };
         let (piece, is_last) = message::piece(self.responses.range(..count), self.taken, limit);
+        self.sent_bytes += piece.len() as u64;
         if !is_last {
             self.taken += piece.len();
             return (piece, false);

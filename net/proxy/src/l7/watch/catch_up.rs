@@ -10,7 +10,6 @@ use super::{
     watcher::Stream,
 };
 use client::watch::{Notification, WatchNumber, Watcher};
-use prost::Message;
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::{
     sync::mpsc,
@@ -19,6 +18,8 @@ use tokio::{
 
 /// The interval at which a wait for the member or the client is reviewed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
+/// The time in which a member begins to send older events. Go etcd looks for them every 100 ms.
+const FIRST_EVENT_TIME: Duration = Duration::from_millis(250);
 /// A member that sends nothing for this long has no older events left. If it is only slow, the watchers pause again.
 const QUIET: Duration = Duration::from_secs(1);
 
@@ -65,7 +66,9 @@ impl CatchUp<'_> {
         let mut upstream = self.source.watcher(&self.stream.token);
         self.start(Some(first), &mut upstream, behind);
 
-        while let Some((number, notification)) = next(&mut upstream).await {
+        let mut sent_bytes = self.stream.outbox.sent_bytes();
+        let mut patience = FIRST_EVENT_TIME;
+        while let Some((number, notification)) = next(&mut upstream, patience).await {
             if notification.created {
                 behind.entry(number).and_modify(|watch| watch.created_at = notification.header.revision);
                 continue;
@@ -78,14 +81,14 @@ impl CatchUp<'_> {
                 continue;
             }
 
+            patience = CHECK_INTERVAL;
             for piece in self.source.pieces(notification) {
                 if self.deliver(&behind[&number], &piece) == CaughtUp::Yes {
                     behind.remove(&number);
                     upstream.cancel(number);
                     break;
                 }
-                turn.count_sent(piece.events.iter().map(Message::encoded_len).sum());
-                if !self.wait_for_room(turn).await {
+                if !self.wait_for_room(turn, &mut sent_bytes).await {
                     return;
                 }
             }
@@ -123,12 +126,13 @@ impl CatchUp<'_> {
         self.broadcasts.lock().catch_up(self.stream.outbox.id(), watch.id, piece, watch.created_at)
     }
 
-    /// Waits until the client has room. Returns false if the turn has ended instead.
-    async fn wait_for_room(&self, turn: &mut Turn<'_>) -> bool {
+    /// Waits until the client has room. Returns false if the turn has ended instead. `counted_bytes` are the sent bytes that `turn` knows of.
+    async fn wait_for_room(&self, turn: &mut Turn<'_>, counted_bytes: &mut u64) -> bool {
         while turn.may_go_on() {
             let start = Instant::now();
             let has_room = timeout(CHECK_INTERVAL, self.stream.outbox.room()).await.is_ok();
-            turn.count_waited(start.elapsed());
+            let sent_bytes = self.stream.outbox.sent_bytes();
+            turn.count(sent_bytes - std::mem::replace(counted_bytes, sent_bytes), start.elapsed());
             if has_room {
                 return true;
             }
@@ -137,12 +141,12 @@ impl CatchUp<'_> {
     }
 }
 
-/// Returns `None` once no watch is left, or the member is quiet. While it sends nothing, it is asked for its progress, which it reports
-/// only when all watches have caught up.
-async fn next(upstream: &mut Watcher) -> Option<(WatchNumber, Notification)> {
+/// Returns `None` once no watch is left, or the member is quiet. After each silence of `patience`, it is asked for its progress,
+/// which it reports only when all watches have caught up.
+async fn next(upstream: &mut Watcher, patience: Duration) -> Option<(WatchNumber, Notification)> {
     let end = Instant::now() + QUIET;
     while Instant::now() < end {
-        match timeout(CHECK_INTERVAL, upstream.next()).await {
+        match timeout(patience, upstream.next()).await {
             Ok(next) => return next,
             Err(_) => upstream.request_progress(),
         }

@@ -16,9 +16,10 @@ use tokio::{
 const TURNS: usize = 8;
 /// A turn ends after this time if another client waits. The events that were fetched ahead are then lost.
 const TURN_TIME: Duration = Duration::from_secs(2);
-/// A client is slow if it falls this far behind a pace of [`FAST_BYTES_PER_SECOND`].
-const LAG_MAX: Duration = Duration::from_millis(100);
+/// A client is slow once it is behind this pace. It starts each turn with a small lead, and can build up a larger one for a short stall.
 const FAST_BYTES_PER_SECOND: f64 = 2e6;
+const FIRST_LEAD_SECONDS: f64 = 0.15;
+const LEAD_SECONDS_MAX: f64 = 1.0;
 
 struct Queue {
     free: Semaphore,
@@ -56,7 +57,7 @@ impl Turns {
             permit,
             is_among_slow: was_slow,
             end: Instant::now() + TURN_TIME,
-            lag: Duration::ZERO,
+            lead_seconds: FIRST_LEAD_SECONDS,
         }
     }
 }
@@ -66,21 +67,18 @@ pub struct Turn<'a> {
     permit: SemaphorePermit<'a>,
     is_among_slow: bool,
     end: Instant,
-    lag: Duration,
+    lead_seconds: f64,
 }
 
 impl Turn<'_> {
-    pub fn count_sent(&mut self, bytes: usize) {
-        self.lag = self.lag.saturating_sub(Duration::from_secs_f64(bytes as f64 / FAST_BYTES_PER_SECOND));
-    }
-
-    /// Counts time for which the client had no room.
-    pub fn count_waited(&mut self, waited: Duration) {
-        self.lag += waited;
+    /// Counts the bytes that the client has read, and the time for which it has had no room meanwhile.
+    pub fn count(&mut self, read_bytes: u64, waited: Duration) {
+        let gain = read_bytes as f64 / FAST_BYTES_PER_SECOND - waited.as_secs_f64();
+        self.lead_seconds = (self.lead_seconds + gain).min(LEAD_SECONDS_MAX);
     }
 
     pub fn is_slow(&self) -> bool {
-        self.lag > LAG_MAX
+        self.lead_seconds < 0.0
     }
 
     /// Returns false if the turn must go to another client.
@@ -120,8 +118,7 @@ mod tests {
         let turns = Turns::default();
         let trickle = |_| {
             let mut turn = poll(pin!(turns.take(false))).unwrap();
-            turn.count_waited(Duration::from_secs(1));
-            turn.count_sent(50_000);
+            turn.count(50_000, Duration::from_secs(1));
             assert!(turn.is_slow() && turn.may_go_on(), "nobody waits");
             turn
         };
@@ -134,8 +131,10 @@ mod tests {
         assert!(poll(slow.as_mut()).is_none());
 
         let mut turn = poll(fast).unwrap();
-        turn.count_waited(Duration::from_secs(1));
-        turn.count_sent(5_000_000);
-        assert!(!turn.is_slow());
+        turn.count(50_000_000, Duration::from_secs(1));
+        turn.count(0, Duration::from_millis(600));
+        assert!(!turn.is_slow(), "a short stall is forgiven");
+        turn.count(0, Duration::from_millis(600));
+        assert!(turn.is_slow());
     }
 }
