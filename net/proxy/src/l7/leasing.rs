@@ -14,7 +14,7 @@ mod session;
 use super::{keys::Keys, namespace::Namespace, store::Store};
 use crate::serve::grpc::Caller;
 use bytes::Bytes;
-use client::{Error, watch::Watcher};
+use client::{Code, Error, watch::Watcher};
 use owned::{Owned, Read};
 use proto::{
     etcdserverpb::{
@@ -162,7 +162,7 @@ impl Leasing {
         keys: Vec<Keys>,
         request: Request,
     ) -> Result<(Option<ResponseHeader>, Response), Error> {
-        let writing = self.owned.write(keys.clone());
+        let mut writing = self.owned.write(keys.clone());
         loop {
             // The write succeeds only if no ownership key is newer than this proxy's own claims.
             let mut txn = TxnRequest { success: vec![op(request.clone())], ..TxnRequest::default() };
@@ -180,10 +180,13 @@ impl Leasing {
                 ));
             }
 
-            let response = self.store.txn(caller, txn).await?;
+            writing.may_be_applied = true;
+            let outcome = self.store.txn(caller, txn).await;
+            writing.may_be_applied = outcome.as_ref().is_err_and(|error| !is_refusal(error));
+
+            let response = outcome?;
             let mut parts = response.responses.into_iter().filter_map(|op| op.response);
             if response.succeeded {
-                writing.finish();
                 return Ok((response.header, parts.next().ok_or(Error::UnexpectedEof)?));
             }
 
@@ -300,6 +303,19 @@ fn all(keys: &Keys) -> RangeRequest {
 
 fn op(request: Request) -> RequestOp {
     RequestOp { request: Some(request) }
+}
+
+/// True if a member has turned a write down, so that it will never be applied.
+fn is_refusal(error: &Error) -> bool {
+    use Code::{
+        FailedPrecondition, InvalidArgument, NotFound, OutOfRange, PermissionDenied, Unauthenticated,
+    };
+    matches!(
+        error.code(),
+        Some(
+            FailedPrecondition | InvalidArgument | NotFound | OutOfRange | PermissionDenied | Unauthenticated
+        )
+    )
 }
 
 fn compare(keys: Keys, result: CompareResult, with: TargetUnion) -> Compare {

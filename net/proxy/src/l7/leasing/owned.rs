@@ -93,7 +93,7 @@ impl Owned {
         Read::Fill(CacheFill { owned: self, key: key.clone(), token: token.clone(), number })
     }
 
-    /// Evicts the values of `keys`, and keeps them uncached until [`WriteGuard::finish`].
+    /// Evicts the values of `keys`, and keeps them uncached until the guard is dropped.
     pub fn write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
         let mut inner = self.lock();
         for keys in &keys {
@@ -101,7 +101,7 @@ impl Owned {
         }
         let number = inner.number();
         inner.writes.insert(number, keys);
-        WriteGuard { owned: self, number }
+        WriteGuard { owned: self, number, may_be_applied: false }
     }
 
     /// Returns the revision at which this proxy claimed `key`, or 0 if it does not own the key.
@@ -206,20 +206,17 @@ impl Drop for CacheFill<'_> {
 pub struct WriteGuard<'a> {
     owned: &'a Owned,
     number: u64,
-}
-
-impl WriteGuard<'_> {
-    /// Call it once the write is applied.
-    pub fn finish(self) {
-        self.owned.lock().writes.remove(&self.number);
-    }
+    /// True while the write is sent, and its outcome is unknown.
+    pub may_be_applied: bool,
 }
 
 impl Drop for WriteGuard<'_> {
     /// An unfinished write can still be applied under the present claims. A later claim makes its comparison fail.
     fn drop(&mut self) {
         let Inner { writes, revisions, doubtful, .. } = &mut *self.owned.lock();
-        if let Some(written) = writes.remove(&self.number) {
+        if let Some(written) = writes.remove(&self.number)
+            && self.may_be_applied
+        {
             let is_written = |key: &&Bytes| written.iter().any(|keys| keys.overlap(&Keys::one(key)));
             doubtful.extend(revisions.keys().filter(is_written).cloned());
         }
@@ -269,10 +266,10 @@ mod tests {
     fn a_key_is_not_cached_while_an_abandoned_write_may_change_it() {
         let owned = Owned::default();
         owned.own(KEY, 5);
-        owned.write(vec![Keys::one(&KEY)]).finish();
+        drop(owned.write(vec![Keys::one(&KEY)]));
         drop(fill(&owned));
 
-        drop(owned.write(vec![Keys::one(&KEY)]));
+        owned.write(vec![Keys::one(&KEY)]).may_be_applied = true;
         assert!(matches!(owned.read(&KEY, &None), Read::Forward));
         owned.clear();
         drop(fill(&owned));
