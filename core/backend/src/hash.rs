@@ -64,15 +64,15 @@ impl FileHash {
                 }
             };
 
-            while let Some((key, value)) = cursor.next()? {
-                if skips && [meta::CONSISTENT_INDEX, meta::TERM, meta::STORAGE_VERSION].contains(&&key[..]) {
+            while let Some((key, value)) = cursor.next_borrowed()? {
+                if skips && [meta::CONSISTENT_INDEX, meta::TERM, meta::STORAGE_VERSION].contains(&key) {
                     continue;
                 }
 
                 if has_rows {
-                    row(&key, &value)?;
+                    row(key, value)?;
                 }
-                self.hash = crc32c_append(crc32c_append(self.hash, &key), &value);
+                self.hash = crc32c_append(crc32c_append(self.hash, key), value);
                 bytes = bytes.saturating_sub(key.len() + value.len());
                 if bytes == 0 {
                     return Ok(None);

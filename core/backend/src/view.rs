@@ -3,7 +3,7 @@
 use crate::{
     Bucket, ReadTx, Result,
     row_key::{PUT_BYTES, RowKey, TOMBSTONE_BYTES},
-    rows::{self, Segment},
+    rows::{self, Row, Segment},
 };
 use bytes::Bytes;
 
@@ -40,7 +40,8 @@ impl View {
         let from = RowKey { main, sub, tombstone: false };
         let committed = self.read_tx.cursor_at(Bucket::Key.name(), from.encode(&mut [0; TOMBSTONE_BYTES]))?;
         let (segment, index) = rows::lower_bound(&self.segments, from);
-        Ok(RowCursor { committed: Some(committed), segments: self.segments.clone(), segment, index })
+        let uncommitted = Uncommitted { segments: self.segments.clone(), segment, index };
+        Ok(RowCursor { committed: Some(committed), uncommitted })
     }
 }
 
@@ -103,9 +104,8 @@ impl RowReader<'_> {
 pub struct RowCursor {
     /// The cursor over the committed rows; `None` once they are exhausted.
     committed: Option<bolt::Cursor>,
-    segments: Vec<Segment>,
-    segment: usize,
-    index: usize,
+    /// Every uncommitted row is greater than every committed one, so the two need no merge.
+    uncommitted: Uncommitted,
 }
 
 impl RowCursor {
@@ -125,15 +125,37 @@ impl RowCursor {
             self.committed = None;
         }
 
-        // Every uncommitted row is greater than every committed one, so the two need no merge.
+        Ok(self.uncommitted.next().map(|row| (row.at, row.value.clone())))
+    }
+
+    /// Like `next`, without the cost of sharing the row's memory.
+    pub fn next_borrowed(&mut self) -> Result<Option<(RowKey, &[u8])>> {
+        if let Some(committed) = &mut self.committed
+            && let Some((key, value)) = committed.next_borrowed()?
+        {
+            return Ok(Some((RowKey::read(key)?, value)));
+        }
+        Ok(self.uncommitted.next().map(|row| (row.at, &row.value[..])))
+    }
+}
+
+#[derive(Debug)]
+struct Uncommitted {
+    segments: Vec<Segment>,
+    segment: usize,
+    index: usize,
+}
+
+impl Uncommitted {
+    fn next(&mut self) -> Option<&Row> {
         while let Some(segment) = self.segments.get(self.segment) {
             if let Some(row) = segment.get(self.index) {
                 self.index += 1;
-                return Ok(Some((row.at, row.value.clone())));
+                return Some(row);
             }
             self.segment += 1;
             self.index = 0;
         }
-        Ok(None)
+        None
     }
 }

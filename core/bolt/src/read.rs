@@ -218,6 +218,14 @@ impl Cursor {
         Ok(walk.next(&self.commit)?.map(shared))
     }
 
+    /// Like `next`, without the cost of sharing the page.
+    pub fn next_borrowed(&mut self) -> Result<Option<(&[u8], &[u8])>> {
+        let Some(walk) = &mut self.walk else { return Ok(None) };
+        let Some((page, element)) = walk.next(&self.commit)? else { return Ok(None) };
+        let value = if element.is_bucket() { &[] } else { &page.bytes()[element.value()] };
+        Ok(Some((&page.bytes()[element.key()], value)))
+    }
+
     /// Like `next`, but backwards: the key and value before the position.
     pub fn previous(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };

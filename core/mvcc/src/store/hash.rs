@@ -189,10 +189,10 @@ impl HashWork {
 
         let end = if self.collects_from.is_none() { self.tail.as_ref().map(|tail| tail.first) } else { None };
         let is_wanted = |row: &RowKey| row.main <= hash_revision && end.is_none_or(|end| *row < end);
-        while let Some((row, value)) = rows.next()?.filter(|(row, _)| is_wanted(row)) {
+        while let Some((row, value)) = rows.next_borrowed()?.filter(|(row, _)| is_wanted(row)) {
             match self.collects_from {
-                Some(_) => self.collect(row, &value)?,
-                None => self.hash(row, &value)?,
+                Some(_) => self.collect(row, value)?,
+                None => self.hash(row, value)?,
             }
 
             bytes = bytes.saturating_sub(TOMBSTONE_BYTES + value.len());
