@@ -214,7 +214,9 @@ impl RangeFetch {
         let writer = Writer::new(bounds, &row).skip_rows(&self.measure.lengths, self.measure.is_json);
         let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
-        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, length));
+        let mut view = self.view.clone();
+        view.is_long |= length.protobuf > SHORT_CHUNKS * CHUNK_BYTES;
+        let mut rest = Box::new(ChunkedResponse::new(view, skeleton, sections, length));
         rest.limit_chunks(self.first_chunk_bytes());
         if bounds.chunked.is_none() || length.protobuf <= short_bytes {
             rest.disable_chunking();

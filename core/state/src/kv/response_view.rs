@@ -11,8 +11,8 @@ pub struct ResponseView {
     view: View,
     /// Each row of the response was current at this revision or a later one.
     oldest_revision: i64,
-    /// True if the response has too many rows to be encoded inline, even if they were cached.
-    is_long: bool,
+    /// True if the response is too long to be encoded inline, even if its rows were cached.
+    pub(super) is_long: bool,
 }
 
 impl ResponseView {
