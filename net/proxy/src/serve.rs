@@ -1,5 +1,6 @@
 //! Accepts client connections, with optional TLS, and serves HTTP/1.1 and HTTP/2 on the same address.
 
+mod batching;
 pub mod grpc;
 pub mod http;
 pub mod outbox;
@@ -9,6 +10,7 @@ use crate::{
     failure::Failure,
     task::{self, BoxFuture},
 };
+use batching::{Gathering, after_ready_tasks};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -16,7 +18,7 @@ use hyper_util::{
 };
 use link::tcp::Profile;
 use notation::os_error;
-use std::{convert::Infallible, future::poll_fn, io, pin::pin, sync::Arc, task::Poll, time::Duration};
+use std::{convert::Infallible, io, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -148,25 +150,11 @@ async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOption
         let response = handler(request);
         async move { Ok::<_, Infallible>(response.await) }
     });
-    if let Err(error) = after_ready_tasks(builder.serve_connection(TokioIo::new(stream), service)).await {
+    if let Err(error) =
+        after_ready_tasks(builder.serve_connection(TokioIo::new(Gathering::new(stream)), service)).await
+    {
         log::debug!(error:% = error; "a client's connection ended");
     }
-}
-
-/// Lets the tasks that are ready run before each poll of a connection, as grpc-go does. tokio would poll it right after the stream that
-/// has woken it, and each event would then cost a system call of its own.
-async fn after_ready_tasks<T>(connection: impl Future<Output = T>) -> T {
-    let mut connection = pin!(connection);
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        has_yielded = !has_yielded;
-        if has_yielded {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        connection.as_mut().poll(cx)
-    })
-    .await
 }
 
 #[cfg(test)]
