@@ -138,7 +138,8 @@ impl Mvcc {
         }
     }
 
-    /// Advances the scan by up to `keys` index keys, and returns how many it visited.
+    /// Advances the scan by up to `keys` index keys, and returns how many it visited. A scan with a limit may visit fewer
+    /// without being done.
     pub fn step_scan(&self, scan: &mut Scan, mut keys: usize) -> usize {
         let Scan { before, hits, done, range, resume, limit_key, known, total, .. } = scan;
         if *done {

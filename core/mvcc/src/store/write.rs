@@ -207,7 +207,9 @@ impl Write<'_> {
         let revision = if revision <= 0 { self.revision() } else { revision };
         self.count_range();
         let mut scan = Scan::new(range, revision, collect);
-        self.mvcc.step_scan(&mut scan, usize::MAX);
+        while !scan.done {
+            self.mvcc.step_scan(&mut scan, usize::MAX);
+        }
         scan.hits
     }
 

@@ -176,6 +176,22 @@ fn a_compaction_of_many_rows_pauses_between_batches() {
 }
 
 #[test]
+fn a_range_in_a_write_is_complete_after_a_page_has_left_its_count() {
+    let mut world = World::new();
+    for n in 0..2000 {
+        world.put(&format!("k{n:04}"), "v");
+    }
+    let mut page = Scan::new(range("k", "l"), world.mvcc.revision(), Collect::Rows(500));
+    world.mvcc.step_scan(&mut page, usize::MAX);
+    world.mvcc.remember_count(&page);
+
+    let write = world.mvcc.write(&mut world.buffer);
+    let hits = write.range(range("k", "l"), 0, Collect::Rows(3));
+    write.end();
+    assert_eq!((hits.count, hits.rows.len()), (2000, 3));
+}
+
+#[test]
 fn the_count_ignores_the_limit() {
     let mut world = World::new();
     for n in 0..10 {
