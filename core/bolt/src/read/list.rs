@@ -50,13 +50,13 @@ impl ReadTx {
 impl ListReader<'_> {
     /// The length of a value, if that is known without reading.
     pub fn known_len(&self, key: &[u8]) -> Option<usize> {
-        self.place(key, false).map(|place| place.len)
+        self.place(key).map(|place| place.len)
     }
 
     /// Whether a value at a known place is in this cache or the kernel's. `None` if the file system does not tell.
     pub fn is_cached(&self, key: &[u8]) -> Option<bool> {
         let file = &self.commit.file;
-        match self.place(key, false) {
+        match self.place(key) {
             Some(place) if file.cache.get(place.leaf).is_none() => file.file.is_cached(self.offset(place)),
             _ => Some(true),
         }
@@ -70,7 +70,7 @@ impl ListReader<'_> {
         head: impl Fn(usize, &mut Vec<u8>),
     ) -> Result<bool> {
         let len_before = out.len();
-        if let Some(place) = self.place(key, true) {
+        if let Some(place) = self.place(key) {
             head(place.len, out);
             if self.append_from(place, out) {
                 return Ok(true);
@@ -102,8 +102,8 @@ impl ListReader<'_> {
         self.bytes_read
     }
 
-    fn place(&self, key: &[u8], is_read: bool) -> Option<Place> {
-        self.commit.file.places.find((self.numbering)(key)?, &self.commit.inventory.as_ref()?.heads, is_read)
+    fn place(&self, key: &[u8]) -> Option<Place> {
+        self.commit.file.places.find((self.numbering)(key)?, &self.commit.inventory.as_ref()?.heads)
     }
 
     fn offset(&self, place: Place) -> u64 {
@@ -119,7 +119,7 @@ impl ListReader<'_> {
             return true;
         }
         // The tree caches the leaf, so that a short list that is repeated needs no reader thread.
-        if place.is_recent && self.caches_leaves {
+        if self.caches_leaves && file.places.record_read(place.leaf) {
             return false;
         }
 
