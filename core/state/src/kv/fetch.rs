@@ -168,7 +168,8 @@ impl RangeFetch {
         }
 
         if self.stage != FetchStage::Whole {
-            let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut self.view.reader())?;
+            let mut reader = self.view.long_reader();
+            let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut reader)?;
             let bytes = self.measure.total();
             if bytes > bounds.chunked.unwrap_or(bounds.whole) {
                 return Err(EncodeError::TooLarge(bytes));

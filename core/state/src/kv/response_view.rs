@@ -39,6 +39,11 @@ impl ResponseView {
         self.view.reader(self.is_long)
     }
 
+    /// A reader for a response that may turn out to be long.
+    pub(super) fn long_reader(&self) -> RowReader<'_> {
+        self.view.reader(true)
+    }
+
     /// Reads one row, and caches its leaf.
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {
         self.view.row(at.into())?.ok_or_else(|| missing_row(at))

@@ -108,6 +108,22 @@ fn a_short_list_that_is_repeated_gets_into_the_cache() {
 }
 
 #[test]
+fn the_first_list_of_a_few_large_rows_evicts_nothing() {
+    let disk = SimDisk::new();
+    let mut world = open(&disk, usize::MAX);
+    put(&mut world, "a".into(), "hot".into());
+    (0..300).for_each(|n| put(&mut world, key(n), vec![0; 3000].into()));
+    world.commit();
+    drop(world);
+
+    let mut world = open(&disk, usize::MAX);
+    let is_inline = |world: &mut World| scan(world, parse::range("a b")).0.map(fetched).is_err();
+    assert!([(); 3].map(|()| is_inline(&mut world))[2]);
+    fetched(list_all(&mut world));
+    assert!(is_inline(&mut world));
+}
+
+#[test]
 fn uncached_rows_are_read_in_the_order_of_the_file() {
     let disk = SimDisk::new();
     let fetch = list_all(&mut filled(&disk, 2000));
