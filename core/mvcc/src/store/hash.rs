@@ -25,7 +25,7 @@ use backend::{
 };
 use crc32c::{crc32c, crc32c_append, crc32c_combine};
 use rustc_hash::FxHashMap;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
@@ -136,14 +136,17 @@ pub struct HashWork {
 /// choose two keys that share one.
 #[derive(Debug, Default)]
 struct Changed {
-    secrets: [RandomState; 2],
+    secret: RandomState,
     by_digest: FxHashMap<[u64; 2], Newest>,
 }
 
 impl Changed {
     fn digest(&self, row: &[u8]) -> Result<[u64; 2], Error> {
-        let key = KeyValueRef::decode(row)?.key;
-        Ok(self.secrets.each_ref().map(|secret| secret.hash_one(key)))
+        let mut hasher = self.secret.build_hasher();
+        hasher.write(KeyValueRef::decode(row)?.key);
+        let first = hasher.finish();
+        hasher.write_u8(0);
+        Ok([first, hasher.finish()])
     }
 }
 
