@@ -72,25 +72,27 @@ impl Index {
         latest
     }
 
-    /// Adds a row read at restart. The rows of each key must arrive in ascending order. Returns true if the row is the first version
-    /// of its key.
-    pub fn restore(&mut self, key: &[u8], state: KeyState) -> bool {
-        let mut is_first = false;
-        self.keys.update(key, |known| {
+    /// Adds rows that were read at a restart, in the order of their keys. The rows of each key must arrive in ascending order. `added` gets
+    /// each row, and whether it is the first version of its key.
+    pub fn restore<'a, T>(
+        &mut self,
+        rows: impl Iterator<Item = (&'a [u8], (KeyState, T))>,
+        mut added: impl FnMut(&[u8], (KeyState, T), bool),
+    ) {
+        self.keys.update_sorted(rows, |key, (state, attached), known| {
+            let is_first = known.is_none() && state.row().main > 0;
             match known {
-                None if state.row().main > 0 => {
-                    is_first = true;
-                    self.live += usize::from(state.is_live());
-                }
+                None if is_first => self.live += usize::from(state.is_live()),
                 Some(known) if known.is_live() || state.is_live() => {
                     self.live = self.live + usize::from(state.is_live()) - usize::from(known.is_live());
                     self.earlier.replace(known, state);
                 }
                 _ => self.ignored.push(state.row()),
             }
+
+            added(key, (state, attached), is_first);
             is_first.then_some(state)
         });
-        is_first
     }
 
     /// Call it after the last [`Index::restore`].
@@ -253,7 +255,7 @@ mod tests {
                     let latest = written.put(&key, at);
                     KeyState::read(at.into(), latest.created, latest.version).unwrap()
                 };
-                restored.restore(&key, state);
+                restored.restore([(&key[..], (state, ()))].into_iter(), |_, _, _| {});
             }
             prop_assert_eq!(restored.live(), written.live());
             for n in 0..9 {

@@ -8,10 +8,13 @@
 
 use crate::{key::Key, key_range::Bounds};
 use prefetch_index::prefetch_index;
-use std::ops::{
-    Bound,
-    ControlFlow::{self, Break, Continue},
-    Range,
+use std::{
+    iter::Peekable,
+    ops::{
+        Bound,
+        ControlFlow::{self, Break, Continue},
+        Range,
+    },
 };
 
 /// Maximum number of entries in a node.
@@ -20,6 +23,7 @@ const NODE_MAX: usize = 64;
 const MERGED_MAX: usize = NODE_MAX / 2;
 /// A node's capacity grows by this many entries. Allocating [`NODE_MAX`] at once would waste a third of the memory.
 const GROWTH: usize = 8;
+const CACHE_LINE_BYTES: usize = 64;
 
 /// An ordered map from byte-string keys to values.
 #[derive(Debug)]
@@ -79,11 +83,36 @@ impl<V> KeyMap<V> {
         self.len += usize::from(added);
 
         if let Some(right) = split {
-            let above = Node { keys: Keys::default(), entries: Entries::Nodes(Vec::new()) };
-            let left = std::mem::replace(&mut self.root, above);
-            self.root.insert_child(0, left);
-            self.root.insert_child(1, right);
+            self.add_level(right);
         }
+    }
+
+    /// Like [`KeyMap::update`] for each item, but descends once for all keys of a node. The keys must not descend.
+    pub fn update_sorted<'a, T>(
+        &mut self,
+        items: impl Iterator<Item = (&'a [u8], T)>,
+        mut change: impl FnMut(&[u8], T, Option<&mut V>) -> Option<V>,
+    ) {
+        let mut items = items.peekable();
+        let mut added = 0;
+        let mut update_leaf = |leaf: &mut Node<V>, key: &[u8], item| {
+            let (is_added, split) = leaf.update(key, |known| change(key, item, known));
+            added += usize::from(is_added);
+            split
+        };
+
+        while let Some(right) = self.root.visit_leaves(&mut items, None, &mut update_leaf) {
+            self.add_level(right);
+        }
+        self.len += added;
+    }
+
+    /// Puts a new root above the old one and its new sibling.
+    fn add_level(&mut self, right: Node<V>) {
+        let above = Node { keys: Keys::default(), entries: Entries::Nodes(Vec::new()) };
+        let left = std::mem::replace(&mut self.root, above);
+        self.root.insert_child(0, left);
+        self.root.insert_child(1, right);
     }
 
     pub fn remove(&mut self, key: &[u8]) {
@@ -143,6 +172,48 @@ impl<V> Node<V> {
                 self.keys.insert(at, Key::new(key));
                 (true, self.split_full(at))
             }
+        }
+    }
+
+    /// Passes each item whose key is below `end` to `visit`, with the leaf for that key. Stops early if this node splits, and returns the
+    /// new right sibling, as `visit` does for a leaf.
+    fn visit_leaves<'a, T>(
+        &mut self,
+        items: &mut Peekable<impl Iterator<Item = (&'a [u8], T)>>,
+        end: Option<&[u8]>,
+        visit: &mut impl FnMut(&mut Node<V>, &[u8], T) -> Option<Node<V>>,
+    ) -> Option<Node<V>> {
+        loop {
+            let key = items.peek().map(|(key, _)| *key).filter(|key| end.is_none_or(|end| *key < end))?;
+            let split = match &mut self.entries {
+                Entries::Values(_) => visit(self, key, items.next()?.1),
+                Entries::Nodes(nodes) => {
+                    let at = self.keys.child(key);
+                    if let Some(next) = nodes.get(at + 1) {
+                        next.prefetch();
+                    }
+                    let end = self.keys.all.get(at + 1).map(Key::as_slice).or(end);
+                    nodes[at]
+                        .visit_leaves(items, end, visit)
+                        .and_then(|right| self.insert_child(at + 1, right))
+                }
+            };
+            if split.is_some() {
+                return split;
+            }
+        }
+    }
+
+    fn prefetch(&self) {
+        fn whole<T>(entries: &[T]) {
+            let step = (CACHE_LINE_BYTES / size_of::<T>()).max(1);
+            (0..entries.len()).step_by(step).for_each(|at| prefetch_index(entries, at));
+        }
+
+        whole(&self.keys.heads);
+        whole(&self.keys.all);
+        if let Entries::Values(values) = &self.entries {
+            whole(values);
         }
     }
 
@@ -542,6 +613,29 @@ mod tests {
             check(&tree.root, 0);
             assert!((0..KEYS).all(|n| tree.get(&key(n)) == Some(&n)));
             assert_eq!(tree.len(), KEYS as usize);
+        }
+    }
+
+    #[test]
+    fn sorted_batches_have_the_effect_of_single_updates() {
+        let mut tree = KeyMap::default();
+        let mut map = BTreeMap::new();
+        // The first batch alone makes three levels. Each begins below all earlier keys, and has some keys twice.
+        for (first, step, count) in [(900, 30, 9000), (500, 7, 20_000), (3, 1, 30_000), (0, 100_003, 9)] {
+            let keys: Vec<[u8; 4]> =
+                (0..count).map(|n: u32| (first + (n - n / 9) * step).to_be_bytes()).collect();
+            keys.iter().for_each(|key| *map.entry(*key).or_insert(0) += 1);
+            tree.update_sorted(keys.iter().map(|key| (&key[..], 1)), |_, one, known| match known {
+                Some(count) => {
+                    *count += one;
+                    None
+                }
+                None => Some(one),
+            });
+
+            check(&tree.root, 0);
+            assert_eq!(tree.len(), map.len());
+            assert!(map.iter().all(|(key, count)| tree.get(key) == Some(count)));
         }
     }
 

@@ -11,7 +11,7 @@ use crate::{
     Error, Mvcc, Operations, Revision,
     error::corrupt,
     index::Index,
-    key::Key,
+    key_map::KeyMap,
     row::{KeyValueRef, RowWriter},
     row_cache::RowCache,
     versions::KeyState,
@@ -20,6 +20,7 @@ use backend::{Bucket, ReadTx, meta, row_key::RowKey};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
+    ops::{Bound::Unbounded, ControlFlow},
     sync::mpsc::{self, Receiver, SyncSender},
 };
 
@@ -80,8 +81,7 @@ struct Built {
 
 impl Built {
     fn add(&mut self, batch: &Sorted) {
-        for (key, state, lease) in batch.rows() {
-            let is_first = self.index.restore(key, state);
+        self.index.restore(batch.rows(), |key, (state, lease), is_first| {
             if lease != 0 || !is_first {
                 self.leases.attach(key, lease);
             }
@@ -89,7 +89,7 @@ impl Built {
                 let main = state.row().main;
                 self.first_repeat = Some(self.first_repeat.map_or(main, |first| first.min(main)));
             }
-        }
+        });
     }
 }
 
@@ -230,27 +230,29 @@ impl Mvcc {
     }
 }
 
-/// The lease of every key, according to its last row.
+/// The lease of every key that has had one, according to its last row. A lease of 0 is none.
 #[derive(Debug, Default)]
 struct Leases {
-    attached: BTreeMap<Key, i64>,
+    attached: KeyMap<i64>,
 }
 
 impl Leases {
-    /// A `lease` of 0 detaches the key.
     fn attach(&mut self, key: &[u8], lease: i64) {
-        if lease == 0 {
-            self.attached.remove(key);
-        } else if let Some(attached) = self.attached.get_mut(key) {
-            *attached = lease;
-        } else {
-            self.attached.insert(Key::new(key), lease);
-        }
+        self.attached.update(key, |attached| {
+            let is_new = attached.map(|attached| *attached = lease).is_none();
+            (is_new && lease != 0).then_some(lease)
+        });
     }
 
     fn sorted(self) -> Vec<(Bytes, i64)> {
-        let owned = |(key, lease): (Key, i64)| (Bytes::copy_from_slice(key.as_slice()), lease);
-        self.attached.into_iter().map(owned).collect()
+        let mut sorted = Vec::new();
+        self.attached.each((Unbounded, Unbounded), |key, lease| {
+            if *lease != 0 {
+                sorted.push((Bytes::copy_from_slice(key.as_slice()), *lease));
+            }
+            ControlFlow::Continue(())
+        });
+        sorted
     }
 }
 

@@ -1,15 +1,15 @@
 //! The rows that are passed to the index builder at once.
 //!
 //! Rows come in the order of their revisions, so each would lead to another part of an index that is far larger than the processor's
-//! cache. A batch is therefore sorted by key first. The order only saves time, except that the rows of one key must keep theirs.
+//! cache. A batch is therefore sorted by key first. The rows of one key keep their order.
 
 use crate::versions::KeyState;
 use prefetch_index::prefetch_index;
 
-/// Keys that are equal up to this many bytes are not sorted further.
-const SORTED_BYTES_MAX: usize = 256;
-/// So few rows lie close to each other in the index, in any order.
-const UNSORTED_ROWS_MAX: usize = 4;
+/// Keys that are equal up to this many bytes are compared whole, which bounds the depth of the sort.
+const PREFIX_BYTES_MAX: usize = 256;
+/// So few keys are compared whole, because another pass would cost more.
+const COMPARED_ROWS_MAX: usize = 4;
 /// A row's key is prefetched this many rows ahead, and the row itself twice as many.
 const PREFETCH_ROWS: usize = 4;
 
@@ -57,9 +57,12 @@ impl Batch {
         }
         rows.sort_unstable();
 
-        if has_more && offset < SORTED_BYTES_MAX {
-            let equal = rows.chunk_by_mut(|a, b| a.0 == b.0);
-            equal.filter(|rows| rows.len() > UNSORTED_ROWS_MAX).for_each(|rows| self.sort(rows, offset + 8));
+        for equal in rows.chunk_by_mut(|a, b| a.0 == b.0) {
+            if has_more && offset < PREFIX_BYTES_MAX && equal.len() > COMPARED_ROWS_MAX {
+                self.sort(equal, offset + 8);
+            } else {
+                equal.sort_unstable_by_key(|(_, row)| (self.key(&self.rows[*row as usize]), *row));
+            }
         }
     }
 
@@ -76,7 +79,7 @@ pub(super) struct Sorted {
 
 impl Sorted {
     /// Each row's key, state and lease.
-    pub fn rows(&self) -> impl Iterator<Item = (&[u8], KeyState, i64)> {
+    pub fn rows(&self) -> impl Iterator<Item = (&[u8], (KeyState, i64))> {
         let Batch { keys, rows } = &self.batch;
         let ahead = |at: usize| self.order.get(at).map_or(0, |row| *row as usize);
         self.order.iter().enumerate().map(move |(at, row)| {
@@ -86,7 +89,7 @@ impl Sorted {
             prefetch_index(keys, (key_start + key_len) as usize);
 
             let row = &rows[*row as usize];
-            (self.batch.key(row), row.state, row.lease)
+            (self.batch.key(row), (row.state, row.lease))
         })
     }
 }
@@ -99,7 +102,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_rows_of_a_key_keep_their_order(
+        fn keys_ascend_and_the_rows_of_each_keep_their_order(
             keys in prop::collection::vec((prop::sample::select(&[0, 7, 8, 20, 300][..]), prop::collection::vec(0..2u8, 0..3)), 0..200),
         ) {
             let keys: Vec<Vec<u8>> = keys.into_iter().map(|(prefix, rest)| [vec![b'/'; prefix], rest].concat()).collect();
@@ -109,8 +112,7 @@ mod tests {
             }
 
             let sorted = batch.sorted();
-            let mut rows: Vec<(&[u8], i64)> = sorted.rows().map(|(key, _, lease)| (key, lease)).collect();
-            rows.sort_by_key(|(key, _)| *key);
+            let rows: Vec<(&[u8], i64)> = sorted.rows().map(|(key, (_, lease))| (key, lease)).collect();
             let mut expected: Vec<(&[u8], i64)> = keys.iter().map(Vec::as_slice).zip(0..).collect();
             expected.sort_unstable();
             prop_assert_eq!(rows, expected);
