@@ -15,10 +15,15 @@ pub struct Demand {
 
 impl Demand {
     /// Call it at the start of the job, and at each step.
-    pub fn is_busy(&mut self, request_count: u64, now: Time) -> bool {
+    pub fn observe(&mut self, request_count: u64, now: Time) {
         if self.request_count.replace(request_count).is_some_and(|before| before != request_count) {
             self.busy_until = now + BUSY_MS;
         }
+    }
+
+    /// Observes, and returns true if a request has come lately.
+    pub fn is_busy(&mut self, request_count: u64, now: Time) -> bool {
+        self.observe(request_count, now);
         now < self.busy_until
     }
 }

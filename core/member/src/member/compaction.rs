@@ -138,7 +138,7 @@ impl Member {
             return;
         }
 
-        self.is_busy_beside_compaction();
+        self.compaction.demand.observe(self.request_count(), self.now);
         let step = self.state.compaction_step();
         self.stats.times.compacted();
         self.compaction_stepped(&step, out);
