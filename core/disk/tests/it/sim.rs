@@ -19,6 +19,21 @@ fn write_synced(disk: &SimDisk, path: &str, bytes: &[u8]) {
 }
 
 #[test]
+fn an_appender_leaves_less_than_32_mib_unsynced() {
+    const MIB: usize = 1 << 20;
+    let disk = SimDisk::new();
+    let file = disk.open(Path::new("/large"), OpenMode::Truncate).unwrap();
+    disk.sync_dir(Path::new("/")).unwrap();
+    let mut appender = disk::Appender::new(&*file);
+    for _ in 0..9 {
+        appender.append(&vec![7; 8 * MIB]).unwrap();
+    }
+
+    disk.crash(Crash::DropUnsynced);
+    assert_eq!(read(&disk, "/large").len(), 64 * MIB);
+}
+
+#[test]
 fn unsynced_bytes_and_names_are_lost() {
     let disk = SimDisk::new();
     disk.create_dir_all(Path::new("/d")).unwrap();
