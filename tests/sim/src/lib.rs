@@ -43,6 +43,7 @@ mod trace;
 mod transfer;
 mod unsynced;
 mod users;
+pub mod watchdog;
 mod watcher;
 mod world;
 

@@ -5,6 +5,7 @@ use crate::{
     plant::Bug,
     report::Report,
     trace::{Print, Trace},
+    watchdog,
     world::WorldScenario,
 };
 use std::{fmt, panic};
@@ -31,7 +32,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// Runs one seed to its end. A panic is a violation too.
+    /// Runs one seed to its end. A panic is a violation too. A seed that hangs ends the process, unless it prints: its reader may pause.
     pub fn run(self, seed: u64, bug: Option<Bug>, print: Print) -> Report {
         let trace = Trace::new(print);
         let run = || match self {
@@ -50,7 +51,13 @@ impl Mode {
             Mode::Auto(scenario) => crate::auto::run(seed, scenario, bug, trace),
         };
         let panicked = |_| Report { violation: Some("a panic, printed above".into()), ..Report::default() };
-        panic::catch_unwind(run).unwrap_or_else(panicked)
+        let run = || panic::catch_unwind(run).unwrap_or_else(panicked);
+
+        let failure = format!(
+            "seed {seed} failed: it exceeds the bound on its time; replay: {}",
+            self.replay(seed, bug)
+        );
+        if print == Print::Nothing { watchdog::watch(&failure, run) } else { run() }
     }
 
     /// The command that replays a seed.

@@ -19,6 +19,8 @@ SIMULATIONS = {
 FUZZ_SEEDS = ROOT / "tests/fuzz/seeds"
 
 
+# The simulation bounds the steps and the CPU time of each seed. A bound on the wall time would only report a busy machine.
+@pytest.mark.timeout(0)
 @pytest.mark.parametrize("kind", [pytest.param("fixed", marks=pytest.mark.search), pytest.param("new", marks=pytest.mark.fresh)])
 @pytest.mark.parametrize("name", SIMULATIONS)
 def test_simulation(host, programs, name, kind):

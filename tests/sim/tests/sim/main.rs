@@ -9,6 +9,7 @@ mod liveness;
 mod mistakes;
 mod planted;
 mod returns;
+mod watchdog;
 
 use sim::{Count, Fault, Mode, Print, Report, WorldScenario};
 use std::thread;
