@@ -34,6 +34,7 @@ def new_result(group: Group) -> Result:
     if earlier and earlier.product == result.product:
         result.retried = sorted({*earlier.failed, *earlier.retried})
         result.reasons = earlier.reasons
+        result.causes = earlier.causes
     return result
 
 

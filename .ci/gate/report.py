@@ -36,20 +36,15 @@ def names(cases: Iterable[str]) -> str:
     return ", ".join(sorted({f"`{case.rpartition('::')[2]}`" for case in cases}))
 
 
-def causes(result: Result, case: str) -> str:
-    """Code spans keep a failure's message from being read as Markdown. The check of links looks into them too."""
-    return "; ".join("`" + reason.replace("`", "'").replace("](", "] (") + "`" for reason in dict.fromkeys(result.reasons.get(case, [])))
-
-
 def page(results: list[Result]) -> str:
     subjects = {group.name: group.subject for group in groups()}
     overview = [(result.group, subjects[result.group], sum(test.passed for test in result.tests.values()),
                  math.ceil(result.seconds / 60), result.machine, result.commit[:10]) for result in results]
     parts = [INTRODUCTION, table(["group", "subject", "cases passed", "minutes", "machine", "commit"], overview)]
 
-    retried = [(result.group, names([case]), causes(result, case)) for result in results for case in sorted({*result.retried})]
+    retried = [(result.group, names([case]), result.causes[case]) for result in results for case in sorted({*result.retried})]
     parts.append("## Passed only on a retry")
-    parts.append(table(["group", "case", "failed with"], retried) if retried else "No case needed a retry.")
+    parts.append(table(["group", "case", "cause"], retried) if retried else "No case needed a retry.")
 
     for result in results:
         if result.group in COMPATIBILITY or result.remarks:

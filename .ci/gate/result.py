@@ -38,6 +38,8 @@ class Result:
     retried: list[str] = field(default_factory=list)
     # The reasons for all those failures, by case. A failure outside any case has the group's name.
     reasons: dict[str, list[str]] = field(default_factory=dict)
+    # One line of Markdown for each such case. It describes the first failure, until a maintainer writes down the cause.
+    causes: dict[str, str] = field(default_factory=dict)
     # Each reason for a skip or for a special setting, with its cases.
     remarks: dict[str, list[str]] = field(default_factory=dict)
     tests: dict[str, Test] = field(default_factory=dict)
@@ -76,6 +78,8 @@ class Result:
                 case _:
                     self.failed.append(case)
 
+            if attempt["cause"]:
+                self.causes.setdefault(case, attempt["cause"])
             for reason in attempt["reasons"]:
                 self.add_reason(case, reason)
             for remark in attempt["remarks"]:

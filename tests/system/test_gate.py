@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -44,17 +45,18 @@ def test_report(tmp_path):
     commit(tmp_path, ".ci/results/only.json", json.dumps(result))
     assert "only has not passed" in refusal(tmp_path)
 
-    commit(tmp_path, ".ci/results/only.json", json.dumps(result | {"has_passed": True, "retried": ["test_unsteady"]}))
+    retry = {"retried": ["test_unsteady"], "causes": {"test_unsteady": "The disk was full."}}
+    commit(tmp_path, ".ci/results/only.json", json.dumps(result | {"has_passed": True} | retry))
     commit(tmp_path, "docs/page.md", "A document is no product code.")
     run(tmp_path, ".ci/run", "report").check_returncode()
-    assert "`test_unsteady`" in (tmp_path / "docs/conformance.md").read_text()
+    assert "| `test_unsteady` | The disk was full. |" in (tmp_path / "docs/conformance.md").read_text()
 
     commit(tmp_path, "packaging/helm/templates/tests/health.yaml", "# The chart's test ships.")
     assert "other product code" in refusal(tmp_path)
 
 
 def test_result(tmp_path, monkeypatch):
-    """A result names its programs, and keeps the reason for a failure after the case has passed."""
+    """A result names its programs, and keeps the reason for a failure after the case has passed. The report has only its first line."""
     monkeypatch.delenv("CARGO_TARGET_DIR", raising=False)
     for folder in (".ci", "tests/system/harness", "tests/kit"):
         shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("results"))
@@ -71,7 +73,7 @@ def test_result(tmp_path, monkeypatch):
     (tmp_path / "target/programs/bin/quorate").write_text("program")
     (tmp_path / "target/programs/commit").write_text(run(tmp_path, "git", "rev-parse", "HEAD").stdout)
 
-    for body, code in (("print('at seed 7'); raise TimeoutError('/srv/build/sim is late')", 1), ("pass", 0)):
+    for body, code in (("print('at seed 7'); raise TimeoutError('/srv/build/sim is late\\n  File stack.py')", 1), ("pass", 0)):
         commit(tmp_path, "tests/system/test_planted.py", f"import pytest\n@pytest.mark.only\ndef test_it(): {body}\n")
         done = run(tmp_path, ".ci/run", "release", "only")
         assert done.returncode == code, done.stdout + done.stderr
@@ -80,7 +82,9 @@ def test_result(tmp_path, monkeypatch):
     assert result["checksums"] == {"bin/quorate": hashlib.sha256(b"program").hexdigest()}
     commit(tmp_path, "docs/page.md", "")
     run(tmp_path, ".ci/run", "report").check_returncode()
-    assert "| `test_it` | `TimeoutError: sim is late at seed 7` |" in (tmp_path / "docs/conformance.md").read_text()
+    assert list(result["reasons"].values()) == [["TimeoutError: sim is late File stack.py at seed 7"]]
+    line = r"\| `test_it` \| It failed after \d+ s, at a load of \d+: `TimeoutError: sim is late` \|"
+    assert re.search(line, (tmp_path / "docs/conformance.md").read_text())
 
 
 @pytest.mark.parametrize(("source", "cause"), [

@@ -55,6 +55,14 @@ def cases(suite):
     return [pytest.param(f"unlisted-{group.name}", marks=group) for group in groups]
 
 
+def cause(output):
+    """Go prints a test's errors in the same form as its log, so only some can be found. The others leave the name of their subtest."""
+    for pattern in [r"---> Test failed: (.*)", r"\tError: +\t(.*(?:\n +\t +\t.*)?)", r"^(panic: .*)", r"^ +--- (FAIL: .*)"]:
+        if found := re.search(pattern, output, re.MULTILINE):
+            return " ".join(found[1].split())
+    return "the test has not passed"
+
+
 @pytest.fixture
 def go_test(host, request):
     def run(suite, name, seconds, *options, **settings):
@@ -77,7 +85,7 @@ def go_test(host, request):
         if f"\n--- PASS: {name} " not in output:
             # `robustness` gives its verdicts in main_test.go.
             errors = re.findall(r"^(?: +\t| +main_test\.go:|panic: | *--- FAIL: ).*", output, re.MULTILINE)
-            pytest.fail("\n".join([f"{name} has not passed; see {host.log}", *errors[:20]]), pytrace=False)
+            pytest.fail("\n".join([cause(output), *errors[:20], f"see {host.log}"]), pytrace=False)
         for subtest in re.findall(rf"^ +--- SKIP: {name}/(\S+)", output, re.MULTILINE):
             skips.subtest_skipped(request.node, subtest)
 

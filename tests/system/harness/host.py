@@ -56,7 +56,8 @@ class Host:
                 print(*output.splitlines()[-SHOWN_LINES:], sep="\n")
 
         if check and done.returncode != 0:
-            pytest.fail(f"{shlex.join(words)} exited with {done.returncode}; see {self.log}", pytrace=False)
+            last_line = output.strip().rpartition("\n")[2]
+            pytest.fail(f"{words[0]} exited with {done.returncode}: {last_line}\n{shlex.join(words)}; see {self.log}", pytrace=False)
         return subprocess.CompletedProcess(words, done.returncode, output)
 
     def members(self, program: Path, *options: object, port: int = 2379) -> kit.Members:

@@ -4,12 +4,14 @@ import inspect
 import json
 import os
 import re
+import textwrap
 from pathlib import Path
 
 import pytest
 
 CPU_AT_START = pytest.StashKey[float]()
 REASON_END_CHARACTERS = 200
+CAUSE_CHARACTERS_MAX = 160
 
 
 def cpu_seconds():
@@ -17,13 +19,28 @@ def cpu_seconds():
     return sum(os.times()[:4])
 
 
-def reason(phase):
-    """Keeps the start of a failure's message and the end of the output, since a command's failure says only its exit code."""
+def message(phase):
     crash = getattr(phase.longrepr, "reprcrash", None)
-    text = f"{crash.message if crash else phase.longreprtext} {phase.capstdout} {phase.capstderr}"
-    # A result is committed, so paths lose their directories.
-    text = " ".join(re.sub(r"(?<![\w/.])(/[\w.+-]+)+/", "", text).split())
+    return crash.message if crash else phase.longreprtext
+
+
+def portable(text):
+    """A result is committed, so paths lose their directories."""
+    return " ".join(re.sub(r"(?<![\w/.])(/[\w.+-]+)+/", "", text).split())
+
+
+def reason(phase):
+    """Keeps the start of a failure's message and the end of the output."""
+    text = portable(f"{message(phase)} {phase.capstdout} {phase.capstderr}")
     return text if len(text) <= 2 * REASON_END_CHARACTERS else f"{text[:REASON_END_CHARACTERS]} ... {text[-REASON_END_CHARACTERS:]}"
+
+
+def cause(phase):
+    """One line for the report. The load tells a busy machine from a fault."""
+    first_line = portable(message(phase).strip().partition("\n")[0]).removeprefix("Failed: ")
+    # The code span keeps the message from being read as Markdown. The check of links looks into it too.
+    quoted = textwrap.shorten(first_line, CAUSE_CHARACTERS_MAX, placeholder=" ...").replace("`", "'").replace("](", "] (")
+    return f"It failed after {phase.duration:.0f} s, at a load of {os.getloadavg()[0]:.0f}: `{quoted}`"
 
 
 def pytest_addoption(parser):
@@ -64,6 +81,7 @@ class Recorder:
 
         phases = self.phases.pop(report.nodeid)
         outcomes = {phase.outcome for phase in phases}
+        failures = [phase for phase in phases if phase.outcome in ("failed", "rerun")]
         attempt = {
             "case": report.nodeid.partition("@")[0],
             "outcome": next(outcome for outcome in ("failed", "rerun", "skipped", "passed") if outcome in outcomes),
@@ -71,7 +89,8 @@ class Recorder:
             "subject": getattr(report, "subject", ""),
             "cpu_seconds": round(getattr(report, "cpu_seconds", 0), 1),
             "seconds": round(sum(phase.duration for phase in phases), 1),
-            "reasons": [reason(phase) for phase in phases if phase.outcome in ("failed", "rerun")],
+            "reasons": [reason(phase) for phase in failures],
+            "cause": cause(failures[0]) if failures else None,
             "remarks": sorted({f"{kind}: {text}" for phase in phases for kind, text in phase.user_properties}),
         }
         with self.path.open("a") as file:
