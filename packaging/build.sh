@@ -43,7 +43,7 @@ if [ "$(rustc --version | cut -d ' ' -f 2)" != "$(<packaging/rust-version)" ]; t
     echo "build: the results will differ from a release, which is built with Rust $(<packaging/rust-version)" >&2
 fi
 
-# The commit's date replaces the current time: in archives, in the SBOM, and in the __DATE__ that mimalloc compiles in.
+# The commit's date replaces the current time: in archives, in the SBOM, and in the crates that compile it in.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
 umask 022

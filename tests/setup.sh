@@ -151,7 +151,7 @@ release_rust() { provide rust from_conda --no-deps "rust=$RELEASE_RUST" rust-std
 part_linters() {
     release_rust
     provide linters from_conda ruff=0.16.9 shellcheck=0.11.0 actionlint=1.7.12 helm-docs=1.14.2 cargo-deny=0.19.0
-    provide node from_conda nodejs=24
+    provide node from_conda nodejs=26
     provide script-linters from_npm typescript@7.1.2 eslint@10.17.0 @eslint/js@10.0.1
 }
 
@@ -209,7 +209,7 @@ part_promtool() { provide promtool unpack_promtool; }
 
 part_browser() {
     provide browser link_chromium
-    provide node from_conda nodejs=24
+    provide node from_conda nodejs=26
     provide axe from_npm axe-core@4.14.1
 }
 
@@ -220,7 +220,7 @@ part_clients() {
     python_environment watchers tests/conformance/watchers/requirements.txt
     provide eetcd unpack_eetcd
     provide nginx unpack_nginx
-    provide node from_conda nodejs=24
+    provide node from_conda nodejs=26
     provide npm-etcd3 from_npm etcd3@1.1.2 @grpc/grpc-js@1.14.7
     provide kubeadm-1.33 from_conda --no-deps kubernetes-node=1.33.4
     provide kubeadm-1.34 from_conda --no-deps "kubernetes-node=$KUBERNETES"

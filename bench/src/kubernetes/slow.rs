@@ -53,7 +53,7 @@ fn sync_step(line: &[u8], start: SystemTime) -> Option<Period> {
         Some(notation::parse_duration(text).ok()?.to_std())
     };
     let received: jiff::Timestamp = line["start time"].as_str()?.parse().ok()?;
-    let queued = SystemTime::from(received).duration_since(start).ok()? + step("queue:")?;
+    let queued = SystemTime::try_from(received).ok()?.duration_since(start).ok()? + step("queue:")?;
     Some(queued..queued + step("wal-sync:")?)
 }
 

@@ -4,7 +4,7 @@
 
 use std::io::Write as _;
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use zap::{Level, Line, json, timestamp};
 
 /// The logger name that `endpoint health` and `snapshot save` give the client's log lines, as in Go's etcdctl.
@@ -25,7 +25,7 @@ pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fie
 /// Writes a line to standard error. Ignores write errors, because there is nowhere left to report them.
 fn write(line: &Line<'_>) {
     let mut out = Vec::new();
-    json::encode(line, &timestamp(&Zoned::now()), &mut out);
+    json::encode(line, &timestamp(&ZonedDateTime::now()), &mut out);
     let _ignored = std::io::stderr().lock().write_all(&out);
 }
 

@@ -4,7 +4,7 @@
 
 use std::io::Write as _;
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use zap::{Level, Line, console};
 
 struct Console;
@@ -24,7 +24,7 @@ impl log::Log for Console {
     fn log(&self, record: &log::Record<'_>) {
         let Some(level) = Level::of(record.metadata()) else { return };
         let mut line = Vec::new();
-        console::encode(&Line::new(level, record), &timestamp(&Zoned::now()), &mut line);
+        console::encode(&Line::new(level, record), &timestamp(&ZonedDateTime::now()), &mut line);
         let _ignored = std::io::stderr().write_all(&line);
     }
 
@@ -32,7 +32,7 @@ impl log::Log for Console {
 }
 
 /// Formats the time as in RFC 3339, with its UTC offset and whole seconds.
-fn timestamp(moment: &Zoned) -> String {
+fn timestamp(moment: &ZonedDateTime) -> String {
     let zone = if moment.offset().seconds() == 0 { "Z" } else { "%:z" };
     moment.strftime(&format!("%Y-%m-%dT%H:%M:%S{zone}")).to_string()
 }
@@ -52,7 +52,7 @@ mod tests {
             (-34_200, "2026-01-02T17:34:05-09:30"),
         ] {
             let zone = Offset::from_seconds(seconds).unwrap().to_time_zone();
-            assert_eq!(timestamp(&moment.to_zoned(zone)), text);
+            assert_eq!(timestamp(&moment.to_zoned_datetime(zone)), text);
         }
     }
 }

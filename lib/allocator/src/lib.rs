@@ -9,6 +9,7 @@ mod samples;
 
 pub use samples::{Sample, live_samples, start_sampling};
 
+use libmimalloc_sys::{mi_arenas_purge, mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set};
 use mimalloc::MiMalloc;
 use std::{
     alloc::{GlobalAlloc, Layout},
@@ -21,12 +22,6 @@ const FRAMES_MAX: usize = 128;
 /// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
-/// mimalloc's `mi_option_purge_delay`, for which its Rust binding has no name.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
-
-/// Every block of mimalloc has at least this alignment, in bytes, without its slower aligned allocation.
-const BLOCK_ALIGNMENT: usize = size_of::<usize>();
-
 /// The allocator. A program selects it by declaring a static of this type with `#[global_allocator]`.
 #[derive(Debug)]
 pub struct Allocator;
@@ -36,13 +31,8 @@ pub struct Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let block = if layout.align() <= BLOCK_ALIGNMENT {
-            // SAFETY: any size is valid, and mimalloc frees and resizes this block like an aligned one.
-            unsafe { libmimalloc_sys::mi_malloc(layout.size()).cast::<u8>() }
-        } else {
-            // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
-            unsafe { MiMalloc.alloc(layout) }
-        };
+        // SAFETY: mimalloc has the same `GlobalAlloc` requirements that our caller must meet.
+        let block = unsafe { MiMalloc.alloc(layout) };
         samples::allocated(block.addr(), layout.size());
         block
     }
@@ -73,34 +63,25 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Sets for how long freed pages are kept for reuse, by default a second. Keeping them saves page faults, but under bursts
+/// Sets for how long freed pages are kept for reuse. Keeping them saves page faults, but under bursts
 /// of large blocks they are as many as the pages in use. Call it before any other thread is started.
 pub fn keep_freed_pages_for(milliseconds: u16) {
-    // SAFETY: the option exists, and mimalloc only stores its value.
-    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, milliseconds.into()) };
+    // mimalloc waits for the product of the two.
+    for (option, value) in [(mi_option_purge_delay, milliseconds), (mi_option_arena_purge_mult, 1)] {
+        // SAFETY: the option exists, and mimalloc only stores its value.
+        unsafe { mi_option_set(option, value.into()) };
+    }
 }
 
 /// Starts the thread `release`, which returns free pages to the system. Without this thread, mimalloc returns pages
 /// only while it allocates, so an idle member would keep the memory of its last peak.
 pub fn release_in_background() -> io::Result<()> {
     let release = || {
-        // SAFETY: any thread may call this at any time.
-        unsafe { libmimalloc_sys::mi_thread_init() };
         loop {
             thread::sleep(RELEASE_INTERVAL);
             // SAFETY: any thread may call this at any time.
-            unsafe { libmimalloc_sys::mi_collect(true) };
+            unsafe { mi_arenas_purge() };
         }
     };
     thread::Builder::new().name("release".into()).spawn(release).map(drop)
-}
-
-#[cfg(test)]
-mod tests {
-    /// Its neighbours have other defaults, so this fails if a release of mimalloc numbers its options anew.
-    #[test]
-    fn the_option_is_the_purge_delay() {
-        // SAFETY: no test sets an option.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(super::PURGE_DELAY) }, 1000);
-    }
 }

@@ -25,7 +25,7 @@ pub use queue::dropped_lines;
 pub use rotation::Rotation;
 pub use zap::{FATAL, Level, PANIC};
 
-use jiff::{Timestamp, Zoned, tz::TimeZone};
+use jiff::{Timestamp, ZonedDateTime, tz::TimeZone};
 use outputs::Outputs;
 use queue::Entry;
 use sampling::Sampler;
@@ -167,11 +167,11 @@ pub fn set_level(level: Level) {
 /// Formats Unix milliseconds as a log timestamp.
 pub fn time_text(unix_ms: u64) -> String {
     let moment = i64::try_from(unix_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    zap::timestamp(&moment.unwrap_or_default().to_zoned(TimeZone::system()))
+    zap::timestamp(&moment.unwrap_or_default().to_zoned_datetime(TimeZone::system()))
 }
 
 fn now_text() -> String {
-    zap::timestamp(&Zoned::now())
+    zap::timestamp(&ZonedDateTime::now())
 }
 
 const LOCK_HELD: &str = "nothing that holds this lock can panic";

@@ -6,7 +6,7 @@
 
 use super::{followed::FollowedFile, rotation::Rotation};
 use flate2::{Compression, write::GzEncoder};
-use jiff::{Timestamp, Zoned, civil::DateTime, tz::TimeZone};
+use jiff::{Timestamp, ZonedDateTime, civil::DateTime, tz::TimeZone};
 use std::{
     fs::{self, DirBuilder, File, Metadata, OpenOptions},
     io,
@@ -95,7 +95,7 @@ impl RotatedFile {
             Ok(metadata) => {
                 fs::rename(
                     &self.path,
-                    Backups::of(&self.path).name_at(&Zoned::now(), self.rotation.local_time),
+                    Backups::of(&self.path).name_at(&ZonedDateTime::now(), self.rotation.local_time),
                 )
                 .map_err(failed("rename", &self.path))?;
                 Some(metadata)
@@ -160,7 +160,7 @@ impl Backups {
         }
     }
 
-    fn name_at(&self, now: &Zoned, local: bool) -> PathBuf {
+    fn name_at(&self, now: &ZonedDateTime, local: bool) -> PathBuf {
         let time = if local { now.clone() } else { now.with_time_zone(TimeZone::UTC) };
         let Backups { directory, prefix, suffix } = self;
         directory.join(format!("{prefix}{}.{:03}{suffix}", time.strftime(TIME), time.millisecond()))
@@ -176,7 +176,7 @@ impl Backups {
         }
 
         let milliseconds: i64 = milliseconds.parse().ok()?;
-        let time = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
+        let time = DateTime::strptime(TIME, time).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
         time.timestamp().checked_add(Duration::from_millis(milliseconds.unsigned_abs())).ok()
     }
 
@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn backups_are_recognized_by_name() {
         let backups = Backups::of(Path::new("log/a.b.log"));
-        let now: Zoned = "2026-01-02T03:04:05.678+01:00[+01:00]".parse().expect("a time");
+        let now: ZonedDateTime = "2026-01-02T03:04:05.678+01:00[+01:00]".parse().expect("a time");
         assert_eq!(backups.name_at(&now, true), Path::new("log/a.b-2026-01-02T03-04-05.678.log"));
         assert_eq!(backups.name_at(&now, false), Path::new("log/a.b-2026-01-02T02-04-05.678.log"));
         for name in ["a.b-2026-01-02T02-04-05.678.log", "a.b-2026-01-02T02-04-05.678.log.gz"] {

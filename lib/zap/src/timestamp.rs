@@ -1,8 +1,8 @@
 //! Formats the `ts` field: local time with microseconds, followed by `Z` for UTC or an offset such as `+0100`.
 
-use jiff::{Zoned, tz::Offset};
+use jiff::{ZonedDateTime, tz::Offset};
 
-pub fn timestamp(moment: &Zoned) -> String {
+pub fn timestamp(moment: &ZonedDateTime) -> String {
     let fraction = moment.subsec_nanosecond() / 1000;
     let date_time = moment.strftime("%Y-%m-%dT%H:%M:%S");
     format!("{date_time}.{fraction:06}{}", zone(moment.offset()))
@@ -32,7 +32,7 @@ mod tests {
             (-34_200, "2026-01-02T17:34:05.678901-0930"),
         ] {
             let offset = Offset::from_seconds(offset_seconds).expect("in range");
-            assert_eq!(timestamp(&moment.to_zoned(offset.to_time_zone())), expected);
+            assert_eq!(timestamp(&moment.to_zoned_datetime(offset.to_time_zone())), expected);
         }
     }
 }

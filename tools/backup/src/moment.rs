@@ -1,7 +1,7 @@
 //! Times and durations as people type and read them.
 
 use jiff::{
-    SignedDuration, Span, SpanRelativeTo, Timestamp, Zoned,
+    SignedDuration, Span, SpanRelativeTo, Timestamp, ZonedDateTime,
     civil::{Date, DateTime, Time},
     tz::TimeZone,
 };
@@ -26,11 +26,11 @@ fn check_zone_name(name: &str, is_known: bool) -> Result<(), String> {
 
 /// Prints a time in the local zone, in a form that [`parse`] reads back exactly.
 pub fn show(time: Timestamp) -> String {
-    time.to_zoned(TimeZone::system()).strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
 }
 
 /// Reads RFC 3339, a local date and time, a time of today, or a duration with `ago`.
-pub fn parse(text: &str, now: &Zoned) -> Result<Timestamp, String> {
+pub fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> {
     let text = text.trim();
     if let Some(length) = text.strip_suffix("ago") {
         return now.timestamp().checked_sub(parse_duration(length)?).map_err(|error| error.to_string());
@@ -74,7 +74,7 @@ mod tests {
 
     fn at(text: &str) -> Result<String, String> {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = "2026-07-01T10:00:00Z".parse::<Timestamp>().unwrap().to_zoned(zone);
+        let now = "2026-07-01T10:00:00Z".parse::<Timestamp>().unwrap().to_zoned_datetime(zone);
         parse(text, &now).map(|time| time.to_string())
     }
 

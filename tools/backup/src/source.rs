@@ -9,7 +9,7 @@ use cobra::{
     flag::Flags,
 };
 use follow::{Interrupt, Scratch};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 
 use crate::{
     archive::Archive,
@@ -123,7 +123,7 @@ pub struct TargetOptions {
     time: Option<String>,
     revision: Option<i64>,
     /// A relative time counts from here, so that it means one moment for all sources, however long each takes to read.
-    given_at: Zoned,
+    given_at: ZonedDateTime,
 }
 
 impl TargetOptions {
@@ -131,7 +131,7 @@ impl TargetOptions {
         TargetOptions {
             time: flags.changed(TO_TIME.name).then(|| flags.string(TO_TIME.name).to_owned()),
             revision: flags.changed(TO_REVISION.name).then(|| flags.int(TO_REVISION.name)),
-            given_at: Zoned::now(),
+            given_at: ZonedDateTime::now(),
         }
     }
 
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn a_relative_time_counts_from_the_start_of_the_command() {
         let at = |second| jiff::Timestamp::from_second(second).unwrap();
-        let given_at = at(1000).to_zoned(jiff::tz::TimeZone::UTC);
+        let given_at = at(1000).to_zoned_datetime(jiff::tz::TimeZone::UTC);
         let options = TargetOptions { time: Some("10m ago".into()), revision: None, given_at };
         assert_eq!(options.resolve(), Ok(Target::Time(at(400))));
     }

@@ -162,7 +162,7 @@ pub fn duration(seconds: f64) -> String {
 
 /// Formats a time in this machine's zone, and names that, since the browser may be in another.
 pub fn local(time: Timestamp, format: &str) -> String {
-    time.to_zoned(TimeZone::system()).strftime(&format!("{format} %Z")).to_string()
+    time.to_zoned_datetime(TimeZone::system()).strftime(&format!("{format} %Z")).to_string()
 }
 
 pub fn clock(time: Timestamp) -> String {
