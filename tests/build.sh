@@ -17,7 +17,7 @@ out=$target/programs
 PATH=$target/tools/go/bin:$target/tools/cargo-fuzz/bin:$PATH
 
 # CONTRIBUTING.md says when this moves.
-LAST_RELEASE=570f8781
+LAST_RELEASE=bdd613b8
 
 fail() {
     echo "build: $*" >&2
@@ -82,7 +82,7 @@ part_packages() {
     if [ ! -f "$out/packages.commit" ] || [ "$(.ci/product "$(<"$out/packages.commit")")" != "$(.ci/product HEAD)" ]; then
         commit=$(git rev-parse HEAD)
         rm -f "$out/packages.commit"
-        # Some crates, such as age and mimalloc, embed the commit's date. Cargo would keep an earlier one, and a second build would differ.
+        # Some crates, such as age, embed the commit's date. Cargo would keep an earlier one, and a second build would differ.
         rm -rf "$target"/*-linux-gnu/dist
         # Without PROTOC, the build of the crate raft may execute a prebuilt protoc from another crate.
         PROTOC=protoc PATH=$target/tools/rust/bin:$PATH packaging/build.sh "$out/packages"
