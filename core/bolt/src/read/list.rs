@@ -6,7 +6,7 @@
 use crate::{
     ReadTx, Result,
     commit::{Commit, find_in_leaf},
-    file::{Keep, corrupt},
+    file::{check_number, corrupt},
     flaw::Flaw,
     page::{DEPTH_MAX, Page},
     places::{Numbering, Place},
@@ -152,9 +152,7 @@ impl ListReader<'_> {
 
     fn page(&mut self, id: u64) -> Result<Page> {
         let Commit { file, meta, inventory, .. } = self.commit;
-        if self.caches_leaves {
-            return file.page(id, meta, Keep::Yes);
-        }
+        check_number(id, meta.high_water)?;
         if let Some(page) = file.cache.get(id) {
             return Ok(page);
         }
@@ -164,12 +162,12 @@ impl ListReader<'_> {
             |pages: &u64| inventory.as_ref().is_none_or(|all| all.heads.contains(id.saturating_add(*pages)));
         let pages = (1..GUESSED_PAGES_MAX).find(is_next).unwrap_or(GUESSED_PAGES_MAX);
         let page = file.read_into(&mut self.buffer, id, pages, meta)?;
-        if page.is_leaf() {
+        if page.is_leaf() && !self.caches_leaves {
             return Ok(page);
         }
 
-        let branch = Page::trusted(Bytes::copy_from_slice(page.bytes()));
-        file.cache.insert_read(id, &branch);
-        Ok(branch)
+        let page = Page::trusted(Bytes::copy_from_slice(page.bytes()));
+        file.cache.insert_read(id, &page);
+        Ok(page)
     }
 }
