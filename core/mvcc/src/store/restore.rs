@@ -230,26 +230,26 @@ impl Mvcc {
     }
 }
 
-/// The lease of every key that has had one, according to its last row. A lease of 0 is none.
+/// The lease of every key, according to its last row.
 #[derive(Debug, Default)]
 struct Leases {
     attached: KeyMap<i64>,
 }
 
 impl Leases {
+    /// A `lease` of 0 detaches the key.
     fn attach(&mut self, key: &[u8], lease: i64) {
-        self.attached.update(key, |attached| {
-            let is_new = attached.map(|attached| *attached = lease).is_none();
-            (is_new && lease != 0).then_some(lease)
-        });
+        if lease == 0 {
+            self.attached.remove(key);
+        } else {
+            self.attached.update(key, |known| known.map(|known| *known = lease).is_none().then_some(lease));
+        }
     }
 
     fn sorted(self) -> Vec<(Bytes, i64)> {
-        let mut sorted = Vec::new();
+        let mut sorted = Vec::with_capacity(self.attached.len());
         self.attached.each((Unbounded, Unbounded), |key, lease| {
-            if *lease != 0 {
-                sorted.push((Bytes::copy_from_slice(key.as_slice()), *lease));
-            }
+            sorted.push((Bytes::copy_from_slice(key.as_slice()), *lease));
             ControlFlow::Continue(())
         });
         sorted
@@ -293,6 +293,16 @@ mod tests {
             indexer.add(RowKey { main, sub: 0, tombstone }.encode(&mut [0; 18]), b"");
             assert_eq!(indexer.finish().is_ok(), is_valid, "{main}");
         }
+    }
+
+    #[test]
+    fn a_detached_key_takes_no_memory() {
+        let mut leases = Leases::default();
+        for (key, lease) in [(b"a", 1), (b"b", 1), (b"a", 0), (b"b", 2), (b"c", 0)] {
+            leases.attach(key, lease);
+        }
+        assert_eq!(leases.attached.len(), 1);
+        assert_eq!(leases.sorted(), [(Bytes::from("b"), 2)]);
     }
 
     #[test]
