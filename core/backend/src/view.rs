@@ -30,8 +30,8 @@ impl View {
     }
 
     /// See [`ReadTx::list_reader`].
-    pub fn reader(&self, is_long: bool) -> RowReader<'_> {
-        let committed = self.read_tx.list_reader(Bucket::Key.name(), number_of_put, is_long);
+    pub fn reader(&self) -> RowReader<'_> {
+        let committed = self.read_tx.list_reader(Bucket::Key.name(), number_of_put);
         RowReader { segments: &self.segments, committed }
     }
 
@@ -64,6 +64,10 @@ pub struct RowReader<'a> {
 }
 
 impl RowReader<'_> {
+    pub fn mark_long(&mut self) {
+        self.committed.mark_long();
+    }
+
     pub fn known_len(&self, at: RowKey) -> Option<usize> {
         let uncommitted = rows::find(self.segments, at).map(Bytes::len);
         uncommitted.or_else(|| self.committed.known_len(at.encode(&mut [0; TOMBSTONE_BYTES])))

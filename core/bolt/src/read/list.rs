@@ -18,7 +18,7 @@ const GUESSED_PAGES_MAX: u64 = 8;
 
 #[derive(Debug)]
 pub struct ListReader<'a> {
-    commit: &'a Commit,
+    read_tx: &'a ReadTx,
     bucket: &'static [u8],
     numbering: Numbering,
     caches_leaves: bool,
@@ -30,16 +30,13 @@ pub struct ListReader<'a> {
 }
 
 impl ReadTx {
-    /// All lists of a file must name the same `bucket` and `numbering`. The leaves of a list that `is_long` would evict all others, so
-    /// they are cached only if the whole file fits.
-    pub fn list_reader(&self, bucket: &'static [u8], numbering: Numbering, is_long: bool) -> ListReader<'_> {
-        let commit = &*self.commit;
-        let caches_leaves = !is_long || self.size_in_use() <= commit.file.cache.bytes_max() as u64;
+    /// All lists of a file must name the same `bucket` and `numbering`.
+    pub fn list_reader(&self, bucket: &'static [u8], numbering: Numbering) -> ListReader<'_> {
         ListReader {
-            commit,
+            read_tx: self,
             bucket,
             numbering,
-            caches_leaves,
+            caches_leaves: true,
             last: None,
             buffer: Bytes::new(),
             bytes_read: 0,
@@ -48,6 +45,11 @@ impl ReadTx {
 }
 
 impl ListReader<'_> {
+    /// The leaves of a long list would evict all others, so they are cached only if the whole file fits.
+    pub fn mark_long(&mut self) {
+        self.caches_leaves = self.read_tx.size_in_use() <= self.read_tx.commit.file.cache.bytes_max() as u64;
+    }
+
     /// The length of a value, if that is known without reading.
     pub fn known_len(&self, key: &[u8]) -> Option<usize> {
         self.place(key).map(|place| place.len)
@@ -55,7 +57,7 @@ impl ListReader<'_> {
 
     /// Whether a value at a known place is in this cache or the kernel's. `None` if the file system does not tell.
     pub fn is_cached(&self, key: &[u8]) -> Option<bool> {
-        let file = &self.commit.file;
+        let file = &self.read_tx.commit.file;
         match self.place(key) {
             Some(place) if file.cache.get(place.leaf).is_none() => file.file.is_cached(self.offset(place)),
             _ => Some(true),
@@ -103,16 +105,17 @@ impl ListReader<'_> {
     }
 
     fn place(&self, key: &[u8]) -> Option<Place> {
-        self.commit.file.places.find((self.numbering)(key)?, &self.commit.inventory.as_ref()?.heads)
+        let Commit { file, inventory, .. } = &*self.read_tx.commit;
+        file.places.find((self.numbering)(key)?, &inventory.as_ref()?.heads)
     }
 
     fn offset(&self, place: Place) -> u64 {
-        place.leaf * self.commit.meta.page_size as u64 + place.start as u64
+        place.leaf * self.read_tx.commit.meta.page_size as u64 + place.start as u64
     }
 
     /// Returns false if the value must be found through the tree. Any appended bytes are then wrong.
     fn append_from(&mut self, place: Place, out: &mut Vec<u8>) -> bool {
-        let file = &self.commit.file;
+        let file = &self.read_tx.commit.file;
         self.bytes_read += place.len;
         if let Some(leaf) = file.cache.peek(place.leaf) {
             out.extend_from_slice(&leaf.bytes()[place.start..][..place.len]);
@@ -130,7 +133,7 @@ impl ListReader<'_> {
     }
 
     fn leaf_for(&mut self, key: &[u8]) -> Result<Option<Page>> {
-        let Some(bucket) = self.commit.bucket(self.bucket)? else { return Ok(None) };
+        let Some(bucket) = self.read_tx.commit.bucket(self.bucket)? else { return Ok(None) };
         let mut id = bucket.id;
         let mut page = bucket.page;
 
@@ -138,7 +141,7 @@ impl ListReader<'_> {
             if page.is_leaf() {
                 self.bytes_read += page.bytes().len();
                 if let Some(id) = id {
-                    self.commit.file.places.remember(id, &page, self.numbering);
+                    self.read_tx.commit.file.places.remember(id, &page, self.numbering);
                 }
                 return Ok(Some(page));
             }
@@ -147,11 +150,11 @@ impl ListReader<'_> {
             page = self.page(child)?;
             id = Some(child);
         }
-        Err(corrupt(self.commit.meta.root, Flaw::TooDeep))
+        Err(corrupt(self.read_tx.commit.meta.root, Flaw::TooDeep))
     }
 
     fn page(&mut self, id: u64) -> Result<Page> {
-        let Commit { file, meta, inventory, .. } = self.commit;
+        let Commit { file, meta, inventory, .. } = &*self.read_tx.commit;
         check_number(id, meta.high_water)?;
         if let Some(page) = file.cache.get(id) {
             return Ok(page);

@@ -35,7 +35,7 @@ fn fill_percent(store: &Store, sizes: &[usize]) -> usize {
 
 fn leaf_bytes(store: &Store, row: usize) -> usize {
     let read_tx = store.reader();
-    let mut reader = read_tx.list_reader(b"key", |_| None, false);
+    let mut reader = read_tx.list_reader(b"key", |_| None);
     reader.load(&row.to_be_bytes()).unwrap().unwrap();
     reader.bytes_read()
 }

@@ -7,7 +7,7 @@ use super::{
     ResponseView,
     chunked::{CHUNK_BYTES, ChunkedResponse},
     draft::Draft,
-    measure::Measure,
+    measure::{Measure, SHORT_BYTES_MAX},
     missing_row,
     reply::{EncodeError, KvReply},
     writer::{self, Bounds, Writer, Written},
@@ -168,8 +168,7 @@ impl RangeFetch {
         }
 
         if self.stage != FetchStage::Whole {
-            let mut reader = self.view.long_reader();
-            let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut reader)?;
+            let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut self.view.reader())?;
             let bytes = self.measure.total();
             if bytes > bounds.chunked.unwrap_or(bounds.whole) {
                 return Err(EncodeError::TooLarge(bytes));
@@ -216,7 +215,7 @@ impl RangeFetch {
         let Written { skeleton, sections, length } = writer.write(&self.draft.part)?;
 
         let mut view = self.view.clone();
-        view.is_long |= length.protobuf > SHORT_CHUNKS * CHUNK_BYTES;
+        view.is_long |= length.protobuf > SHORT_BYTES_MAX;
         let mut rest = Box::new(ChunkedResponse::new(view, skeleton, sections, length));
         rest.limit_chunks(self.first_chunk_bytes());
         if bounds.chunked.is_none() || length.protobuf <= short_bytes {

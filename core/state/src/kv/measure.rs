@@ -19,6 +19,9 @@ const BATCH_ROWS: usize = 1024;
 /// The sample takes one in this many rows.
 const SAMPLE_STEP: usize = 64;
 
+/// A response is long, and its leaves are not cached, if its rows promise more bytes than this.
+pub(super) const SHORT_BYTES_MAX: usize = 512 << 10;
+
 /// The work that measuring a row needs although its length is known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
@@ -35,6 +38,8 @@ pub(super) struct Measure {
     pub is_json: bool,
     /// The encoded bytes of each list, as far as it is measured.
     pub lengths: Vec<Length>,
+    /// The number of rows in `lengths`.
+    measured_rows: usize,
     /// The list at which measuring continues.
     next_list: usize,
     /// The first row of that list that is not looked up yet.
@@ -52,6 +57,7 @@ impl Measure {
         self.lengths.resize(lists.len(), Length::default());
         let mut scratch = Vec::new();
         let mut steps = 0;
+        let all_rows = lists.iter().map(|rows| rows.len()).sum();
 
         while let Some(rows) = lists.get(self.next_list) {
             if reader.bytes_read() + steps * LOOKUP_BYTES >= SLICE_BYTES {
@@ -64,6 +70,9 @@ impl Measure {
                 self.window.sort_unstable_by_key(|position| std::cmp::Reverse(rows[*position as usize]));
                 self.is_sorted = true;
             } else if let Some(position) = self.window.pop() {
+                if self.promises_long(all_rows) {
+                    reader.mark_long();
+                }
                 let length = self.read(rows[position as usize], reader, &mut scratch)?;
                 self.add(length);
                 steps += 1;
@@ -125,6 +134,12 @@ impl Measure {
 
     fn add(&mut self, length: Length) {
         self.lengths[self.next_list] = self.lengths[self.next_list] + length;
+        self.measured_rows += 1;
+    }
+
+    /// Judges by the rows so far, and tolerates a few large ones among small ones.
+    fn promises_long(&self, all_rows: usize) -> bool {
+        self.total() > SHORT_BYTES_MAX / 16 + SHORT_BYTES_MAX * self.measured_rows / all_rows
     }
 
     /// The encoded bytes of the rows so far.

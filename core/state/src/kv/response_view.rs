@@ -36,12 +36,11 @@ impl ResponseView {
     }
 
     pub(super) fn reader(&self) -> RowReader<'_> {
-        self.view.reader(self.is_long)
-    }
-
-    /// A reader for a response that may turn out to be long.
-    pub(super) fn long_reader(&self) -> RowReader<'_> {
-        self.view.reader(true)
+        let mut reader = self.view.reader();
+        if self.is_long {
+            reader.mark_long();
+        }
+        reader
     }
 
     /// Reads one row, and caches its leaf.

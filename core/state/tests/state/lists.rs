@@ -108,6 +108,26 @@ fn a_short_list_that_is_repeated_gets_into_the_cache() {
 }
 
 #[test]
+fn short_lists_that_take_turns_stay_in_the_cache() {
+    let disk = SimDisk::new();
+    let mut world = filled(&disk, 1500);
+    (0..100).for_each(|n| put(&mut world, format!("z{n}").into(), vec![0; 40_000].into()));
+    world.commit();
+    drop(world);
+
+    let options = bolt::Options { cache_bytes: 4_000_000, ..Default::default() };
+    let committer = backend::Committer::open(Arc::new(disk.clone()), "db".as_ref(), options).unwrap();
+    let mut world = World::open(committer, Options::default());
+    let mut list_each = || {
+        for n in 0..10 {
+            _ = scan(&mut world, parse::range(&format!("k0{n} k0{n}z"))).0.map(fetched);
+        }
+    };
+    list_each();
+    assert_eq!(disk.reads_of(list_each), []);
+}
+
+#[test]
 fn the_first_list_of_a_few_large_rows_evicts_nothing() {
     let disk = SimDisk::new();
     let mut world = open(&disk, usize::MAX);
