@@ -18,14 +18,15 @@
 //! The stored mark of the last compaction would not do, since a defect of Go etcd may have left rows behind it.
 //! No row after the last compaction is skipped, so the first pass hashes those as it goes, and the second ends before them.
 
-use crate::{Error, Mvcc, Reject, row::KeyValueRef};
+mod changed;
+
+use self::changed::{Changed, Newest};
+use crate::{Error, Mvcc, Reject};
 use backend::{
     Bucket, Buffer, RowCursor, View,
     row_key::{RowKey, TOMBSTONE_BYTES},
 };
 use crc32c::{crc32c, crc32c_append, crc32c_combine};
-use rustc_hash::FxHashMap;
-use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
@@ -99,7 +100,9 @@ impl Mvcc {
         Ok(HashJob::Work(Box::new(HashWork {
             view: buffer.view(),
             current_revision,
-            collects_from: was_compacted.then_some(self.distinct_below),
+            distinct_below: self.distinct_below,
+            is_first_pass: was_compacted,
+            position: 0,
             rows: None,
             tail: None,
             changed: Changed::default(),
@@ -119,35 +122,19 @@ impl Mvcc {
 pub struct HashWork {
     view: View,
     current_revision: i64,
-    /// The revision at which the first pass starts, until that pass has ended.
-    collects_from: Option<i64>,
-    /// The position in the current pass.
+    /// The revision at which the first pass starts.
+    distinct_below: i64,
+    is_first_pass: bool,
+    /// The rest of the current pass.
     rows: Option<RowCursor>,
+    /// The number of rows from `distinct_below` on that the current pass has met.
+    position: u64,
+    /// The newest row of each key that the first pass has met.
     changed: Changed,
     tail: Option<Tail>,
     hasher: RowHasher,
     /// The result if no row is kept. It is dropped at the first that is.
     if_nothing_kept: Option<RowHasher>,
-}
-
-/// The newest row of each key that the first pass has met.
-///
-/// A key is held as a digest of 128 bits, which has the same size however long the key is. The digest has a random secret, so nobody can
-/// choose two keys that share one.
-#[derive(Debug, Default)]
-struct Changed {
-    secret: RandomState,
-    by_digest: FxHashMap<[u64; 2], Newest>,
-}
-
-impl Changed {
-    fn digest(&self, row: &[u8]) -> Result<[u64; 2], Error> {
-        let mut hasher = self.secret.build_hasher();
-        hasher.write(KeyValueRef::decode(row)?.key);
-        let first = hasher.finish();
-        hasher.write_u8(0);
-        Ok([first, hasher.finish()])
-    }
 }
 
 /// The last rows, which the first pass has hashed.
@@ -156,18 +143,6 @@ struct Tail {
     first: RowKey,
     hash: u32,
     bytes: usize,
-}
-
-/// The newest row of a key up to the hashed revision.
-#[derive(Clone, Copy, Debug)]
-enum Newest {
-    Put {
-        main: i64,
-        sub: u32,
-    },
-    Tombstone,
-    /// The key is deleted at exactly that revision. It has nothing kept, even if the same transaction puts it again.
-    FinalTombstone,
 }
 
 impl HashWork {
@@ -186,17 +161,19 @@ impl HashWork {
             Some(rows) => rows,
             None => {
                 self.view.read_tx.begin_pass();
-                self.view.rows(self.collects_from.unwrap_or(0), 0)?.in_runs()
+                self.position = 0;
+                self.view.rows(if self.is_first_pass { self.distinct_below } else { 0 }, 0)?.in_runs()
             }
         };
 
-        let end = if self.collects_from.is_none() { self.tail.as_ref().map(|tail| tail.first) } else { None };
+        let end = if self.is_first_pass { None } else { self.tail.as_ref().map(|tail| tail.first) };
         let is_wanted = |row: &RowKey| row.main <= hash_revision && end.is_none_or(|end| *row < end);
         while let Some((row, value)) = rows.next_borrowed()?.filter(|(row, _)| is_wanted(row)) {
-            match self.collects_from {
-                Some(_) => self.collect(row, value)?,
-                None => self.hash(row, value)?,
+            match self.is_first_pass {
+                true => self.collect(row, value)?,
+                false => self.hash(row, value)?,
             }
+            self.position += u64::from(row.main >= self.distinct_below);
 
             bytes = bytes.saturating_sub(TOMBSTONE_BYTES + value.len());
             if bytes == 0 {
@@ -206,8 +183,8 @@ impl HashWork {
         }
 
         // After the first pass, the next call starts over to hash the rows.
-        if self.collects_from.take().is_some() {
-            if self.changed.by_digest.values().any(|newest| matches!(newest, Newest::Put { .. })) {
+        if std::mem::take(&mut self.is_first_pass) {
+            if self.changed.has_put() {
                 self.if_nothing_kept = None;
             }
             return Ok(None);
@@ -220,7 +197,7 @@ impl HashWork {
 
     /// The number of keys that the hash holds in memory.
     pub fn keys_held(&self) -> usize {
-        self.changed.by_digest.len()
+        self.changed.len()
     }
 
     fn collect(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
@@ -233,26 +210,19 @@ impl HashWork {
         }
 
         let newest = match row.tombstone {
-            true if row.main == self.hasher.revision => Newest::FinalTombstone,
-            true => Newest::Tombstone,
-            false => Newest::Put { main: row.main, sub: row.sub as u32 },
+            true if row.main == self.hasher.revision => Newest::FINAL_TOMBSTONE,
+            true => Newest::TOMBSTONE,
+            false => Newest::put(self.position),
         };
-
-        let digest = self.changed.digest(value)?;
-        match self.changed.by_digest.entry(digest).or_insert(newest) {
-            Newest::FinalTombstone => {}
-            known => *known = newest,
-        }
-        Ok(())
+        self.changed.insert(value, newest)
     }
 
     fn hash(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
         let matters = row.main <= self.hasher.compacted || self.if_nothing_kept.is_some();
         let is_kept = matters
-            && match self.changed.by_digest.get(&self.changed.digest(value)?) {
+            && match self.changed.get(value)? {
                 None => !row.tombstone,
-                Some(Newest::Put { main, sub }) => (*main, i64::from(*sub)) == (row.main, row.sub),
-                Some(Newest::Tombstone | Newest::FinalTombstone) => false,
+                Some(newest) => row.main >= self.distinct_below && newest == Newest::put(self.position),
             };
 
         if is_kept {
