@@ -289,7 +289,7 @@ impl Api {
         self.shared.timer.has_slow()
     }
 
-    /// Counts the reads that took longer than [`Config::slow_read_ms`].
+    /// Counts the reads that took at least [`Config::slow_read_ms`].
     pub fn slow_reads(&self) -> u64 {
         self.shared.timer.slow_reads()
     }

@@ -8,9 +8,9 @@ pub struct Config {
     pub txn_ops_max: usize,
     pub request_bytes_max: usize,
     pub heartbeat_ms: u64,
-    /// Reads that take longer are reported by [`crate::Api::take_slow`].
+    /// Reads that take this long are reported by [`crate::Api::take_slow`]. The clock counts milliseconds, so 0 stands for any shorter time.
     pub slow_read_ms: u64,
-    /// Requests of any kind that take longer are reported by [`crate::Api::take_slow`].
+    /// Requests of any kind that take this long are reported by [`crate::Api::take_slow`].
     pub slow_request_ms: u64,
     pub strict_reconfig_check: bool,
     /// True if a secret guards the peer port, so that no member may get an `http` peer URL.

@@ -110,7 +110,7 @@ impl CallTimer {
 
     /// True if the current read has already taken long enough to be logged.
     pub fn is_slow_read(&self, now: Time) -> bool {
-        now - self.current.since > self.slow_read_ms.min(self.slow_request_ms)
+        now - self.current.since >= self.slow_read_ms.min(self.slow_request_ms)
     }
 
     pub fn record_write(
@@ -126,7 +126,7 @@ impl CallTimer {
             member.times_mut().requested(op, true, now - proposed_at);
         }
 
-        if now - self.current.since <= self.slow_request_ms || self.omit_if_full() {
+        if now - self.current.since < self.slow_request_ms || self.omit_if_full() {
             return;
         }
 
@@ -190,7 +190,7 @@ impl CallTimer {
         now: Time,
     ) {
         let CallTiming { rpc: Some(rpc), since, read_index_ms, .. } = self.current else { return };
-        self.slow_reads += u64::from(now - since > self.slow_read_ms);
+        self.slow_reads += u64::from(now - since >= self.slow_read_ms);
         if self.omit_if_full() {
             return;
         }

@@ -203,6 +203,18 @@ fn slow_requests_say_where_their_time_went() {
     assert_eq!(put["entries-applied"], 1);
 }
 
+/// The member's clock counts milliseconds, and such a read ends in the turn in which it begins.
+#[test]
+fn a_threshold_below_a_millisecond_logs_the_fastest_request() {
+    let ports = free_ports();
+    let mut call = etcd(&(flags("a", ports, "") + " --warning-unary-request-duration=1us"));
+    let mut member = call.start();
+    member.until("ready to serve client requests");
+    let get = kit::http::Request::from("POST /v3/kv/range").body(r#"{"key":"YQ==","serializable":true}"#);
+    assert_eq!(Endpoint::loopback(ports[0]).request(get).unwrap().status, 200);
+    assert_eq!(member.until("request stats")["response type"], "/etcdserverpb.KV/Range");
+}
+
 /// The tests of the alerts and of `quorate doctor` only assume these names.
 #[test]
 fn a_member_reports_its_memory() {

@@ -134,10 +134,11 @@ pub fn calls(api: &mut Api, clock: &Clock, config: &Config) {
     let unix_origin_ms = clock.unix_ms().saturating_sub(clock.now().0);
     for call in slow {
         let took = Duration::from_millis(call.took_ms);
-        if took > config.observe.slow_apply && !matches!(call.request, SlowRequest::Write { .. }) {
+        let reaches = |threshold: Duration| took.as_millis() >= threshold.as_millis();
+        if reaches(config.observe.slow_apply) && !matches!(call.request, SlowRequest::Write { .. }) {
             slow_read(&call, took, config.observe.slow_apply);
         }
-        if took > config.observe.slow_request {
+        if reaches(config.observe.slow_request) {
             request_stats(&call, took, unix_origin_ms);
         }
     }
