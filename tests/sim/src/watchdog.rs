@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-/// The most time that a seed may compute or sleep. The longest seeds need about a tenth of it without optimization.
+/// The most time that a seed may compute or sleep. Even without optimization, a seed needs less than a minute.
 const TIME_MAX: Duration = Duration::from_secs(300);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The unit of the times in `/proc`.
