@@ -85,3 +85,17 @@ pub fn release_in_background() -> io::Result<()> {
     };
     thread::Builder::new().name("release".into()).spawn(release).map(drop)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// mimalloc's own factor would keep freed pages four times as long.
+    #[test]
+    fn freed_pages_are_kept_for_exactly_the_given_time() {
+        keep_freed_pages_for(70);
+        let options = [mi_option_purge_delay, mi_option_arena_purge_mult];
+        // SAFETY: both options exist, and no other test sets one.
+        assert_eq!(options.map(|option| unsafe { libmimalloc_sys::mi_option_get(option) }), [70, 1]);
+    }
+}
