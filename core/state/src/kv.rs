@@ -13,6 +13,7 @@ mod delete;
 mod draft;
 mod duplicates;
 mod fetch;
+mod forecast;
 mod invalid;
 mod key_count;
 mod measure;

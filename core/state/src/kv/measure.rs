@@ -3,7 +3,11 @@
 //! The backend knows the length of a row that a list has read before. The other rows are read in the file's order, so that each leaf
 //! is loaded once. So are all rows if a sample of them has left the kernel's cache: the response then finds them there again.
 
-use super::{missing_row, reply::row_len};
+use super::{
+    forecast::{Forecast, SHORT_BYTES_MAX},
+    missing_row,
+    reply::row_len,
+};
 use crate::Error;
 use backend::RowReader;
 use mvcc::{Length, Revision, json_len};
@@ -18,9 +22,6 @@ const LOOKUP_BYTES: usize = 256;
 const BATCH_ROWS: usize = 1024;
 /// The sample takes one in this many rows.
 const SAMPLE_STEP: usize = 64;
-
-/// A response is long, and its leaves are not cached, if its rows promise more bytes than this.
-pub(super) const SHORT_BYTES_MAX: usize = 512 << 10;
 
 /// The work that measuring a row needs although its length is known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,7 +58,7 @@ impl Measure {
         self.lengths.resize(lists.len(), Length::default());
         let mut scratch = Vec::new();
         let mut steps = 0;
-        let all_rows = lists.iter().map(|rows| rows.len()).sum();
+        let forecast = Forecast::new(lists.iter().map(|rows| rows.len()).sum(), SHORT_BYTES_MAX);
 
         while let Some(rows) = lists.get(self.next_list) {
             if reader.bytes_read() + steps * LOOKUP_BYTES >= SLICE_BYTES {
@@ -70,7 +71,7 @@ impl Measure {
                 self.window.sort_unstable_by_key(|position| std::cmp::Reverse(rows[*position as usize]));
                 self.is_sorted = true;
             } else if let Some(position) = self.window.pop() {
-                if self.promises_long(all_rows) {
+                if forecast.is_too_large(self.measured_rows, self.total()) {
                     reader.mark_long();
                 }
                 let length = self.read(rows[position as usize], reader, &mut scratch)?;
@@ -135,11 +136,6 @@ impl Measure {
     fn add(&mut self, length: Length) {
         self.lengths[self.next_list] = self.lengths[self.next_list] + length;
         self.measured_rows += 1;
-    }
-
-    /// Judges by the rows so far, and tolerates a few large ones among small ones.
-    fn promises_long(&self, all_rows: usize) -> bool {
-        self.total() > SHORT_BYTES_MAX / 16 + SHORT_BYTES_MAX * self.measured_rows / all_rows
     }
 
     /// The encoded bytes of the rows so far.

@@ -10,6 +10,7 @@ use super::{
     KvStore, ResponseView,
     draft::{Draft, Part},
     fetch::{RangeFetch, SMALL_BYTES},
+    forecast::{Forecast, SHORT_BYTES_MAX},
     reply::{CachedRow, EncodeError, KvReply},
     select,
     task::{RangeStep, RangeTask},
@@ -25,8 +26,6 @@ use std::cell::Cell;
 /// Maximum number of keys and rows in a response that is encoded inline, on the calling thread. Larger ones go to a
 /// reader thread.
 pub const INLINE_ROWS_MAX: usize = 1000;
-/// Maximum bytes of a response that is encoded inline.
-const INLINE_BYTES_MAX: usize = 512 << 10;
 
 /// The result of starting a read: its response, or a task that will produce it.
 #[derive(Debug)]
@@ -50,28 +49,6 @@ impl From<KvResponse> for RangeStep {
             KvResponse::Reply(reply) => RangeStep::Reply(reply),
             KvResponse::Fetch(fetch) => RangeStep::Fetch(fetch),
         }
-    }
-}
-
-/// Gives up an inline response as soon as its first rows show that the rest would not fit.
-struct Forecast {
-    /// The mean size of a row with which the response just fits.
-    row_bytes_max: usize,
-    /// The bytes by which the rows so far exceed that mean.
-    excess: Cell<isize>,
-    excess_max: isize,
-}
-
-impl Forecast {
-    fn new(draft: &Draft, bytes_max: usize) -> Forecast {
-        // This tolerates a few large rows among small ones.
-        let excess_max = (bytes_max / 16) as isize;
-        Forecast { row_bytes_max: bytes_max / draft.len().max(1), excess: Cell::new(0), excess_max }
-    }
-
-    fn check(&self, row: Bytes) -> Result<Bytes, EncodeError> {
-        self.excess.set(self.excess.get() + row.len() as isize - self.row_bytes_max as isize);
-        if self.excess.get() > self.excess_max { Err(EncodeError::TooLarge(row.len())) } else { Ok(row) }
     }
 }
 
@@ -170,10 +147,8 @@ impl KvStore {
         let is_long = draft.len() > INLINE_ROWS_MAX;
         if !is_long {
             draft.select();
-            let bytes_max = if self.is_memory_short { SMALL_BYTES } else { INLINE_BYTES_MAX };
-            let forecast = Forecast::new(&draft, bytes_max);
-            let row = |at| forecast.check(self.row_in_memory(at)?.ok_or(EncodeError::Cold)?);
-            match writer::encode(&draft, bytes_max, &row) {
+            let bytes_max = if self.is_memory_short { SMALL_BYTES } else { SHORT_BYTES_MAX };
+            match self.encode_inline(&draft, bytes_max) {
                 Ok(reply) => return Ok(KvResponse::Reply(reply)),
                 Err(EncodeError::Fault(fault)) => return Err(fault),
                 Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}
@@ -182,6 +157,23 @@ impl KvStore {
 
         let view = ResponseView::new(self.buffer.view(), oldest_revision, is_long);
         Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, view))))
+    }
+
+    /// Gives up as soon as the first rows show that the rest would not fit.
+    fn encode_inline(&self, draft: &Draft, bytes_max: usize) -> Result<KvReply, EncodeError> {
+        let forecast = Forecast::new(draft.len(), bytes_max);
+        let rows = Cell::new(0);
+        let bytes = Cell::new(0);
+
+        writer::encode(draft, bytes_max, &|at| {
+            let row = self.row_in_memory(at)?.ok_or(EncodeError::Cold)?;
+            rows.set(rows.get() + 1);
+            bytes.set(bytes.get() + row.len());
+            match forecast.is_too_large(rows.get(), bytes.get()) {
+                true => Err(EncodeError::TooLarge(row.len())),
+                false => Ok(row),
+            }
+        })
     }
 
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {
