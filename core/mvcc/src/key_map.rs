@@ -6,7 +6,7 @@
 //!
 //! It needs half the memory of the standard library's map, and a restart builds it directly from the rows.
 
-use crate::{key::Key, key_range::Bounds};
+use crate::{CACHE_LINE_BYTES, key::Key, key_range::Bounds};
 use prefetch_index::prefetch_index;
 use std::{
     iter::Peekable,
@@ -23,7 +23,6 @@ const NODE_MAX: usize = 64;
 const MERGED_MAX: usize = NODE_MAX / 2;
 /// A node's capacity grows by this many entries. Allocating [`NODE_MAX`] at once would waste a third of the memory.
 const GROWTH: usize = 8;
-const CACHE_LINE_BYTES: usize = 64;
 
 /// An ordered map from byte-string keys to values.
 #[derive(Debug)]

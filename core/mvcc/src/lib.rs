@@ -42,3 +42,6 @@ pub use store::{
     write::{Change, Operations, Write},
 };
 pub use usage::{Largest, Tally, UsageWalk, group_of};
+
+/// The step from one prefetch to the next.
+const CACHE_LINE_BYTES: usize = 64;

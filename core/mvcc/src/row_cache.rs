@@ -7,7 +7,7 @@
 //! The replaced row also supplies the put's `prev_kv`. A large row is found through the database's cached branch pages. A
 //! table of file offsets would save only that walk, a fifth of such a read.
 
-use crate::row::user_key;
+use crate::{CACHE_LINE_BYTES, row::user_key};
 use prefetch_index::prefetch_index;
 use rustc_hash::FxHasher;
 use std::{hash::Hasher, ops::Range};
@@ -18,7 +18,6 @@ const RING_BYTES_PER_SET: usize = 2 << 10;
 const WAYS: usize = 4;
 /// Bytes of a row to prefetch; the hardware prefetcher handles the rest.
 const PREFETCH_BYTES: usize = 320;
-const CACHE_LINE_BYTES: usize = 64;
 /// Maximum number of rows that are prefetched together. They must fit in the CPU cache.
 const EXPECTED_MAX: usize = 512;
 /// A row of more bytes than this is not cached, because it would evict too many others.
