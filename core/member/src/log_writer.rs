@@ -62,6 +62,11 @@ impl LogWriter {
         self.wal.check_file()
     }
 
+    /// See [`Wal::may_remain`].
+    pub fn may_remain(&self) -> bool {
+        self.wal.may_remain()
+    }
+
     /// Writes all jobs and syncs once.
     pub fn handle(&mut self, jobs: Vec<LogJob>) -> wal::Result<Vec<LogDone>> {
         let pending = self.write(jobs)?;

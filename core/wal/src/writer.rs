@@ -8,7 +8,9 @@ mod zeroing;
 use crate::{
     Error, Result,
     decoder::Segment,
+    directory::segment_names,
     encoder::{Encoder, Kind, PENDING_MAX_BYTES, Written},
+    records::find_metadata,
     remains::Remains,
     replay::{self, Replay, Replayer},
     segment::{self, SEGMENT_BYTES, SegmentName},
@@ -16,13 +18,13 @@ use crate::{
 };
 use bytes::Bytes;
 use disk::{Disk, LockKind, Lost, OpenMode};
-use proto::{raftpb, walpb};
+use proto::{Message, etcdserverpb, raftpb, walpb};
 use std::{
     io,
     path::{Path, PathBuf},
     sync::Arc,
 };
-use units::Index;
+use units::{Index, Term};
 use zeroing::{PAGE_BYTES, Zeroing};
 
 /// The names that Go etcd gives a segment until its first records are durable. Only the first is used here.
@@ -274,6 +276,18 @@ impl Wal {
         disk::lost::check(&*self.disk, &self.dir.join(name.to_string()), &**file)
     }
 
+    /// After the loss of the open segment: whether the directory may hold other segments of this log, or a copy of it.
+    ///
+    /// The log of a restore is neither. It has other IDs, or it ends in a snapshot of the first term.
+    pub fn may_remain(&self) -> bool {
+        let disk = &*self.disk;
+        let is_empty = segment_names(disk, &self.dir).is_ok_and(|names| names.is_empty());
+        let own_ids = etcdserverpb::Metadata::decode(&self.metadata[..]).ok();
+        let has_other_ids = find_metadata(disk, &self.dir).zip(own_ids).is_some_and(|(ids, own)| ids != own);
+
+        !(is_empty || has_other_ids || ends_in_first_term_snapshot(disk, &self.dir))
+    }
+
     /// Syncs the log, and removes the spare segment.
     pub fn close(mut self) -> Result<()> {
         self.sync()?;
@@ -382,6 +396,13 @@ impl Wal {
         log::info!(path:% = path.display(); "created a new WAL segment");
         Ok(())
     }
+}
+
+fn ends_in_first_term_snapshot(disk: &dyn Disk, dir: &Path) -> bool {
+    let snapshot = replay::newest_snapshot(disk, dir).ok().flatten();
+    let first = snapshot.filter(|snapshot| snapshot.raft_term() == Term(1));
+    let rest = first.and_then(|snapshot| replay::read(disk, dir, &snapshot).ok());
+    rest.is_some_and(|rest| rest.entries.is_empty() && rest.hard_state.raft_term() == Term(1))
 }
 
 fn remove_spares(disk: &dyn Disk, dir: &Path) -> io::Result<()> {

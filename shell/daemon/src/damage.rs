@@ -6,6 +6,7 @@
 use crate::os::restart;
 use disk::Lost;
 use logging::fault;
+use member::log_writer::LogWriter;
 use notation::hex;
 use server::{Fault, Server};
 use std::sync::Mutex;
@@ -64,9 +65,9 @@ pub fn stop(error: impl Into<Fault>) -> ! {
 
 /// Ends the process, because the open WAL segment is lost. It does not start again by itself, since the files may still
 /// be changing.
-pub fn stop_without_segment(lost: &Lost) -> ! {
+pub fn stop_without_segment(lost: &Lost, log: &LogWriter) -> ! {
     let run = lock();
-    match run.files.as_ref().map(|files| files.record_lost_segment(lost)) {
+    match run.files.as_ref().map(|files| files.record_lost_segment(lost, log)) {
         Some(Err(error)) => fault::die(&format!("{lost}; failed to mark the log as damaged: {error}")),
         _ => fault::die(lost),
     }

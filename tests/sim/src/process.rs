@@ -244,8 +244,9 @@ impl Process {
 
     /// Returns true if the open segment or the database is lost, and records the loss of the segment.
     pub fn record_lost_file(&self) -> std::io::Result<bool> {
-        match self.host.log.check_file() {
-            Err(lost) => self.host.files.record_lost_segment(&lost).map(|()| true),
+        let log = self.host.log.writer();
+        match log.check_file() {
+            Err(lost) => self.host.files.record_lost_segment(&lost, log).map(|()| true),
             Ok(()) => Ok(self.host.commit.check_file().is_err()),
         }
     }

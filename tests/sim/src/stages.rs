@@ -95,8 +95,8 @@ impl LogStage {
         Ok(Some(self.pace.job_time(1, draw) + std::mem::take(&mut self.hang)))
     }
 
-    pub fn check_file(&self) -> Result<(), Lost> {
-        self.writer.check_file()
+    pub fn writer(&self) -> &LogWriter {
+        &self.writer
     }
 
     pub fn hang(&mut self, hang: Micros) {

@@ -9,6 +9,7 @@ use call::peer;
 use disk::{Disk, Lost, small_file};
 use member::{
     Cause, Fault, Part,
+    log_writer::LogWriter,
     restart::{
         Layout, checks_note,
         damaged::{self, Ids},
@@ -166,9 +167,9 @@ impl Files {
     }
 
     /// Records the loss of the open segment as damage, if other segments or a copy are left. They may look like a whole
-    /// log, although they lack votes and entries. A start notices a directory without any segment by itself.
-    pub fn record_lost_segment(&self, lost: &Lost) -> io::Result<()> {
-        if wal::segment_names(&*self.disk, &self.layout.wal_dir).is_ok_and(|names| names.is_empty()) {
+    /// log, although they lack votes and entries. A start notices an empty or a restored directory by itself.
+    pub fn record_lost_segment(&self, lost: &Lost, log: &LogWriter) -> io::Result<()> {
+        if !log.may_remain() {
             return Ok(());
         }
 

@@ -277,3 +277,40 @@ fn a_new_segment_does_not_hide_the_loss_of_the_open_one() {
     disk.remove_file(&open).unwrap();
     assert_eq!(fill(2), (false, Err(disk::Lost(open))));
 }
+
+#[test]
+fn only_an_empty_directory_or_the_log_of_a_restore_is_no_part_of_a_lost_log() {
+    let may_remain = |cluster_id, change: fn(&mut Wal)| {
+        let disk: Arc<dyn Disk> = Arc::new(disk::sim::SimDisk::new());
+        let dir = Path::new("wal");
+        let lost = Wal::create_sized(disk.clone(), dir, &metadata(), SEGMENT).unwrap();
+        disk.remove_dir_all(dir).unwrap();
+        assert!(!lost.may_remain());
+
+        let ids = etcdserverpb::Metadata { cluster_id: Some(cluster_id), ..metadata() };
+        let mut other = Wal::create_sized(disk, dir, &ids, SEGMENT).unwrap();
+        other.append_entry(&entry(1, 1, vec![1]));
+        other.append_state(&HardState::new(Term(1), MemberId(7), Index(1)));
+        change(&mut other);
+        other.close().unwrap();
+        lost.may_remain()
+    };
+    fn restore(log: &mut Wal) {
+        log.append_snapshot(&walpb::Snapshot { conf_state: Some(Default::default()), ..snapshot(1, 1) });
+    }
+    fn restore_and_vote(log: &mut Wal) {
+        restore(log);
+        log.append_state(&HardState::new(Term(2), MemberId(7), Index(1)));
+    }
+    fn restore_and_append(log: &mut Wal) {
+        restore(log);
+        log.append_entry(&entry(1, 2, vec![2]));
+    }
+
+    let own = metadata().cluster_id();
+    assert!(may_remain(own, |_| {}));
+    assert!(may_remain(own, restore_and_vote));
+    assert!(may_remain(own, restore_and_append));
+    assert!(!may_remain(own, restore));
+    assert!(!may_remain(own + 1, restore_and_vote));
+}

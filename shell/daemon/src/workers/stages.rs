@@ -294,7 +294,7 @@ fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, to_main: &R
 /// Ends the process if the open segment is lost.
 fn check_segment(writer: &LogWriter) {
     if let Err(lost) = writer.check_file() {
-        damage::stop_without_segment(&lost);
+        damage::stop_without_segment(&lost, writer);
     }
 }
 

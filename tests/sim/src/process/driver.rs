@@ -79,7 +79,7 @@ impl Driver for SimDriver<'_, '_> {
             Output::Upkeep(upkeep::Event::MeasureDisks) => {
                 let measured = upkeep::DiskSpace::measure(&*host.files.disk, &host.files.layout);
                 host.results.push_back(JobResult::DiskSpace(measured));
-                if let Err(lost) = host.log.check_file().and(host.commit.check_file()) {
+                if let Err(lost) = host.log.writer().check_file().and(host.commit.check_file()) {
                     host.fault = Some(Fault::Io(lost.into()));
                 }
             }

@@ -54,7 +54,7 @@ listed! {
         /// A member refills its log when the leader restarts and the third member is gone. The two must elect a leader.
         RefillBesideOneVoter,
         /// A running member's files are deleted, or replaced with an older copy. It must exit, and then not vote from what is left
-        /// of its log.
+        /// of its log. It must not mark a restored directory in their place as damaged.
         LostFiles,
         /// A second machine starts from a copy of a running member's disk. It must exit without a raft message.
         Clone,
