@@ -293,8 +293,7 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
         },
         max_concurrent_streams: u32::try_from(flags.uint(STREAMS))
             .ok()
-            .filter(|max| *max > 0)
-            .unwrap_or(u32::MAX),
+            .filter(|max| (1..u32::MAX).contains(max)),
         advertise_client_url: text("advertise-client-url"),
         resolver_prefix: text("resolver-prefix"),
         resolver_ttl: flags.int("resolver-ttl"),

@@ -63,7 +63,8 @@ const SEND_BUFFER_BYTES: usize = 8 << 10;
 #[derive(Clone, Debug)]
 pub struct ConnectionOptions {
     pub tls: Option<Arc<tls::Acceptor>>,
-    pub streams_max: u32,
+    /// No limit must be `None`, because h2 remembers twice this many calls that have ended.
+    pub streams_max: Option<u32>,
     /// The interval between keep-alive pings; `None` disables them.
     pub ping_every: Option<Duration>,
     pub ping_timeout: Duration,
@@ -126,7 +127,8 @@ async fn secure(
 /// Sets each limit of hyper and h2 whose default does not serve. These defaults do:
 /// - HTTP/2's frames of 16 KiB and its header table of 4 KiB are grpc-go's too.
 /// - HTTP/1.1 carries only health checks and scrapes, which fit into 100 headers and 400 KiB.
-/// - h2 ignores the late frames of 50 calls for a second, and hyper cannot change that. Others count for [`ERROR_RESETS_MAX`].
+/// - Without a limit on streams, h2 ignores the late frames of 8,192 calls for 5 s, and hyper cannot change that. Others count
+///   for [`ERROR_RESETS_MAX`].
 /// - A connection may carry 100 empty DATA frames that end no call. gRPC clients send none.
 /// - As in Go, a client may stay silent from the start. TCP's keep-alive notices if its host is gone.
 async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOptions, handler: Handler) {

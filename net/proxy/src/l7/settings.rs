@@ -39,7 +39,7 @@ pub struct Settings {
     pub data_dir: PathBuf,
     pub keepalive_interval: GoDuration,
     pub keepalive_timeout: GoDuration,
-    pub max_concurrent_streams: u32,
+    pub max_concurrent_streams: Option<u32>,
     pub advertise_client_url: String,
     pub resolver_prefix: String,
     pub resolver_ttl: i64,

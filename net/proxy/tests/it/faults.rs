@@ -13,6 +13,7 @@ use tokio::{
 };
 use tonic::Status;
 
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -143,7 +144,7 @@ fn headers(stream: u32) -> Vec<u8> {
 /// Sends `frames` on a new connection, and then a call. Returns false if the connection ends before that call's response.
 async fn survives(proxy: SocketAddr, frames: impl Iterator<Item = Vec<u8>>) -> bool {
     const LAST: u32 = 1_000_001;
-    let preface = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(SETTINGS, 0, 0, &[])];
+    let preface = [PREFACE.to_vec(), frame(SETTINGS, 0, 0, &[])];
     let last = [headers(LAST), frame(DATA, END_STREAM, LAST, &[0; 5])];
     let bytes: Vec<u8> = preface.into_iter().chain(frames).chain(last).flatten().collect();
 
@@ -176,4 +177,20 @@ async fn cancelled_calls_and_late_frames_end_a_connection_only_as_a_flood() {
     };
     assert!(survives(proxy, late(5000)).await);
     assert!(!survives(proxy, late(110_000)).await);
+}
+
+/// With the highest limit, h2 would remember every call that it has refused in the last seconds.
+#[tokio::test]
+async fn by_default_no_limit_on_streams_is_announced() {
+    const MAX_CONCURRENT_STREAMS: [u8; 2] = [0, 3];
+    let (_member, proxy, _) = proxy(|_| Reply::message(&())).await;
+    let mut connection = TcpStream::connect(proxy).await.unwrap();
+    connection.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await.unwrap();
+
+    let mut head = [0; 9];
+    connection.read_exact(&mut head).await.unwrap();
+    assert_eq!(head[3], SETTINGS);
+    let mut settings = vec![0; head[2].into()];
+    connection.read_exact(&mut settings).await.unwrap();
+    assert!(settings.chunks(6).all(|setting| setting[..2] != MAX_CONCURRENT_STREAMS), "{settings:?}");
 }
