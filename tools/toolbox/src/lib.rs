@@ -42,6 +42,8 @@ pub fn main() -> ExitCode {
         }
     };
 
+    // Some tools run for months. Without the thread, they only keep more memory.
+    let _ = allocator::release_in_background();
     cobra::finish(run(tool, &tools, &argv));
     ExitCode::SUCCESS
 }
