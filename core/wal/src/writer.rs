@@ -10,7 +10,7 @@ use crate::{
     decoder::Segment,
     directory::segment_names,
     encoder::{Encoder, Kind, PENDING_MAX_BYTES, Written},
-    records::find_metadata,
+    records::{Record, find_metadata, visit_records},
     remains::Remains,
     replay::{self, Replay, Replayer},
     segment::{self, SEGMENT_BYTES, SegmentName},
@@ -278,14 +278,14 @@ impl Wal {
 
     /// After the loss of the open segment: whether the directory may hold other segments of this log, or a copy of it.
     ///
-    /// The log of a restore is neither. It has other IDs, or it ends in a snapshot of the first term.
+    /// The log of a restore is neither. It has other IDs, or it has no vote and no leader's entry, even while it is still being written.
     pub fn may_remain(&self) -> bool {
         let disk = &*self.disk;
         let is_empty = segment_names(disk, &self.dir).is_ok_and(|names| names.is_empty());
         let own_ids = etcdserverpb::Metadata::decode(&self.metadata[..]).ok();
         let has_other_ids = find_metadata(disk, &self.dir).zip(own_ids).is_some_and(|(ids, own)| ids != own);
 
-        !(is_empty || has_other_ids || ends_in_first_term_snapshot(disk, &self.dir))
+        !(is_empty || has_other_ids || precedes_elections(disk, &self.dir))
     }
 
     /// Syncs the log, and removes the spare segment.
@@ -398,11 +398,18 @@ impl Wal {
     }
 }
 
-fn ends_in_first_term_snapshot(disk: &dyn Disk, dir: &Path) -> bool {
-    let snapshot = replay::newest_snapshot(disk, dir).ok().flatten();
-    let first = snapshot.filter(|snapshot| snapshot.raft_term() == Term(1));
-    let rest = first.and_then(|snapshot| replay::read(disk, dir, &snapshot).ok());
-    rest.is_some_and(|rest| rest.entries.is_empty() && rest.hard_state.raft_term() == Term(1))
+/// A restore writes term 1, and the first election has term 2.
+fn precedes_elections(disk: &dyn Disk, dir: &Path) -> bool {
+    let mut highest = Term::ZERO;
+    let read = visit_records::<Error>(disk, dir, |record| {
+        match record {
+            Record::Entry(entry) => highest = highest.max(entry.raft_term()),
+            Record::State(state) => highest = highest.max(state.raft_term()),
+            Record::Metadata(_) | Record::Crc(_) | Record::Snapshot(_) => {}
+        }
+        Ok(())
+    });
+    read.is_ok() && highest <= Term(1)
 }
 
 fn remove_spares(disk: &dyn Disk, dir: &Path) -> io::Result<()> {

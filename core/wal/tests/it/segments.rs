@@ -304,13 +304,13 @@ fn only_an_empty_directory_or_the_log_of_a_restore_is_no_part_of_a_lost_log() {
     }
     fn restore_and_append(log: &mut Wal) {
         restore(log);
-        log.append_entry(&entry(1, 2, vec![2]));
+        log.append_entry(&entry(2, 2, vec![2]));
     }
 
     let own = metadata().cluster_id();
-    assert!(may_remain(own, |_| {}));
     assert!(may_remain(own, restore_and_vote));
     assert!(may_remain(own, restore_and_append));
     assert!(!may_remain(own, restore));
+    assert!(!may_remain(own, |_| {}), "the snapshot record comes last");
     assert!(!may_remain(own + 1, restore_and_vote));
 }
