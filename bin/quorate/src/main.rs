@@ -12,7 +12,11 @@ fn main() -> ExitCode {
 
     let called: OsString = std::env::args_os().next().unwrap_or_default();
     match Path::new(&called).file_name().and_then(|name| name.to_str()) {
-        Some("etcdctl") => ctl::main(),
+        Some("etcdctl") => {
+            // `make-mirror` runs for months. Without the thread, it only keeps more memory.
+            let _ = allocator::release_in_background();
+            ctl::main();
+        }
         Some("etcdutl") => utl::main(),
         // A name such as `etcd-3.7` is etcd too.
         Some(name) if name.starts_with("etcd") => return daemon::main(),

@@ -187,16 +187,16 @@ fn a_gateway_without_descriptors_keeps_its_member() {
 }
 
 #[test]
-fn a_tool_has_the_thread_that_returns_free_memory() {
-    let site = with_programs(Site::stopped(0));
-    let [.., tool] = endless_commands();
-    let process = spawn(&site, &[], &tool);
-
-    let attempt = || {
-        let threads = fs::read_dir(format!("/proc/{}/task", process.id())).unwrap().flatten();
-        let names: String =
-            threads.filter_map(|thread| fs::read_to_string(thread.path().join("comm")).ok()).collect();
-        names.lines().any(|name| name == "release").then_some(()).ok_or(names)
-    };
-    wait::until(attempt).unwrap();
+fn every_program_has_the_thread_that_returns_free_memory() {
+    let site = with_programs(Site::stopped(1));
+    for line in endless_commands() {
+        let process = spawn(&site, &[], &line);
+        let attempt = || {
+            let threads = fs::read_dir(format!("/proc/{}/task", process.id())).unwrap().flatten();
+            let names: String =
+                threads.filter_map(|thread| fs::read_to_string(thread.path().join("comm")).ok()).collect();
+            names.lines().any(|name| name == "release").then_some(()).ok_or(format!("{line}: {names}"))
+        };
+        wait::until(attempt).unwrap();
+    }
 }
