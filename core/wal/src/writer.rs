@@ -398,18 +398,14 @@ impl Wal {
     }
 }
 
-/// A restore writes term 1, and the first election has term 2.
+/// A restore writes term 1, and the first election has term 2. Reading stops there, because the member's exit waits for it.
 fn precedes_elections(disk: &dyn Disk, dir: &Path) -> bool {
-    let mut highest = Term::ZERO;
-    let read = visit_records::<Error>(disk, dir, |record| {
-        match record {
-            Record::Entry(entry) => highest = highest.max(entry.raft_term()),
-            Record::State(state) => highest = highest.max(state.raft_term()),
-            Record::Metadata(_) | Record::Crc(_) | Record::Snapshot(_) => {}
-        }
-        Ok(())
+    let read = visit_records::<Option<Error>>(disk, dir, |record| match record {
+        Record::Entry(entry) if entry.raft_term() > Term(1) => Err(None),
+        Record::State(state) if state.raft_term() > Term(1) => Err(None),
+        _ => Ok(()),
     });
-    read.is_ok() && highest <= Term(1)
+    read.is_ok()
 }
 
 fn remove_spares(disk: &dyn Disk, dir: &Path) -> io::Result<()> {

@@ -314,3 +314,17 @@ fn only_an_empty_directory_or_the_log_of_a_restore_is_no_part_of_a_lost_log() {
     assert!(!may_remain(own, |_| {}), "the snapshot record comes last");
     assert!(!may_remain(own + 1, restore_and_vote));
 }
+
+#[test]
+fn a_log_is_read_only_up_to_its_first_election_after_a_loss() {
+    let reads = |entries| {
+        let disk = Arc::new(disk::sim::SimDisk::new());
+        let mut wal = Wal::create_sized(disk.clone(), Path::new("wal"), &metadata(), SEGMENT).unwrap();
+        for index in 1..=entries {
+            wal.append_entry(&entry(2, index, vec![1; 1800]));
+            wal.sync().unwrap();
+        }
+        disk.reads_of(|| assert!(wal.may_remain())).len()
+    };
+    assert_eq!(reads(100), reads(10));
+}
