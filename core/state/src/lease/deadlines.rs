@@ -1,7 +1,9 @@
 //! Lease expiry. Deadlines are not replicated: only the leader tracks them, and it proposes the revocations.
 //!
-//! Callers pass the time in milliseconds of any monotonic clock. Invariants: on the leader every lease has a deadline;
-//! `by_time` has exactly one item per deadline.
+//! Callers pass the time in milliseconds of any monotonic clock. A TTL may have begun at the very end of a millisecond, so a
+//! lease expires only once the clock has passed its deadline.
+//!
+//! Invariants: on the leader every lease has a deadline; `by_time` has exactly one item per deadline.
 
 use super::{Event, Lease, Leases};
 use std::collections::{BTreeSet, HashMap};
@@ -57,9 +59,9 @@ pub type CheckpointPlan = Vec<(i64, i64)>;
 struct Deadline {
     /// Seconds granted.
     ttl: i64,
-    /// When the lease expires.
+    /// The last millisecond of the lease.
     at: Time,
-    /// When `expired` next examines the lease: at or before its expiry, then at each retry.
+    /// After this time, `expired` examines the lease: at or before its expiry, then at each retry.
     wake_at: Time,
     /// When its next checkpoint is due.
     checkpoint_at: Option<Time>,
@@ -138,7 +140,7 @@ impl Deadlines {
         let Some(deadline) = self.by_id.get_mut(&id) else {
             return Renewal::NotFound;
         };
-        if deadline.at <= now {
+        if deadline.at < now {
             return Renewal::Expired;
         }
         // A new leader would restart the lease from its checkpoint, and so cut this renewal short.
@@ -160,7 +162,7 @@ impl Deadlines {
 
     /// Gives a lease at least its full TTL from now, unless it has expired: its revocation may be in the log already.
     pub fn extend(&mut self, id: i64, now: Time) {
-        if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at > now) {
+        if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at >= now) {
             // An early item in `by_time` is harmless, because `expired` moves it.
             deadline.at = deadline.at.max(now.saturating_add(ms(deadline.ttl)));
         }
@@ -183,7 +185,7 @@ impl Deadlines {
         let mut ids = Vec::new();
         for _ in 0..EXAMINED_MAX {
             let Some(&(wake_at, id)) = self.by_time.first() else { break };
-            if wake_at > now || ids.len() == EXPIRED_MAX {
+            if wake_at >= now || ids.len() == EXPIRED_MAX {
                 break;
             }
 
@@ -193,7 +195,7 @@ impl Deadlines {
                 // A renewal has left the item early. Move it to the actual expiry.
                 deadline.wake_at = deadline.at;
             } else {
-                deadline.wake_at = now.saturating_add(self.timing.retry_ms.max(1));
+                deadline.wake_at = now.saturating_add(self.timing.retry_ms);
                 ids.push(id);
             }
             self.by_time.insert((deadline.wake_at, id));
@@ -227,7 +229,7 @@ impl Deadlines {
 
     /// The next time at which [`Deadlines::expired`] or [`Deadlines::checkpoints_due`] has work, if any.
     pub fn next_at(&self) -> Option<Time> {
-        let expiry = self.by_time.first().map(|(at, _)| *at);
+        let expiry = self.by_time.first().map(|(at, _)| at.saturating_add(1));
         let checkpoint = self.checkpoints.first().map(|(at, _)| *at);
         expiry.into_iter().chain(checkpoint).min()
     }

@@ -25,9 +25,9 @@ fn only_the_leader_expires_leases() {
     assert_eq!((deadlines.next_at(), deadlines.remaining(1, Time::ZERO)), (None, None));
     assert_eq!(deadlines.renew(&leases, 1, Time::ZERO), Renewal::NotPrimary);
     deadlines.promote(&leases, Time(1000), 500);
-    assert_eq!(deadlines.next_at(), Some(Time(11_500)));
-    assert!(deadlines.expired(Time(11_499)).is_empty());
-    assert_eq!(deadlines.expired(Time(11_500)), [1]);
+    assert_eq!(deadlines.next_at(), Some(Time(11_501)));
+    assert!(deadlines.expired(Time(11_500)).is_empty());
+    assert_eq!(deadlines.expired(Time(11_501)), [1]);
     deadlines.demote();
     assert!(deadlines.expired(Time::MAX).is_empty());
 }
@@ -37,14 +37,14 @@ fn an_expired_lease_is_reported_until_it_is_revoked() {
     let leases = leases(&[(-5, 2)]);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, Time::ZERO, 0);
-    assert_eq!(deadlines.expired(Time(2000)), [-5]);
-    assert!(deadlines.expired(Time(8999)).is_empty());
-    assert_eq!(deadlines.expired(Time(9000)), [-5]);
-    assert_eq!(deadlines.renew(&leases, -5, Time(9000)), Renewal::Expired);
-    assert_eq!(deadlines.remaining(-5, Time(9000)), Some(-7));
-    deadlines.observe(&Event::Revoked { id: -5 }, &Leases::default(), Time(9000));
+    assert_eq!(deadlines.expired(Time(2001)), [-5]);
+    assert!(deadlines.expired(Time(9001)).is_empty());
+    assert_eq!(deadlines.expired(Time(9002)), [-5]);
+    assert_eq!(deadlines.renew(&leases, -5, Time(9002)), Renewal::Expired);
+    assert_eq!(deadlines.remaining(-5, Time(9002)), Some(-7));
+    deadlines.observe(&Event::Revoked { id: -5 }, &Leases::default(), Time(9002));
     assert_eq!(deadlines.next_at(), None);
-    assert_eq!(deadlines.renew(&Leases::default(), -5, Time(9000)), Renewal::NotFound);
+    assert_eq!(deadlines.renew(&Leases::default(), -5, Time(9002)), Renewal::NotFound);
 }
 
 #[test]
@@ -68,10 +68,27 @@ fn a_lease_expires_one_ttl_after_its_last_renewal() {
         let mut deadlines = Deadlines::new(Timing::default());
         deadlines.promote(&leases, Time::ZERO, 1000);
         assert_eq!(deadlines.renew(&leases, 1, Time(renewed_ms)), Renewal::Renewed { ttl: 10 });
-        assert_eq!(deadlines.clone().expired(Time(renewed_ms + 10_000)), [1]);
-        assert!(deadlines.expired(Time(renewed_ms + 9999)).is_empty());
-        assert_eq!(deadlines.expired(Time(renewed_ms + 10_000)), [1]);
+        assert_eq!(deadlines.clone().expired(Time(renewed_ms + 10_001)), [1]);
+        assert!(deadlines.expired(Time(renewed_ms + 10_000)).is_empty());
+        assert_eq!(deadlines.expired(Time(renewed_ms + 10_001)), [1]);
     }
+}
+
+/// The clock rounds down, so the grant may have come at 0.9 ms and the renewal at 2,000.1 ms.
+#[test]
+fn a_lease_is_alive_in_the_millisecond_in_which_its_ttl_ends() {
+    let leases = leases(&[(1, 2)]);
+    let mut deadlines = Deadlines::new(Timing::default());
+    deadlines.promote(&Leases::default(), Time::ZERO, 0);
+    deadlines.observe(&granted(1), &leases, Time::ZERO);
+
+    assert!(deadlines.expired(Time(2000)).is_empty());
+    assert_eq!(deadlines.renew(&leases, 1, Time(2000)), Renewal::Renewed { ttl: 2 });
+    deadlines.extend(1, Time(4000));
+    assert!(deadlines.expired(Time(6000)).is_empty());
+
+    assert_eq!(deadlines.renew(&leases, 1, Time(6001)), Renewal::Expired);
+    assert_eq!(deadlines.expired(Time(6001)), [1]);
 }
 
 #[test]
@@ -80,9 +97,9 @@ fn at_most_500_leases_expire_per_call() {
     let leases = leases(&all);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, Time::ZERO, 0);
-    assert_eq!(deadlines.expired(Time(2000)).len(), EXPIRED_MAX);
-    assert_eq!(deadlines.expired(Time(2000)).len(), 400);
-    assert_eq!(deadlines.expired(Time(2000)).len(), 0);
+    assert_eq!(deadlines.expired(Time(2001)).len(), EXPIRED_MAX);
+    assert_eq!(deadlines.expired(Time(2001)).len(), 400);
+    assert_eq!(deadlines.expired(Time(2001)).len(), 0);
 }
 
 #[test]
@@ -147,8 +164,8 @@ fn an_extension_neither_shortens_nor_revives_a_lease() {
     assert_eq!(deadlines.remaining(1, Time::ZERO), Some(12));
 
     deadlines.extend(1, Time(11_000));
-    assert!(deadlines.expired(Time(20_999)).is_empty());
+    assert!(deadlines.expired(Time(21_000)).is_empty());
 
-    deadlines.extend(1, Time(21_000));
-    assert_eq!(deadlines.expired(Time(21_000)), [1]);
+    deadlines.extend(1, Time(21_001));
+    assert_eq!(deadlines.expired(Time(21_001)), [1]);
 }
