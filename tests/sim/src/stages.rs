@@ -153,6 +153,8 @@ pub struct CommitStage {
     queue: VecDeque<Work>,
     running: Option<Commit>,
     copy_bytes_max: u64,
+    /// True if the last job was a step of a defragmentation. As in the daemon, a queued job then comes first.
+    has_stepped: bool,
     pub pace: Pace,
 }
 
@@ -169,6 +171,7 @@ impl CommitStage {
             bolt,
             committer: Some(committer),
             copy_bytes_max: u64::MAX,
+            has_stepped: false,
             queue: VecDeque::new(),
             running: None,
             pace: Pace::Fast,
@@ -203,13 +206,15 @@ impl CommitStage {
             return Ok(None);
         }
         let defragments = self.committer.as_ref().is_some_and(Committer::is_defragmenting);
-        let go_on = defragments && (self.queue.is_empty() || draw.percent(50));
-        let next = if go_on { Some(Work::DefragmentStep) } else { self.queue.pop_front() };
+        self.has_stepped = defragments && (self.queue.is_empty() || (draw.percent(50) && !self.has_stepped));
+        let next = if self.has_stepped { Some(Work::DefragmentStep) } else { self.queue.pop_front() };
         let Some(work) = next else { return Ok(None) };
+        // The start of a defragmentation syncs nothing.
+        let pace = if matches!(work, Work::Defragment) { Pace::Fast } else { self.pace };
         self.running =
             Some(if draw.percent(50) { Commit::ToDo(work) } else { Commit::Done(self.work(work)?) });
         // A commit syncs its pages, and then its meta page.
-        Ok(Some(self.pace.job_time(2, draw)))
+        Ok(Some(pace.job_time(2, draw)))
     }
 
     pub fn end(&mut self) -> Result<Option<JobResult>, Fault> {
