@@ -17,7 +17,7 @@ out=$target/programs
 PATH=$target/tools/go/bin:$target/tools/cargo-fuzz/bin:$PATH
 
 # CONTRIBUTING.md says when this moves.
-LAST_RELEASE=bdd613b8
+LAST_RELEASE=49f09642
 
 fail() {
     echo "build: $*" >&2
@@ -76,7 +76,7 @@ part_previous() {
 # A mended test must meet the same packages, so they are built again only for other product code.
 part_packages() {
     local commit
-    [ -z "$(git status --porcelain -- ':!.ci/results' ':!docs/conformance.md')" ] ||
+    [ -z "$(git status --porcelain -- ':!.ci/results' ':!tests/conformance/results.md')" ] ||
         fail "the packages must name their commit; commit your changes first"
     [ -x "$target/tools/rust/bin/cargo" ] || fail "the compiler of the release is missing; run tests/setup.sh packages"
     if [ ! -f "$out/packages.commit" ] || [ "$(.ci/product "$(<"$out/packages.commit")")" != "$(.ci/product HEAD)" ]; then

@@ -43,7 +43,7 @@ def product_of(commit: str) -> str:
 
 def clean_commit() -> str:
     """Returns the checkout's commit. Only the gate's own output may differ from it."""
-    if changes := output("git", "status", "--porcelain", "--", ":!.ci/results", ":!docs/conformance.md"):
+    if changes := output("git", "status", "--porcelain", "--", ":!.ci/results", ":!tests/conformance/results.md"):
         raise Refusal(f"a result must name its commit; commit these changes first:\n{changes}")
     return output("git", "rev-parse", "HEAD")
 

@@ -1,4 +1,4 @@
-"""Writes docs/conformance.md from the results of all groups."""
+"""Writes tests/conformance/results.md from the results of all groups."""
 
 import math
 from collections.abc import Iterable, Sequence
@@ -10,12 +10,12 @@ INTRODUCTION = """\
 # Conformance
 
 Every test on this page has passed on the same product code. `.ci/run report` generates the page from the results of
-[the gate](../CONTRIBUTING.md#the-gate); do not edit it. The comparisons with Go etcd permit the
-[intended differences](../tests/conformance/README.md#intended-differences).
+[the gate](../../CONTRIBUTING.md#the-gate); do not edit it. The comparisons with Go etcd permit the
+[intended differences](README.md#intended-differences).
 
 The sections list the tests of compatibility with etcd. The files in `.ci/results` list the tests of all groups.
-[The tests' own page](../tests/conformance/README.md) names the releases of Go etcd and its suites, and
-[the set-up](../tests/setup.sh) names those of Kubernetes. On an `x86_64` machine, the group `arm64` runs under qemu-user.
+[The tests' own page](README.md) names the releases of Go etcd and its suites, and
+[the set-up](../setup.sh) names those of Kubernetes. On an `x86_64` machine, the group `arm64` runs under qemu-user.
 The group `robustness`, and other cases that need failpoints, run on the checked build of the same code."""
 
 COMPATIBILITY = ("comparisons", "clients", "e2e", "robustness")
@@ -64,5 +64,5 @@ def write() -> None:
     if reasons := [reason for reason in found if isinstance(reason, str)]:
         raise Refusal("\n  ".join(["there is no report, because", *reasons]))
 
-    (ROOT / "docs/conformance.md").write_text(page([result for result in found if isinstance(result, Result)]))
-    print(f"gate: all {len(found)} groups have passed; see docs/conformance.md")
+    (ROOT / "tests/conformance/results.md").write_text(page([result for result in found if isinstance(result, Result)]))
+    print(f"gate: all {len(found)} groups have passed; see tests/conformance/results.md")

@@ -108,7 +108,7 @@ jobs:
           merge-multiple: true
           path: .ci/results
       - run: .ci/run report
-      - run: cat docs/conformance.md >>"$GITHUB_STEP_SUMMARY"
+      - run: cat tests/conformance/results.md >>"$GITHUB_STEP_SUMMARY"
 
   publish:
     if: github.event_name == 'push'

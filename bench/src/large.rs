@@ -11,7 +11,7 @@ use crate::request::{self, path};
 use crate::subject::Subject;
 use prost::{Message, bytes::Bytes};
 use proto::etcdserverpb as pb;
-use seeded::Xorshift;
+use seeded::Rng;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
@@ -164,7 +164,7 @@ fn measure(server: &Subject, keys: u64, job: Job) -> io::Result<[f64; 5]> {
 }
 
 fn make_calls(server: &Subject, keys: u64, stop: &AtomicBool) -> io::Result<Measurement> {
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     driver::open_loop(&mut connect(server, 2)?, 1000, RATE, Meter::until(server, stop), &mut |body| {
         if numbers.below(2) == 0 {
             return put(numbers.below(BUSY_KEYS), body);

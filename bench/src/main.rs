@@ -33,6 +33,7 @@ mod secure;
 mod storm;
 mod streams;
 mod subject;
+mod tenants;
 mod workloads;
 
 use arguments::Syntax;
@@ -55,6 +56,7 @@ bench costs ...                         either form: the CPU time of calls, of a
 bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
 bench reads ...                         either form: the CPU time of large lists, beside its targets
 bench jobs ...                          either form: the time of jobs over the whole database, beside its targets
+bench tenants ...                       either form: 200 tenants with limits share three members, and three run away
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
@@ -133,13 +135,18 @@ etcdutl beside each ETCD, and openssl. The server of --one must be Quorate. It t
   --jobs A,B,...    only these of restart, join, hashkv, save, status, restore, compact, defrag
   --scale F         multiplies the number of keys by F, from 0.01 to 20 (1)
 
+bench tenants runs --pairs (1) of two phases of --seconds (30) and a rolling restart. It fails if an ordinary tenant has a
+failed call or over twice its p99, or if a runaway stops outside 0.8 to 1.25 times its limit. It takes:
+  --tenants N       tenants, including the runaways (200)
+  --limit-mib N     the limit of each tenant; the quota is twelve times that (8)
+
 bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
   --first-seed N    the first seed (0)
   --seeds N         how many seeds (10)
 ";
 
-const COMMANDS: [&str; 8] =
-    ["kubernetes", "capacity", "records", "costs", "proxy", "reads", "jobs", "workloads"];
+const COMMANDS: [&str; 9] =
+    ["kubernetes", "capacity", "records", "costs", "proxy", "reads", "jobs", "tenants", "workloads"];
 
 const CAPACITY_OPTIONS: [&str; 10] = [
     "nodes",
@@ -164,6 +171,7 @@ enum Task {
     Proxy(proxy::Plan),
     Reads(reads::Plan),
     Jobs(jobs::Plan),
+    Tenants(tenants::Plan),
     Workloads(std::ops::Range<u64>),
 }
 
@@ -242,6 +250,16 @@ fn run_task(arguments: &Arguments) -> bool {
     };
     let length = arguments.length;
     let is_ours = |setup: &Setup| setup.binary == arguments.ours;
+    // Like `print`, for a run that also has a verdict. Only Quorate's verdict counts.
+    let judge = |name: &str, run: &dyn Fn(&Setup) -> std::io::Result<(report::Figures, bool)>| {
+        let mut holds = true;
+        let has_run = print(name, arguments.pairs, &mut |setup| {
+            let (figures, has_held) = run(setup)?;
+            holds &= has_held || !is_ours(setup);
+            Ok(figures)
+        });
+        has_run && holds
+    };
     let ours = arguments.setup(&arguments.ours);
     let go = arguments.go.as_ref().map(|go| arguments.setup(go));
 
@@ -252,16 +270,11 @@ fn run_task(arguments: &Arguments) -> bool {
             });
             failed.count() == 0
         }
-        Task::Kubernetes(model) => {
-            let mut is_correct = true;
-            let has_run = print(&model.to_string(), arguments.pairs, &mut |setup| {
-                let outcome =
-                    kubernetes::Cluster::fill(setup, model, length, is_ours(setup))?.run(model, length)?;
-                is_correct &= outcome.is_correct || !is_ours(setup);
-                Ok(outcome.figures)
-            });
-            has_run && is_correct
-        }
+        Task::Kubernetes(model) => judge(&model.to_string(), &|setup| {
+            let outcome =
+                kubernetes::Cluster::fill(setup, model, length, is_ours(setup))?.run(model, length)?;
+            Ok((outcome.figures, outcome.is_correct))
+        }),
         Task::Capacity(plan) => {
             let mut results = Default::default();
             print(&format!("capacity for {:?}", plan.confirmation.unwrap_or(length)), 1, &mut |setup| {
@@ -287,15 +300,10 @@ fn run_task(arguments: &Arguments) -> bool {
                 .filter(|row| !print(&row.to_string(), arguments.pairs, &mut |setup| row.run(setup)));
             failed.count() == 0
         }
-        Task::Proxy(plan) => {
-            let mut is_correct = true;
-            let has_run = print(&plan.to_string(), arguments.pairs, &mut |setup| {
-                let outcome = plan.run(&ours, &setup.binary)?;
-                is_correct &= outcome.is_correct || !is_ours(setup);
-                Ok(outcome.figures)
-            });
-            has_run && is_correct
-        }
+        Task::Proxy(plan) => judge(&plan.to_string(), &|setup| {
+            plan.run(&ours, &setup.binary).map(|outcome| (outcome.figures, outcome.is_correct))
+        }),
+        Task::Tenants(plan) => judge(&plan.to_string(), &|setup| plan.run(setup)),
         Task::Reads(plan) => passes(reads::run(plan, &ours, go)),
         Task::Jobs(plan) => passes(jobs::run(plan, ours, go)),
         Task::Workloads(seeds) => {
@@ -350,6 +358,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("proxy") => (proxy::OPTIONS.to_vec(), 3, 20.0, 1),
         Some("reads") => (reads::OPTIONS.to_vec(), 3, 1.0, 1),
         Some("jobs") => (jobs::OPTIONS.to_vec(), 3, 1.0, 1),
+        Some("tenants") => (tenants::OPTIONS.to_vec(), 1, 30.0, 3),
         Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
         None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
@@ -393,6 +402,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("proxy") => Task::Proxy(proxy::Plan::parse(&given, length)?),
         Some("reads") => Task::Reads(reads::Plan::parse(&given, pairs)?),
         Some("jobs") => Task::Jobs(jobs::Plan::parse(&given, pairs)?),
+        Some("tenants") => Task::Tenants(tenants::Plan::parse(&given, length)?),
         Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),

@@ -7,7 +7,7 @@ use crate::process::Target;
 use crate::report::{Better, Figure, Figures};
 use crate::request::{self, path};
 use crate::subject::{Subject, Turns};
-use seeded::Xorshift;
+use seeded::Rng;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -101,7 +101,7 @@ fn phase(
 
 fn worst(server: &Subject, length: Duration, keys: u64, puts: bool) -> io::Result<f64> {
     let mut driver = Driver::connect(&server.target(), CONNECTIONS)?;
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     let measured = driver::open_loop(&mut driver, CLIENTS, RATE, Meter::new(server, length), &mut |body| {
         Request::for_key(numbers.below(keys), VALUE_BYTES, puts, body)
     })?;
@@ -124,7 +124,7 @@ fn run_background(
     }
     let clients = if let Background::List { clients, .. } = background { clients } else { 1 };
     let mut driver = Driver::connect(target, clients)?;
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     let mut next = |body: &mut Vec<u8>| {
         let path = match background {
             Background::None => unreachable!("nothing is asked"),

@@ -14,7 +14,7 @@ use crate::storm::{self, Storm};
 use crate::streams;
 use crate::subject::Subject;
 use kit::Member;
-use seeded::Xorshift;
+use seeded::Rng;
 use std::io;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -103,7 +103,7 @@ fn measure(server: &Subject, load: Load, length: Duration) -> io::Result<Measure
         }
         Kind::Mixed { rate } => {
             let mut driver = Driver::connect(&server.target(), load.connections)?;
-            let mut numbers = Xorshift::default();
+            let mut numbers = Rng::default();
             return driver::open_loop(
                 &mut driver,
                 load.clients,
@@ -118,12 +118,12 @@ fn measure(server: &Subject, load: Load, length: Duration) -> io::Result<Measure
         Kind::Unary(unary) => unary,
     };
     let mut driver = Driver::connect(&server.target(), load.connections)?;
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     let meter = Meter::new(server, length);
     driver::closed_loop(&mut driver, load.clients, meter, &mut |body| next(unary, &mut numbers, body))
 }
 
-fn next(kind: Unary, numbers: &mut Xorshift, body: &mut Vec<u8>) -> Request {
+fn next(kind: Unary, numbers: &mut Rng, body: &mut Vec<u8>) -> Request {
     let (path, response_bytes_min) = match kind {
         Unary::Put => {
             request::put(numbers.below(WRITE_KEYS), body);
@@ -180,7 +180,7 @@ fn storm(
     background: impl FnOnce(&AtomicBool) -> io::Result<f64> + Send,
 ) -> io::Result<Figures> {
     let mut driver = Driver::connect(target, load.connections)?;
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     let mut puts = |body: &mut Vec<u8>| next(Unary::Put, &mut numbers, body);
     let Storm { quiet, during_storm, rate } =
         storm::run(server, &mut driver, load.clients, length, &mut puts, background)?;
@@ -236,7 +236,7 @@ fn measure_existing_keys(
     length: Duration,
 ) -> io::Result<Measurement> {
     let mut driver = Driver::connect(&server.target(), PUTS.connections)?;
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     driver::closed_loop(&mut driver, PUTS.clients, Meter::new(server, length), &mut |body| {
         Request::for_key(numbers.below(keys), value_bytes, puts, body)
     })

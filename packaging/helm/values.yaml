@@ -1,4 +1,4 @@
-# docs/kubernetes.md has the procedures, and examples/ has complete values. A value that Bitnami's chart has too has the same name there.
+# docs/helm.md has the procedures, and examples/ has complete values. A value that Bitnami's chart has too has the same name there.
 # helm-docs makes the table in README.md from the comments that begin with two dashes.
 
 # -- The values say everything: the chart infers nothing, makes no Secret, and names each value that it lacks. Set it for any real use.

@@ -5,7 +5,7 @@
 //   core/member/src/raft/node/election.rs   peer_died passes_election is_rival gives_way_to announced_timeout_ms
 //
 // Member 0 of VOTERS leads term 1. The first WITNESSES followers get proof of its death, in any order, and DEAD says whether they are
-// right. Each follower has a short or a long log, and one of two timeouts, or it is an earlier build that names none. Messages arrive
+// right. Each follower has a short or a long log, and one of two timeouts, or it is Go etcd, which names none. Messages arrive
 // in any order, but none is lost, and no tick passes. No member is unfit. elections.pml has the safety of any election.
 //
 // search VOTERS=3 WITNESSES=2 DEAD=1 | reaches gave_way request_kept higher_id_wins
@@ -31,7 +31,7 @@ bool is_elected;
 
 hidden byte i;
 
-// An earlier build compares only the IDs.
+// A member without a timeout compares only the IDs.
 #define compares_timeouts (timeout_ms[me] && (timeout_ms[from] || planted(ranks_unnamed_first)))
 #define comes_first (length[from] != length[me] -> length[from] > length[me] : \
     (compares_timeouts && timeout_ms[from] != timeout_ms[me] -> timeout_ms[from] < timeout_ms[me] : from < me))

@@ -241,7 +241,7 @@ the_run_book() {
             --initial-cluster-state "$2" --initial-cluster-token my-asg "${flags[@]}"
     }
     ctl() {
-        podman exec --env ETCDCTL_API=3 host-1 /usr/local/bin/etcdctl \
+        podman exec --env ETCDCTL_API=3 host-1 "/usr/local/bin/${program:-etcdctl}" \
             --endpoints https://10.1.0.1:2379,https://10.1.0.2:2379 "${of_client[@]}" "$@"
     }
     all_started() { [ "$(ctl member list | grep -c ', started, i-0.*, false$')" = 3 ]; }
@@ -264,7 +264,7 @@ the_run_book() {
     say "it is lost again: member replace"
     podman rm --force --time 0 host-3
     inside rm -rf "/srv/$name-3"
-    ctl member replace i-0789 --peer-urls https://10.1.0.3:2380 >"$dir/replace.log" &
+    program=quorate ctl member replace i-0789 --peer-urls https://10.1.0.3:2380 >"$dir/replace.log" &
     local replacing=$!
     eventually grep -q 'added as learner' "$dir/replace.log"
     member 3 existing "$cluster"
@@ -396,8 +396,8 @@ compose_keeps_the_old_volume() {
     inside systemctl stop go
 
     podman run --detach --name unaware --network none --volume old_etcd_data:/bitnami/etcd "$image"
-    has_warned() { podman logs unaware 2>&1 | grep "starting empty.*ETCD_DATA_DIR=/bitnami/etcd/data"; }
-    eventually has_warned
+    has_refused() { podman logs unaware 2>&1 | grep "cannot start.*ETCD_DATA_DIR=/bitnami/etcd/data"; }
+    eventually has_refused
     podman rm --force --time 0 unaware
 
     # Docker gives a new volume the owner of its mount point. Podman would correct a wrong one.

@@ -47,9 +47,9 @@ def test_report(tmp_path):
 
     retry = {"retried": ["test_unsteady"], "causes": {"test_unsteady": "The disk was full."}}
     commit(tmp_path, ".ci/results/only.json", json.dumps(result | {"has_passed": True} | retry))
-    commit(tmp_path, "docs/page.md", "A document is no product code.")
+    commit(tmp_path, "tests/conformance/page.md", "A document is no product code.")
     run(tmp_path, ".ci/run", "report").check_returncode()
-    assert "| `test_unsteady` | The disk was full. |" in (tmp_path / "docs/conformance.md").read_text()
+    assert "| `test_unsteady` | The disk was full. |" in (tmp_path / "tests/conformance/results.md").read_text()
 
     commit(tmp_path, "packaging/helm/templates/tests/health.yaml", "# The chart's test ships.")
     assert "other product code" in refusal(tmp_path)
@@ -80,11 +80,11 @@ def test_result(tmp_path, monkeypatch):
 
     result = json.loads((tmp_path / ".ci/results/only.json").read_text())
     assert result["checksums"] == {"bin/quorate": hashlib.sha256(b"program").hexdigest()}
-    commit(tmp_path, "docs/page.md", "")
+    commit(tmp_path, "tests/conformance/page.md", "")
     run(tmp_path, ".ci/run", "report").check_returncode()
     assert list(result["reasons"].values()) == [["TimeoutError: sim is late File stack.py at seed 7"]]
     line = r"\| `test_it` \| It failed after \d+ s, at a load of \d+: `TimeoutError: sim is late` \|"
-    assert re.search(line, (tmp_path / "docs/conformance.md").read_text())
+    assert re.search(line, (tmp_path / "tests/conformance/results.md").read_text())
 
 
 @pytest.mark.parametrize(("source", "cause"), [

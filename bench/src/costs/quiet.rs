@@ -4,7 +4,7 @@ use crate::driver::{self, Driver, Meter, Request, SETTLE};
 use crate::process::{self, Setup, Threads};
 use crate::report::{Better, Figure, Figures, MIB};
 use crate::subject::Subject;
-use seeded::Xorshift;
+use seeded::Rng;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -39,7 +39,7 @@ pub fn run(setup: &Setup, length: Duration) -> io::Result<Figures> {
 }
 
 fn make_calls(driver: &mut Driver, meter: Meter) -> io::Result<()> {
-    let mut numbers = Xorshift::default();
+    let mut numbers = Rng::default();
     let mut turns = (0..CALLS_PER_PUT).cycle();
     let measured = driver::open_loop(driver, RATE as usize, RATE, meter, &mut |body| {
         Request::for_key(numbers.below(KEYS), VALUE_BYTES, turns.next() == Some(0), body)

@@ -4,7 +4,7 @@ use super::{plan::DataSet, server::Server};
 use crate::{client::Client, disk, process::Setup, request::path};
 use prost::{Message, bytes::Bytes};
 use proto::etcdserverpb::{self as pb, request_op};
-use seeded::{Rng, XorshiftStar};
+use seeded::Rng;
 use std::{
     fs::{self, File},
     io,
@@ -58,7 +58,7 @@ impl Data {
         let mut rng = Rng::new(0);
         write(&mut client, set, &numbers, &mut rng)?;
         server.compact(client.revision()?)?;
-        XorshiftStar::new(0).shuffle(&mut numbers);
+        Rng::new(0).shuffle(&mut numbers);
         write(&mut client, set, &numbers[..set.keys / 4], &mut rng)?;
 
         let revision = client.revision()?;

@@ -15,7 +15,7 @@ use crate::response::{self, field};
 use crate::subject::Subject;
 use prost::Message;
 use proto::etcdserverpb as pb;
-use seeded::Xorshift;
+use seeded::Rng;
 use slab::Slab;
 use std::time::{Duration, Instant, SystemTime};
 use std::{io, mem};
@@ -103,7 +103,7 @@ pub struct Generator {
     schedules: Vec<Schedule>,
     calls: Slab<Call>,
     compactor: Compactor,
-    numbers: Xorshift,
+    numbers: Rng,
     start: Instant,
     length: Duration,
     tally: Tally,
@@ -131,7 +131,7 @@ impl Generator {
             schedules: Vec::new(),
             calls: Slab::new(),
             compactor: Compactor::default(),
-            numbers: Xorshift::default(),
+            numbers: Rng::default(),
             start: Instant::now(),
             length: Duration::ZERO,
             tally: Tally::default(),

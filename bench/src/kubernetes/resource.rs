@@ -4,7 +4,7 @@
 
 use prost::{Message, bytes::Bytes};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request, watch_request};
-use seeded::Xorshift;
+use seeded::Rng;
 use std::time::Duration;
 
 /// The length of the object's number at the end of a key.
@@ -24,7 +24,7 @@ pub struct Resource {
 
 impl Resource {
     pub fn new(name: &str, initial_objects: usize, value_bytes: usize) -> Resource {
-        let mut numbers = Xorshift::default();
+        let mut numbers = Rng::default();
         let value = (0..value_bytes).map(|_| numbers.below(256) as u8).collect();
         let prefix = format!("/registry/{name}");
         let read = pb::RangeRequest { key: prefix.clone().into(), limit: 1, ..Default::default() };

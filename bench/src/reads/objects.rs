@@ -3,7 +3,7 @@
 //! Keys sort in the order of their numbers. A value follows from its key's number and version, so none is stored.
 
 use prost::bytes::Bytes;
-use seeded::{Rng, XorshiftStar};
+use seeded::Rng;
 
 /// The start and the end of the range that holds all keys.
 pub const RANGE: [&str; 2] = ["/registry/pods/", "/registry/pods0"];
@@ -30,20 +30,14 @@ pub struct Objects {
     pub old_versions: Vec<u64>,
     value_bytes: usize,
     noise: Bytes,
-    order: XorshiftStar,
+    order: Rng,
 }
 
 impl Objects {
     pub fn new(keys: usize, value_bytes: usize) -> Objects {
         let mut rng = Rng::new(0);
         let noise = (0..NOISE_BYTES / 8).flat_map(|_| rng.number().to_le_bytes()).collect();
-        Objects {
-            versions: vec![0; keys],
-            old_versions: Vec::new(),
-            value_bytes,
-            noise,
-            order: XorshiftStar::new(0),
-        }
+        Objects { versions: vec![0; keys], old_versions: Vec::new(), value_bytes, noise, order: Rng::new(0) }
     }
 
     /// Begins a round of writes: gives `count` different keys a new version, and returns their numbers in random order.

@@ -12,7 +12,7 @@ use crate::request::{self, path};
 use crate::response::{self, KeyValue, WATCH_EVENTS, field, fields};
 use prost::Message;
 use proto::etcdserverpb as pb;
-use seeded::Xorshift;
+use seeded::Rng;
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError};
 use std::time::{Duration, Instant};
@@ -55,7 +55,7 @@ pub struct Generator<'a> {
     /// The time and the revision of the next compaction.
     compaction: (Duration, u64),
     sent: u64,
-    numbers: Xorshift,
+    numbers: Rng,
     body: Vec<u8>,
 }
 
@@ -80,7 +80,7 @@ impl<'a> Generator<'a> {
             // Half an interval early, so that no compaction falls on the end of the row.
             compaction: (plan.compaction_interval / 2, revision),
             sent: 0,
-            numbers: Xorshift::default(),
+            numbers: Rng::default(),
             body: Vec::new(),
         };
 

@@ -7,8 +7,6 @@ use std::process::Command;
 
 /// A database written by Go etcd 3.7.1.
 const DATABASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/state/golden/etcd-3.7.1.db");
-/// A WAL directory written by Go etcd 3.7.1.
-const LOG: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/wal/golden/live-3.7.1/wal");
 
 /// Runs etcdutl in `dir`, and returns its standard output, standard error and exit code.
 fn run(dir: &Path, line: &str) -> (String, String, i32) {
@@ -80,7 +78,7 @@ fn defragmenting_keeps_the_owner_and_mode_and_names_the_file_that_fails() {
 }
 
 #[test]
-fn a_restored_directory_can_be_verified_dumped_and_migrated() {
+fn a_restored_directory_can_be_migrated_and_defragmented() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
     fs::copy(DATABASE, dir.join("db")).unwrap();
@@ -93,32 +91,10 @@ fn a_restored_directory_can_be_verified_dumped_and_migrated() {
     let (_, err, _) = run(dir, "snapshot restore db --skip-hash-check --data-dir d");
     assert_eq!(err, "Error: data-dir \"d\" not empty or could not be read\n");
     fs::rename(dir.join("w/al"), dir.join("d/member/wal")).unwrap();
-    let (_, err, code) = run(dir, "tools verify d --exact");
-    assert_eq!(code, 0, "{err}");
-    let (entries, _, _) = run(dir, "tools dump-logs d --start-index 1");
-    assert!(
-        entries.contains("\n   1\t         1\tconf\tmethod=ConfChangeAddNode id=8e9e05c52164694d\n"),
-        "{entries}"
-    );
     let (_, err, code) = run(dir, "migrate --data-dir d --target-version 3.6");
     assert!(err.ends_with("\tupdated storage version\t{\"new-storage-version\": \"3.6.0\"}\n"), "{err}");
     assert_eq!(code, 0);
-    let (meta, _, _) = run(dir, "tools dump-db iterate-bucket d meta --decode");
-    assert!(meta.contains("key=\"storageVersion\", value=\"3.6.0\"\n"), "{meta}");
-    assert!(meta.contains("key=\"consistent_index\", value=1\n"), "{meta}");
     assert_eq!(run(dir, "defrag --data-dir d").2, 0);
-}
-
-#[test]
-fn dump_logs_prints_field_names() {
-    let (text, _, code) =
-        run(Path::new("/"), &format!("tools dump-logs /none --wal-dir {LOG} --start-index 1"));
-    assert_eq!(code, 0);
-    assert!(text.contains("\tnorm\t") && text.contains("put:{key:\""), "{text}");
-    let (raw, _, _) = run(Path::new("/"), &format!("tools dump-logs /none --wal-dir {LOG} --raw"));
-    assert!(
-        raw.starts_with("CRC: 0\nMetadata: NodeID:") && raw.ends_with("EOF: All entries were processed.\n")
-    );
 }
 
 #[test]

@@ -14,7 +14,6 @@ mod downgrade;
 mod elect;
 mod endpoint;
 mod get;
-mod keep;
 mod lease;
 mod lock;
 mod make_mirror;
@@ -23,17 +22,11 @@ mod member_notes;
 mod move_leader;
 mod put;
 mod quorum;
-pub(crate) mod recover;
-mod release;
-pub(crate) mod replace;
 mod role;
 mod snapshot;
-mod stoppable;
 mod txn;
 mod user;
 pub mod watch;
-
-use std::pin::{Pin, pin};
 
 use client::CallOptions;
 use notation::{NumberError, parse_int, parse_uint};
@@ -41,60 +34,25 @@ use proto::etcdserverpb as pb;
 
 use crate::cli::Invocation;
 use crate::cli::action::Action;
-use crate::cli::table::{GLOBAL, PROGRAM};
-use crate::session::Session;
-use crate::{hints, program};
+use crate::cli::table::PROGRAM;
 use cobra::exit::{self, Failure, Outcome, write_line};
-use cobra::parse::Arg;
+use cobra::parse::{Arg, text};
 use cobra::{completion, help};
+use session::Session;
 
 /// Runs a resolved command on a runtime of its own. `argv` is the whole command line.
 ///
 /// # Errors
 /// The command fails.
 pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
-    program::remember(run.path.commands[0].name());
+    // A command may quote its flags before it opens a session.
+    session::refuse_secrets(&run.flags)?;
 
-    // After these commands fail, the endpoints are probed for hints regardless of the error message. The commands print
-    // a separate error for each endpoint, so their final message may not name the cause.
     let per_endpoint = matches!(
         run.path.command().action,
         Some(Action::EndpointHealth | Action::EndpointStatus | Action::EndpointHashKv | Action::Defrag)
     );
-    block_on(async {
-        match dispatch(run, argv).await {
-            Err(failure) if per_endpoint && failure.code == exit::ERROR => Err(hints::report(failure).await),
-            outcome => outcome,
-        }
-    })
-}
-
-/// Runs `command` on a runtime of its own. After a timeout, it prints a hint for each endpoint of the [`Session`].
-///
-/// # Errors
-/// The runtime cannot start, or the command fails.
-pub fn block_on(command: impl Future<Output = Outcome>) -> Outcome {
-    block_on_any(pin!(command))
-}
-
-/// This is not generic, so that the runtime and the hints are compiled once, and not for each tool.
-fn block_on_any(command: Pin<&mut dyn Future<Output = Outcome>>) -> Outcome {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(notation::os_context("start the event loop"))
-        .map_err(exit::with(exit::ERROR))?;
-
-    let outcome = runtime.block_on(async {
-        match command.await {
-            Err(failure) if hints::may_explain(&failure) => Err(hints::report(failure).await),
-            outcome => outcome,
-        }
-    });
-
-    // Do not wait for blocking tasks: a name lookup that hangs must not delay the exit.
-    runtime.shutdown_background();
-    outcome
+    session::block_on_logged(dispatch(run, argv), per_endpoint)
 }
 
 async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
@@ -123,12 +81,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MemberRemove => member::remove(run).await,
         Action::MemberUpdate => member::update(run).await,
         Action::MemberList => member::list(run).await,
-        Action::MemberReplace => replace::run(run).await,
         Action::MemberPromote => member::promote(run).await,
-        Action::MemberRelease => release::run(run).await,
-        Action::MemberStoppable => stoppable::run(run).await,
-        Action::ClusterKeep => keep::run(run).await,
-        Action::ClusterRecover => recover::run(run).await,
         Action::SnapshotSave => snapshot::save(run).await,
         Action::SnapshotRestore => snapshot::run_moved(&utl::RESTORE, run, argv),
         Action::SnapshotStatus => snapshot::run_moved(&utl::STATUS, run, argv),
@@ -156,7 +109,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MakeMirror => make_mirror::run(run).await,
         Action::Version => version(),
         Action::Completion => completion::script(&PROGRAM, &run.args[0]),
-        Action::Options => options("any command"),
+        Action::Options => session::options("any command"),
         Action::Help => help::topic(&PROGRAM, &run.args),
         Action::CheckPerf => check::perf(run).await,
         Action::CheckDatascale => check::datascale(run).await,
@@ -165,20 +118,6 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
 
 fn version() -> Outcome {
     write_line(&format!("etcdctl version: {}\nAPI version: {}", state::version::SERVER, client::API_VERSION))
-}
-
-/// Prints the global flags. `commands` names the commands that take them.
-///
-/// # Errors
-/// See [`exit::write_out`].
-pub fn options(commands: &str) -> Outcome {
-    let usages = help::flag_usages(&GLOBAL, "etcdctl");
-    write_line(&format!("The following options can be passed to {commands}:\n\n{usages}"))
-}
-
-/// Converts an argument to a string, replacing invalid UTF-8, which protobuf strings cannot hold.
-fn text(arg: &Arg) -> String {
-    String::from_utf8_lossy(arg).into_owned()
 }
 
 /// Parses `--consistency`.

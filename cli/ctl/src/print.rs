@@ -79,6 +79,10 @@ pub struct Printer {
 }
 
 impl Printer {
+    pub fn of(session: &session::Session) -> Printer {
+        Printer { format: session.format, style: Style { hex: session.hex, value_only: false } }
+    }
+
     /// # Errors
     /// The response does not support the format, or standard output cannot be written.
     pub fn show(&self, response: &dyn Printable) -> Outcome {

@@ -6,19 +6,16 @@
 //! To add a flag or command, add a row to [`table`] and dispatch its action in [`run`].
 
 mod checksum;
-mod console;
+pub mod console;
 mod defrag;
-mod dump_db;
-mod dump_logs;
-mod files;
+pub mod files;
 mod hashkv;
 mod migrate;
 mod print;
 mod restore;
 mod status;
 mod table;
-mod text;
-mod verify;
+pub mod verify;
 
 use cobra::exit::{Outcome, write_line};
 use cobra::parse::Arg;
@@ -27,7 +24,7 @@ use cobra::{completion, help};
 use state::version::SERVER;
 use table::{Invocation, PROGRAM};
 
-pub use table::{Action, RESTORE, STATUS, quorate};
+pub use table::{Action, RESTORE, STATUS, TIMEOUT};
 
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {
@@ -47,11 +44,6 @@ pub fn run(run: Invocation, _argv: &[Arg]) -> Outcome {
         Action::SnapshotStatus => status::run(&run),
         Action::HashKv => hashkv::run(&run),
         Action::Migrate => migrate::run(&run),
-        Action::DumpBuckets => dump_db::buckets(&run),
-        Action::DumpBucket => dump_db::bucket(&run),
-        Action::DumpHash => dump_db::hash(&run),
-        Action::DumpLogs => dump_logs::run(&run),
-        Action::Verify => verify::run(&run),
         Action::Version => write_line(&format!("etcdutl version: {SERVER}\nAPI version: {}", SERVER.short())),
         Action::Completion => completion::script(&PROGRAM, &run.args[0]),
         Action::Help => help::topic(&PROGRAM, &run.args),

@@ -33,8 +33,9 @@ const TEMPORARY_MEMBER: &str = "member.restoring";
 const TEMPORARY_WAL: &str = "wal.restoring";
 /// The directory that a new file system has in its root.
 const LOST_AND_FOUND: &str = "lost+found";
-/// The files that a host may have in its data directory while it waits for a cluster under `auto`.
-const NEWCOMER_FILES: [&str; 3] = [markers::NEWCOMER, "aside", "fixtures"];
+/// The markers of a member that has no data and does not bootstrap, and the directories that it may have beside them.
+const WAITING_MARKERS: [&str; 2] = [markers::NEWCOMER, markers::EARLIER_CLUSTER];
+const WAITING_DIRS: [&str; 2] = ["aside", "fixtures"];
 
 /// The parameters of a restore.
 #[derive(Debug)]
@@ -109,14 +110,18 @@ fn cluster(run: &Invocation) -> Result<NewCluster, String> {
 
 impl Restore {
     /// Refuses a data directory that is not empty, and a WAL directory that holds a log. The data directory may be the
-    /// root of a new volume or that of a newcomer, and may hold the WAL directory.
+    /// root of a new volume or that of a member that waits for data, and may hold the WAL directory.
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
-        let is_newcomer = disk.exists(&self.data_dir.join(markers::NEWCOMER)).unwrap_or(false);
+        let is_waiting =
+            WAITING_MARKERS.iter().any(|name| disk.exists(&self.data_dir.join(name)).unwrap_or(false));
         let is_wal_dir =
             |name: &str| name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name));
         let is_allowed = |name: &String| {
-            let is_newcomer_file = is_newcomer && NEWCOMER_FILES.contains(&name.as_str());
-            name == LOST_AND_FOUND || is_newcomer_file || is_wal_dir(name)
+            let is_of_waiting = match name.as_str() {
+                "member" => self.has_blank_member_dir(disk),
+                name => WAITING_MARKERS.contains(&name) || WAITING_DIRS.contains(&name),
+            };
+            name == LOST_AND_FOUND || is_waiting && is_of_waiting || is_wal_dir(name)
         };
 
         if disk.exists(&self.data_dir).map_err(|error| error.to_string())? {
@@ -134,6 +139,12 @@ impl Restore {
             return Err(format!("wal-dir {} exists", quote(self.wal_dir.display().to_string())));
         }
         Ok(())
+    }
+
+    /// True if `member` holds nothing but the empty `snap` that a refused start creates.
+    fn has_blank_member_dir(&self, disk: &dyn Disk) -> bool {
+        let holds = |dir: &Path, expected: &[&str]| disk.list(dir).is_ok_and(|names| names == expected);
+        holds(&self.member_dir(), &["snap"]) && holds(&self.member_dir().join("snap"), &[])
     }
 
     fn log(&self, message: &str, map_size: u64) {
@@ -156,10 +167,13 @@ impl Restore {
         let result = match absolute(&self.wal_dir).strip_prefix(absolute(&member_dir)) {
             Ok(within) => self
                 .write_files(disk, &temporary, &temporary.join(within))
-                .and_then(|()| publish(&**disk, &temporary, &member_dir)),
+                .and_then(|()| self.publish(&**disk, &temporary)),
             Err(_) => self.run_with_separate_wal(disk, &temporary, &member_dir),
         };
-        result.inspect_err(|_| remove(&**disk, &temporary))
+        result.inspect_err(|_| remove(&**disk, &temporary))?;
+
+        let marker = self.data_dir.join(markers::EARLIER_CLUSTER);
+        disk::small_file::remove(&**disk, &marker).map_err(|error| error.to_string())
     }
 
     fn run_with_separate_wal(
@@ -171,7 +185,7 @@ impl Restore {
         let had_wal_dir = disk.exists(&self.wal_dir).map_err(|error| error.to_string())?;
         let temporary_wal = self.wal_dir.join(TEMPORARY_WAL);
         let result = self.write_files(disk, temporary, &temporary_wal).and_then(|()| {
-            publish(&**disk, temporary, member_dir)?;
+            self.publish(&**disk, temporary)?;
             // Move the WAL last, in case of a crash in between. A member with only the WAL would start without the data.
             publish_wal(&**disk, &temporary_wal, &self.wal_dir).inspect_err(|_| remove(&**disk, member_dir))
         });
@@ -181,6 +195,19 @@ impl Restore {
             remove(&**disk, &self.wal_dir);
         }
         result
+    }
+
+    /// Gives the member directory its final name, and makes that durable. Removes it if syncing fails.
+    fn publish(&self, disk: &dyn Disk, temporary: &Path) -> Result<(), String> {
+        let dir = self.member_dir();
+        if self.has_blank_member_dir(disk) {
+            remove(disk, &dir);
+        }
+
+        disk.rename(temporary, &dir).map_err(|error| error.to_string())?;
+        disk::ancestors::sync(disk, &dir, DIRECTORIES_SYNCED)
+            .map_err(|error| error.to_string())
+            .inspect_err(|_| remove(disk, &dir))
     }
 
     fn write_files(&self, disk: &Arc<dyn Disk>, member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
@@ -218,14 +245,6 @@ impl Restore {
 /// A form of `path` in which two spellings of it are equal, unless they go through a link.
 fn absolute(path: &Path) -> PathBuf {
     files::clean(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
-}
-
-/// Renames a directory to its final name and makes the rename durable. Removes it if syncing fails.
-fn publish(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), String> {
-    disk.rename(temporary, dir).map_err(|error| error.to_string())?;
-    disk::ancestors::sync(disk, dir, DIRECTORIES_SYNCED)
-        .map_err(|error| error.to_string())
-        .inspect_err(|_| remove(disk, dir))
 }
 
 /// Durably moves the segments of a new WAL into `dir`. Removes them if that fails.

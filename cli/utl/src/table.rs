@@ -1,7 +1,4 @@
 //! The table of etcdutl's commands and flags, with their help texts.
-//!
-//! Commands that Go's etcdutl lacks are grouped under `tools`. That name shares no prefix with Go's commands, so their
-//! abbreviations stay unambiguous.
 
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};
@@ -21,11 +18,6 @@ pub enum Action {
     SnapshotStatus,
     HashKv,
     Migrate,
-    DumpBuckets,
-    DumpBucket,
-    DumpHash,
-    DumpLogs,
-    Verify,
     Version,
     Completion,
     Help,
@@ -34,7 +26,7 @@ pub enum Action {
 pub static PROGRAM: Program<Action> =
     Program { root: &ROOT, groups: &[], flags_hint: None, repeats_usage_errors: true };
 
-const TIMEOUT: Flag = Flag::new(
+pub const TIMEOUT: Flag = Flag::new(
     "timeout",
     Kind::Duration,
     "10s",
@@ -43,22 +35,18 @@ const TIMEOUT: Flag = Flag::new(
 
 static GLOBAL: [Flag; 2] = [TIMEOUT, WRITE_OUT];
 
-const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], action: Action) -> Command {
-    Command { usage, short, flags, action: Some(action), ..Command::NONE }
-}
-
 const fn directory(name: &'static str, usage: &'static str) -> Flag {
     Flag::string(name, "", usage).values(Values::Directories)
 }
 
-const DEFRAG: Command = leaf(
+const DEFRAG: Command = Command::leaf(
     "defrag",
     "Defragments the database of a stopped member",
     &[directory("data-dir", "the member's data directory (required)").required()],
     Action::Defrag,
 );
 
-pub const RESTORE: Command = leaf(
+pub const RESTORE: Command = Command::leaf(
     "restore <filename> --data-dir {output dir} [options]",
     "Restores a snapshot into a new data directory",
     &[
@@ -91,8 +79,12 @@ pub const RESTORE: Command = leaf(
     Action::SnapshotRestore,
 );
 
-pub const STATUS: Command =
-    leaf("status <filename>", "Checks a database file and prints a summary", &[], Action::SnapshotStatus);
+pub const STATUS: Command = Command::leaf(
+    "status <filename>",
+    "Checks a database file and prints a summary",
+    &[],
+    Action::SnapshotStatus,
+);
 
 const SNAPSHOT: Command = Command {
     usage: "snapshot <subcommand>",
@@ -103,7 +95,7 @@ const SNAPSHOT: Command = Command {
 
 const HASHKV: Command = Command {
     positional: Positional::Exactly(1),
-    ..leaf(
+    ..Command::leaf(
         "hashkv <filename>",
         "Prints the hash of a database's key history",
         &[Flag::int("rev", "highest revision to hash (default: the latest)")],
@@ -111,7 +103,7 @@ const HASHKV: Command = Command {
     )
 };
 
-const MIGRATE: Command = leaf(
+const MIGRATE: Command = Command::leaf(
     "migrate",
     "Migrates a data directory to the storage version of another release",
     &[
@@ -122,98 +114,6 @@ const MIGRATE: Command = leaf(
     Action::Migrate,
 );
 
-const DUMP_DB: Command = Command {
-    usage: "dump-db <subcommand>",
-    short: "Prints the contents of a database, as etcd-dump-db does",
-    children: &[
-        Command {
-            positional: Positional::Exactly(1),
-            ..leaf("list-bucket <data-dir or file>", "Lists the buckets", &[], Action::DumpBuckets)
-        },
-        Command {
-            positional: Positional::Exactly(2),
-            ..leaf(
-                "iterate-bucket <data-dir or file> <bucket>",
-                "Lists the keys and values of a bucket in reverse order",
-                &[
-                    Flag::new("limit", Kind::Uint, "0", "maximum number of keys (0 means all)"),
-                    Flag::bool("decode", "decode the keys and values"),
-                ],
-                Action::DumpBucket,
-            )
-        },
-        Command {
-            positional: Positional::Exactly(1),
-            ..leaf(
-                "hash <data-dir or file>",
-                "Prints a database hash that can be compared between members",
-                &[],
-                Action::DumpHash,
-            )
-        },
-    ],
-    ..Command::NONE
-};
-
-const DUMP_LOGS: Command = Command {
-    positional: Positional::Exactly(1),
-    ..leaf(
-        "dump-logs <data-dir>",
-        "Prints the entries of a WAL, as etcd-dump-logs does",
-        &[
-            directory("wal-dir", "WAL directory (default: inside the data directory)"),
-            Flag::new(
-                "start-index",
-                Kind::Uint,
-                "0",
-                "index of the first entry (default: the one after the last snapshot)",
-            ),
-            Flag::new("end-index", Kind::Uint, "18446744073709551615", "index at which to stop (exclusive)"),
-            Flag::string(
-                "entry-type",
-                "Normal,ConfigChange",
-                "entry types to print: Normal, ConfigChange, Request, InternalRaftRequest, IRRRange, IRRPut, \
-                 IRRDeleteRange, IRRTxn, IRRCompaction, IRRLeaseGrant, IRRLeaseRevoke, IRRLeaseCheckpoint",
-            ),
-            Flag::string(
-                "stream-decoder",
-                "",
-                "program that reads one hexadecimal entry per line and prints STATUS|TEXT",
-            ),
-            Flag::bool("raw", "print every WAL record in file order"),
-        ],
-        Action::DumpLogs,
-    )
-};
-
-const VERIFY: Command = Command {
-    positional: Positional::Exactly(1),
-    long: "Checks that a member's database is consistent with its WAL.\n\nTo check a backup, use \"quorate backup verify\".\n",
-    usage_code: cobra::exit::BAD_ARGS,
-    ..leaf(
-        "verify <data-dir>",
-        "Checks that a member's database is consistent with its WAL",
-        &[Flag::bool("exact", "require the same index and term in database and WAL, as after a restore")],
-        Action::Verify,
-    )
-};
-
-const TOOLS: Command = Command {
-    usage: "tools <subcommand>",
-    short: "Inspects and verifies data files (not in Go's etcdutl)",
-    children: &[DUMP_DB, DUMP_LOGS, VERIFY],
-    ..Command::NONE
-};
-
-/// The commands of `tools` as `quorate` offers them, each with the global flags that it reads.
-pub mod quorate {
-    use super::{Command, TIMEOUT};
-
-    pub static DUMP_DB: Command = Command { persistent: &[TIMEOUT], ..super::DUMP_DB };
-    pub static DUMP_LOGS: Command = super::DUMP_LOGS;
-    pub static VERIFY: Command = Command { persistent: &[TIMEOUT], ..super::VERIFY };
-}
-
 static ROOT: Command = Command {
     usage: "etcdutl",
     short: "A tool for etcd snapshots and the data directories of stopped members.",
@@ -222,11 +122,10 @@ static ROOT: Command = Command {
         DEFRAG,
         SNAPSHOT,
         HASHKV,
-        leaf("version", "Prints the version", &[], Action::Version),
+        Command::leaf("version", "Prints the version", &[], Action::Version),
         completion::command(Action::Completion),
         MIGRATE,
-        TOOLS,
-        leaf("help [command]", "Prints the help of a command", &[], Action::Help),
+        Command::leaf("help [command]", "Prints the help of a command", &[], Action::Help),
     ],
     ..Command::NONE
 };

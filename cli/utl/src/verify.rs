@@ -1,8 +1,8 @@
-//! `tools verify`: checks that a member's database is consistent with its WAL. Both are opened read-only.
+//! Checks that a member's database is consistent with its WAL. Both are opened read-only.
 //!
-//! `snapshot restore` runs the same check if `ETCD_VERIFY` enables it.
+//! `snapshot restore` runs the check if `ETCD_VERIFY` enables it, and `quorate verify` runs it on request.
 
-use std::{fmt::Display, path::Path};
+use std::{fmt::Display, path::Path, time::Duration};
 
 use backend::meta;
 use cobra::exit::{self, Outcome};
@@ -11,15 +11,14 @@ use units::{Index, Term};
 use wal::Wal;
 
 use crate::files;
-use crate::table::Invocation;
 
 /// The values of `ETCD_VERIFY` that enable this check.
 const ENABLING_VALUES: [&str; 2] = ["all", "storage_wal"];
 
-pub fn run(run: &Invocation) -> Outcome {
-    let data_dir = files::argument(&run.args[0]);
-    let read_tx = files::read(&files::backend(&data_dir), files::timeout(&run.flags))?;
-    report(&data_dir, check(&read_tx, &files::wal(&data_dir), run.flags.bool("exact")))
+/// Waits up to `timeout` for the database's lock. With `exact`, the database must have applied the whole log.
+pub fn directory(data_dir: &Path, timeout: Option<Duration>, exact: bool) -> Outcome {
+    let read_tx = files::read(&files::backend(data_dir), timeout)?;
+    report(data_dir, check(&read_tx, &files::wal(data_dir), exact))
 }
 
 /// Checks a newly restored directory if `ETCD_VERIFY` enables the check.

@@ -1,8 +1,10 @@
-//! Counts calls and bytes by client, prefix and method, and remembers the slowest calls, for `quorate top`.
+//! Counts calls and bytes by client, prefix and method, for `quorate top`. It also remembers the slowest calls, and
+//! which client each connection belongs to.
 //!
-//! It sees only the network's events and the outbox, so no service knows of it. Counting a call costs a third of a cached
-//! read. So in a busy turn only a random sample of the small messages is counted, each for those that were passed over.
-//! Large messages, and calls that may have a large response, always count for themselves.
+//! This module sees only incoming network events and outgoing responses, so the services need not know of it. Counting
+//! a call costs a third as much as serving a cached read. So in a busy iteration of the main loop, only a random sample
+//! of the small messages is counted, and each sample is weighted by the number of messages that it stands for. Large
+//! messages, and calls that may have a large response, are always counted exactly.
 
 mod subject;
 mod table;
@@ -10,44 +12,54 @@ mod table;
 use crate::{
     auth::{credentials::Identity, tokens::Tokens},
     call_map::{CallMap, KeyedHash},
+    status,
+    watch::Watches,
 };
-use call::{Budget, CallId, Charge, Event, Metadata, Outbox, ResponsePart};
+use call::{Budget, CallId, Charge, Event, Metadata, Outbox, ResponsePart, Status, code};
 use member::Member;
-use messages::top::{ClientName, Counts, Report, SlowEntry};
+use messages::top::{ClientName, Counts, Holder, RefusedCompaction, Report, SlowEntry};
 use notation::quote;
 use proto::method::{Kind, Rpc};
-use std::{cmp::Reverse, mem, net::IpAddr, sync::Arc};
+use rustc_hash::FxHashMap;
+use std::{cmp::Reverse, collections::BTreeMap, mem, net::IpAddr, sync::Arc};
 use table::Table;
 use units::Time;
 
-/// A report covers the running window and the one before it.
+/// The length of one time window of the request statistics, in milliseconds. A `quorate top` report covers the current
+/// window and the previous one.
 const WINDOW_MS: u64 = 5000;
-/// The length of a window of the slowest calls. A report covers two of these as well.
+/// The length of one time window for the list of slowest calls, in milliseconds. A `quorate top` report covers the
+/// current window and the previous one.
 const SLOW_WINDOW_MS: u64 = 60_000;
 const SLOW_CALLS_MAX: usize = 10;
-/// A faster call is never listed as slow: the clock cannot tell it from one that took no time.
+/// A call that takes fewer milliseconds is never listed as slow: the clock cannot tell it from one that took no time.
 const SLOW_MS_MIN: u64 = 2;
-/// This many small messages of each turn are always counted.
+/// In each iteration of the main loop, this many small messages are counted exactly in the request statistics. Of any
+/// further ones, only a random sample is counted.
 const EXACT_PER_TURN: u32 = 4;
-/// The most messages for which one sample counts. The mean is half of it.
+/// When the request statistics count only a sample of the small messages, the gap between two samples is at most this
+/// many messages. The gap is random, and averages half of this.
 const GAP_MAX: u64 = 48;
-/// A request of this many bytes is not small.
+/// The request statistics count every request of at least this many bytes. Of smaller ones, they may count only a sample.
 const LARGE_BYTES: usize = 4096;
-/// A part of a response with this many bytes is not small. The limit is higher than a request's, because counting an
-/// event costs more than sharing it with a stream.
+/// The request statistics count every response part of at least this many bytes, and only a sample of the smaller ones.
+/// This threshold is higher than the one for requests ([`LARGE_BYTES`]), because counting a watch event costs more than
+/// sending the already encoded event to one more stream.
 const LARGE_PART_BYTES: u64 = 64 << 10;
-/// Only this many bytes of a key are kept.
+/// Keys are truncated to this many bytes for the statistics.
 const KEY_BYTES_MAX: usize = 128;
+/// Maximum number of clients for which a `quorate top` report lists the numbers of watchers and connections.
+const HOLDERS_MAX: usize = 100;
 
-/// Connections from one host count together.
+/// A client as the statistics see it. The port is left out, so all connections of one user from one host count together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Client {
-    /// The user, or the name in the certificate.
+    /// The authenticated user, or the common name in the client's certificate.
     user: Option<Arc<str>>,
     address: Option<IpAddr>,
 }
 
-/// A call that is counted.
+/// An open gRPC call that was picked for the request statistics, either as a random sample or to be counted exactly.
 #[derive(Debug)]
 struct Tracked {
     rpc: Rpc,
@@ -55,9 +67,9 @@ struct Tracked {
     address: Option<IpAddr>,
     key: Box<[u8]>,
     since: Time,
-    /// The number of calls for which it counts.
+    /// The number of calls that this sampled call stands for.
     weight: u64,
-    /// Not yet in the tables, and without the weight.
+    /// This call's counts of requests and bytes that are not yet added to the statistics, nor multiplied by `weight`.
     pending: Counts,
 }
 
@@ -66,14 +78,18 @@ struct Window {
     since: Time,
     clients: Table<Client>,
     prefixes: Table<Box<[u8]>>,
-    /// By the index in [`Rpc::ALL`].
+    /// The counts of each method, keyed by its index in [`Rpc::ALL`].
     methods: Table<usize>,
 }
 
 #[derive(Debug)]
 pub struct Activity {
     calls: CallMap<Tracked>,
-    /// Covers `calls`.
+    /// The client of each open connection. The user name is taken from the connection's last call that the statistics counted.
+    connections: FxHashMap<u64, Client>,
+    /// The time and the client of the last compaction that was refused for lack of a permission.
+    refused_compaction: Option<(Time, Client)>,
+    /// Counts the memory of `calls` and `connections` against the member's memory budget for clients.
     charge: Charge,
     sampler: Sampler,
     window: Window,
@@ -88,6 +104,8 @@ impl Activity {
     pub fn new(seed: u64, hash: KeyedHash, budget: &Budget) -> Activity {
         Activity {
             calls: CallMap::with_hasher(hash),
+            connections: FxHashMap::default(),
+            refused_compaction: None,
             charge: budget.charge(0),
             sampler: Sampler { seen: 0, passed: 0, gap: 1, random: seeded::Rng::new(seed) },
             window: Window::default(),
@@ -105,22 +123,36 @@ impl Activity {
                 let rpc = Rpc::ALL[*method];
                 let is_small = body.len() < LARGE_BYTES && subject::is_brief(rpc, body);
                 if let Some(weight) = self.sampler.weigh(is_small) {
-                    self.calls.insert(*id, Tracked::new(rpc, metadata, body, weight, tokens, now));
+                    self.track(*id, Tracked::new(rpc, metadata, body, weight, tokens, now), tokens);
                 }
             }
             Event::Open { id, method, metadata } => {
-                self.calls.insert(*id, Tracked::new(Rpc::ALL[*method], metadata, &[], 1, tokens, now));
+                self.track(*id, Tracked::new(Rpc::ALL[*method], metadata, &[], 1, tokens, now), tokens);
             }
             Event::Message { id, body } => {
-                let counts = Counts { calls: 1, bytes_in: body.len() as u64, bytes_out: 0 };
+                let counts = Counts { calls: 1, bytes_in: body.len() as u64, ..Counts::default() };
                 self.on_message(*id, counts, || subject::watched_key(body), tokens);
             }
             Event::Closed { id } => self.end(*id, 0, tokens, now),
+            Event::Connected { connection, peer } => {
+                let address = peer.map(|peer| peer.ip().to_canonical());
+                self.connections.insert(*connection, Client { user: None, address });
+            }
+            Event::Disconnected { connection } => drop(self.connections.remove(connection)),
             _ => {}
         }
     }
 
-    /// Counts the responses of a turn, just before they are delivered.
+    fn track(&mut self, id: CallId, mut call: Tracked, tokens: &Tokens) {
+        if let Some(user) = call.identity.name(tokens)
+            && let Some(client) = self.connections.get_mut(&id.connection)
+        {
+            client.user = Some(user);
+        }
+        self.calls.insert(id, call);
+    }
+
+    /// Adds the responses from one iteration of the main loop to the request statistics, just before they are sent.
     pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now: Time) {
         for batch in outbox.batches_mut().iter().filter(|batch| !batch.is_empty()) {
             batch.each(|id, part, message| match part {
@@ -132,10 +164,11 @@ impl Activity {
                     let counts = Counts { bytes_out: events.len() as u64, ..Counts::default() };
                     self.on_message(id, counts, || subject::event_key(events), tokens);
                 }
-                ResponsePart::Reply { .. }
-                | ResponsePart::Chunk { .. }
-                | ResponsePart::Finish
-                | ResponsePart::Fail(_) => {
+                ResponsePart::Fail(status) => {
+                    self.on_failure(id, status, tokens, now);
+                    self.end(id, message.len(), tokens, now);
+                }
+                ResponsePart::Reply { .. } | ResponsePart::Chunk { .. } | ResponsePart::Finish => {
                     self.end(id, message.len(), tokens, now);
                 }
                 _ => {}
@@ -145,8 +178,28 @@ impl Activity {
         self.sampler.seen = 0;
     }
 
+    #[cold]
+    fn on_failure(&mut self, id: CallId, status: &Status, tokens: &Tokens, now: Time) {
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        let is_refusal =
+            matches!(status.code, code::RESOURCE_EXHAUSTED | code::PERMISSION_DENIED | code::UNAUTHENTICATED)
+                || *status == status::too_many_requests();
+        call.pending.refused += u64::from(is_refusal);
+
+        if status.code == code::PERMISSION_DENIED && subject::is_compaction(call.rpc, &call.key) {
+            self.refused_compaction = Some((now, call.client(tokens)));
+        }
+    }
+
+    pub fn refused_compaction(&self, now: Time) -> Option<RefusedCompaction> {
+        let (at, client) = self.refused_compaction.as_ref()?;
+        Some(RefusedCompaction { client: client_name(client), age_ms: now - *at })
+    }
+
     pub fn tick(&mut self, now: Time) {
-        self.charge.set(self.calls.len() * (size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX));
+        let call_bytes = size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX;
+        self.charge
+            .set(self.calls.len() * call_bytes + self.connections.len() * size_of::<(u64, Client)>() * 2);
 
         if now >= self.window.since + WINDOW_MS {
             self.previous_window = mem::replace(&mut self.window, Window { since: now, ..Window::default() });
@@ -158,7 +211,8 @@ impl Activity {
         }
     }
 
-    /// Counts a message of a call that goes on. `key` finds its key if the call is a watch stream.
+    /// Counts one message or chunk of a call that stays open. If the call is a watch stream, `key` extracts the
+    /// message's key.
     #[inline]
     fn on_message<'a>(
         &mut self,
@@ -206,7 +260,30 @@ impl Activity {
         }
     }
 
-    pub fn report(&self, member: &Member, now: Time) -> Report {
+    /// Returns the clients that have the most watchers and connections.
+    fn holders(&self, member: &Member, watches: &Watches, tokens: &Tokens) -> Vec<Holder> {
+        let mut held = BTreeMap::<Client, (usize, usize)>::new();
+        for (id, call) in self.calls.iter().filter(|(_, call)| call.rpc == Rpc::Watch) {
+            let client = Client { user: call.identity.clone().name(tokens), address: call.address };
+            held.entry(client).or_default().0 += watches.watcher_count(*id, member);
+        }
+        for client in self.connections.values() {
+            held.entry(client.clone()).or_default().1 += 1;
+        }
+
+        let mut held = Vec::from_iter(held);
+        held.sort_by_key(|(_, (watchers, connections))| {
+            Reverse(watchers + connections * Holder::WATCHERS_PER_CONNECTION)
+        });
+        let holder = |(client, (watchers, connections))| Holder {
+            client: client_name(&client),
+            watchers,
+            connections,
+        };
+        held.into_iter().take(HOLDERS_MAX).map(holder).collect()
+    }
+
+    pub fn report(&self, member: &Member, watches: &Watches, tokens: &Tokens, now: Time) -> Report {
         let Activity { previous_window: before, window: current, .. } = self;
         let aged =
             |(ended_at, entry): &(Time, SlowEntry)| SlowEntry { age_ms: now - *ended_at, ..entry.clone() };
@@ -224,6 +301,8 @@ impl Activity {
             watch_streams: member.hub().stream_count(),
             leases: member.state().leases().len(),
             slowest,
+            holders: self.holders(member, watches, tokens),
+            refused_compaction: self.refused_compaction(now),
         }
     }
 }
@@ -238,11 +317,11 @@ impl Tracked {
             key: key[..key.len().min(KEY_BYTES_MAX)].into(),
             since: now,
             weight,
-            // Each message of a stream counts as a call, and its opening does not.
+            // On a bidirectional stream, each request message counts as a call, and opening the stream does not.
             pending: Counts {
                 calls: (rpc.kind() != Kind::Bidirectional).into(),
                 bytes_in: body.len() as u64,
-                bytes_out: 0,
+                ..Counts::default()
             },
         }
     }
@@ -253,7 +332,8 @@ impl Tracked {
 }
 
 impl Window {
-    /// Takes the call's pending counts. They go to the prefix of `key`, or else of the call's own key.
+    /// Adds the call's pending counts to this time window's statistics by client, method and key prefix. The prefix is
+    /// taken from `key` if that is given, and otherwise from the call's own key.
     fn add(&mut self, call: &mut Tracked, key: Option<&[u8]>, tokens: &Tokens) {
         let counts = mem::take(&mut call.pending).times(call.weight);
         if counts == Counts::default() {
@@ -276,16 +356,16 @@ impl Window {
 
 #[derive(Debug)]
 struct Sampler {
-    /// The small messages of this turn.
+    /// The number of small messages so far in this iteration of the main loop.
     seen: u32,
-    /// The messages since the last sample, and the number at which the next is taken.
+    /// The number of small messages since the last sample. The next sample is taken when this reaches `gap`.
     passed: u64,
     gap: u64,
     random: seeded::Rng,
 }
 
 impl Sampler {
-    /// Returns the number of messages for which this one counts, or `None` if it is passed over.
+    /// Decides whether the statistics count a message. Returns how many messages it stands for, or `None` to skip it.
     #[inline]
     fn weigh(&mut self, is_small: bool) -> Option<u64> {
         self.seen += u32::from(is_small);
@@ -304,7 +384,7 @@ impl Sampler {
 }
 
 fn client_name(Client { user, address }: &Client) -> ClientName {
-    /// A user's name may have 32 kB.
+    /// User names are truncated to this length in a report, because a name may be 32 kB long.
     const CHARACTERS_MAX: usize = 128;
     ClientName {
         user: user.as_ref().map(|name| name.chars().take(CHARACTERS_MAX).collect()),

@@ -24,11 +24,13 @@ use call::{
 };
 use member::{InternalRequester, Member, reader::ReadDone};
 use messages::{refusal::ClientRefusal, top::Report};
-use proto::method::Role;
+use proto::{keys::KeyRange, method::Role};
+use state::auth::Access;
 use std::sync::Arc;
 use units::Time;
 
-/// The events of a turn may take the watchers' room divided by this, because they exist in up to four copies on their way.
+/// A watch event exists in up to this many copies on its way to the client. So one iteration of the main loop may
+/// produce only as many bytes of events as the free memory for watchers divided by this number.
 const EVENT_COPIES: usize = 4;
 
 /// The client API of one member, with all its open calls.
@@ -49,14 +51,15 @@ impl Api {
         let activity = Activity::new(seed, hash, &budget);
         Api {
             services: Services::new(seed, hash),
-            shared: Shared::new(config, budget, hash),
+            shared: Shared::new(config, budget, seed, hash),
             activity,
             walks: Walks::default(),
             memory_waits: MemoryWaits::default(),
         }
     }
 
-    /// Tells the parts that produce responses how much memory they have. Call it before the inputs of every turn.
+    /// Tells the response queues, the state machine and the watchers how much memory is left for responses. Call it in
+    /// every iteration of the main loop, before any input is handled.
     #[inline]
     pub fn before_turn(&mut self, member: &mut Member) {
         let Shared { budget, backlogs, .. } = &mut self.shared;
@@ -92,13 +95,29 @@ impl Api {
         access::check_role(role, &credentials, &mut self.shared.env(cx))
     }
 
-    /// Handles an HTTP request from the peer port. The request's path must already be normalized. The response goes to
-    /// the outbox, now or in a later turn.
+    /// Refuses a plain HTTP request whose caller may not write all of `keys`, if authentication is enabled.
+    pub fn check_write(
+        &mut self,
+        keys: &KeyRange,
+        origin: &Origin,
+        request: &HttpRequest,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Status> {
+        let credentials = Credentials::resolve_http(origin, request, &self.shared.tokens);
+        let checked = access::check(&credentials, &mut self.shared.env(cx), |state, caller| {
+            state.auth().check(caller, Access::Write, &keys.key, keys.range_end())
+        });
+        checked.map_err(crate::status::of_auth)
+    }
+
+    /// Handles an HTTP request from the peer port. The request's path must already be normalized. The response is
+    /// queued in `cx.outbox`, either now or in a later iteration of the main loop.
     pub fn peer_request(&mut self, id: RequestId, request: &HttpRequest, cx: &mut Context<'_>) {
         self.services.on_peer_request(id, request, &mut self.shared.env(cx));
     }
 
-    /// Handles the outcome of a request from [`call::Outbox::requests`].
+    /// Handles the response to an HTTP request that this member has forwarded to the leader (through
+    /// [`call::Outbox::requests`]), or that request's failure.
     pub fn peer_response(
         &mut self,
         ticket: u64,
@@ -108,12 +127,12 @@ impl Api {
         self.services.on_leader_response(ticket, result.ok(), &mut self.shared.env(cx));
     }
 
-    /// Handles the result of a reader job that the API has started.
+    /// Handles the result of a job that the API has given to a reader thread.
     pub fn read_done(&mut self, done: ReadDone, cx: &mut Context<'_>) {
         self.services.on_reader_result(done, &mut self.shared.env(cx));
     }
 
-    /// Returns the password and token jobs to run. Report each with [`Api::secret_done`].
+    /// Takes the pending password and token computations, which the caller must run. Pass each result to [`Api::secret_done`].
     pub fn take_secrets(&mut self) -> Vec<SecretJob> {
         self.services.auth.take_jobs()
     }
@@ -122,48 +141,61 @@ impl Api {
         self.services.auth.on_job_result(ticket, result, &mut self.shared.env(cx));
     }
 
-    /// Responds to all clients that wait for the defragmentation.
+    /// Handles the end of a defragmentation: responds to all clients whose `Defragment` calls wait for it.
     pub fn defragmented(&mut self, outcome: &Result<(), member::Abandoned>, cx: &mut Context<'_>) {
         let env = &mut self.shared.env(cx);
         self.services.maintenance.on_defragmented(outcome, env);
         self.services.health.set_defragmenting(false, env);
     }
 
-    /// Fails the scans in progress after a snapshot has replaced the state. Their clients may retry.
+    /// Fails the range reads that are scanning the index, after a snapshot has replaced the state. Their clients may retry.
     pub fn state_replaced(&mut self, cx: &mut Context<'_>) {
         self.services.ranges.on_state_replaced(&mut self.shared.env(cx));
     }
 
-    /// Resumes the calls that the member's turn has unblocked. Call it after every turn.
+    /// Resumes the calls whose proposal was applied, or whose other wait has ended. Call it after every [`Member::turn`].
     pub fn after_turn(&mut self, cx: &mut Context<'_>) {
         self.services.after_turn(&mut self.shared.env(cx));
     }
 
-    /// Counts the responses in the outbox. Call it just before they are delivered.
+    /// Adds the queued responses to the statistics of `quorate top`. Call it just before they are sent to the clients.
     pub fn before_delivery(&mut self, cx: &mut Context<'_>) {
         self.activity.on_responses(cx.outbox, &self.shared.tokens, cx.now);
     }
 
-    /// Reports the recent calls.
+    /// Returns the statistics of recent calls, for `quorate top`.
     pub fn activity(&self, member: &Member, now: Time) -> Report {
-        self.activity.report(member, now)
+        self.activity.report(member, &self.services.watches, &self.shared.tokens, now)
+    }
+
+    /// The milliseconds since a client's compaction was last refused for lack of a permission, if one was.
+    pub fn compaction_refused_ms(&self, now: Time) -> Option<u64> {
+        self.activity.refused_compaction(now).map(|refused| refused.age_ms)
+    }
+
+    /// True if this member refuses keys under new sub-prefixes of a wildcard size limit (such as `/tenants/*/`),
+    /// because it has no memory left to track the size of another sub-prefix.
+    pub fn refuses_new_folders(&self, member: &Member) -> bool {
+        crate::room::refuses_new_folders(member.state().limits(), &self.shared.budget)
     }
 
     pub fn walks(&mut self) -> &mut Walks {
         &mut self.walks
     }
 
-    /// Notes the caller of a call that starts, for [`Api::name`].
+    /// Captures the caller's identity at the start of a call. [`Api::name`] later turns it into a user name.
     pub fn identity(&self, metadata: &Metadata) -> Identity {
         Identity::of(metadata, &self.shared.tokens)
     }
 
-    /// Returns the user, or the name in the certificate, or `None` for an anonymous caller and an unknown token.
+    /// Returns the caller's user name, or the common name in its certificate. Returns `None` for an anonymous caller or
+    /// an unknown token.
     pub fn name(&self, identity: &mut Identity) -> Option<Arc<str>> {
         identity.name(&self.shared.tokens)
     }
 
-    /// Yields the clients' calls that have made a proposal, each with its request ID. See [`member::journal::Journal::drain`].
+    /// Yields the client calls that have made a raft proposal, each with that proposal's request ID. The ID links a
+    /// call to the record of its applied entry; see [`member::journal::Journal::drain`].
     pub fn drain_proposals(&mut self) -> impl Iterator<Item = (CallId, u64)> {
         self.shared.waits.proposed.drain().filter_map(|(requester, ticket)| match requester {
             Requester::Client(id) => Some((self.services.concurrency.call_of(id), ticket)),
@@ -175,6 +207,7 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.activity.tick(cx.now);
         self.services.tick(&mut self.shared.env(cx));
+        self.shared.room.tick(cx.member, &self.shared.budget, cx.now);
 
         let Shared { waits, budget, backlogs, .. } = &self.shared;
         self.memory_waits.sample(cx.now, |work| match work {
@@ -193,18 +226,20 @@ impl Api {
         );
     }
 
-    /// True if tokens expire by the wall clock. [`Api::set_unix_origin`] must then precede the events of every turn.
+    /// True if auth tokens expire by the wall clock. If so, call [`Api::set_unix_origin`] in every iteration of the
+    /// main loop, before any event is handled.
     pub fn needs_wall_clock(&self) -> bool {
         self.shared.tokens.signed.is_some()
     }
 
-    /// Replaces [`Config::unix_origin_ms`], which changes when the wall clock steps.
+    /// Updates the offset from the monotonic clock to Unix time ([`Config::unix_origin_ms`]). The offset changes when
+    /// the wall clock jumps.
     pub fn set_unix_origin(&mut self, unix_origin_ms: u64) {
         self.shared.config.unix_origin_ms = unix_origin_ms;
         self.shared.tokens.set_unix_origin(unix_origin_ms);
     }
 
-    /// Fails expired calls without running the other timers.
+    /// Fails the calls whose deadline has passed. Unlike [`Api::tick`], it runs no other timers.
     pub fn end_expired(&mut self, cx: &mut Context<'_>) {
         self.services.fail_expired(&mut self.shared.env(cx));
     }
@@ -214,7 +249,8 @@ impl Api {
         self.services.on_outage(Outage::NoLeader, &mut self.shared.env(cx));
     }
 
-    /// With a reason, ends all watches, renewals, locks and elections, and from then on admits only an operator's calls.
+    /// Sets or clears the reason why this member refuses clients. Setting a reason ends all watches, keep-alive streams, and
+    /// lock and election calls. Until the reason is cleared, only the calls that an operator needs are admitted.
     pub fn set_refusal(&mut self, refusal: Option<ClientRefusal>, cx: &mut Context<'_>) {
         self.services.refusal = refusal;
         if let Some(refusal) = refusal {
@@ -226,7 +262,8 @@ impl Api {
         self.services.refusal
     }
 
-    /// Starts the test read of an HTTP health endpoint. [`Api::take_probes`] returns the outcome.
+    /// Starts the read with which an HTTP health endpoint tests whether this member can serve. [`Api::take_probes`]
+    /// returns the outcome.
     pub fn probe(&mut self, call: CallId, serializable: bool, cx: &mut Context<'_>) {
         self.services.health.probe(call, serializable, &mut self.shared.env(cx));
     }
@@ -245,17 +282,19 @@ impl Api {
         &mut self.shared.connected
     }
 
-    /// True if another turn would make progress without new input.
+    /// True if the API has work that another iteration of the main loop could do without new input.
     pub fn has_work(&self) -> bool {
-        let Shared { waits, budget, .. } = &self.shared;
+        let Shared { waits, budget, room, .. } = &self.shared;
         waits.has_readable()
+            || room.has_woken()
             || self.services.ranges.has_work(budget)
             || self.services.auth.has_work()
             || self.services.watches.has_work()
             || self.services.has_long_responses() && budget.room(Work::Lists) > 0
     }
 
-    /// True if work would go on once responses have left, which no input announces.
+    /// True if some work may be waiting for memory. The caller must then poll, because no input announces that sent
+    /// responses have freed memory.
     #[inline]
     pub fn needs_memory(&self, member: &Member) -> bool {
         member.hub().lacks_room() || self.services.has_long_responses()
@@ -289,7 +328,7 @@ impl Api {
         self.shared.timer.has_slow()
     }
 
-    /// Counts the reads that took at least [`Config::slow_read_ms`].
+    /// The number of reads that took at least the slow-read threshold, [`Config::slow_read_ms`].
     pub fn slow_reads(&self) -> u64 {
         self.shared.timer.slow_reads()
     }

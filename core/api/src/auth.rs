@@ -1,4 +1,5 @@
-//! The Auth service. Every request goes through the log, including those that only read.
+//! The Auth service. Its requests go through the log, including those that only read. The exception is `AuthStatus`,
+//! which is sometimes answered after a read index instead.
 //!
 //! The jobs in [`secret`] hash or compare a request's password before the request is proposed.
 
@@ -48,13 +49,14 @@ pub(crate) struct Auth {
 }
 
 impl Auth {
-    /// False if [`Auth::defer_until_login`] would return every event. Checking this first avoids copying the event.
+    /// False if no event can need deferring: authentication is off, and no call is waiting for its token to become known.
+    /// The caller can then skip [`Auth::defer_until_login`], which avoids copying the event.
     pub fn may_defer(&self, env: &Env<'_>) -> bool {
         env.is_auth_enabled() || !self.deferred.is_empty()
     }
 
-    /// Returns the event if it can be handled now. If this member cannot yet judge the call's token, queues the event and
-    /// returns `None`.
+    /// Returns the event if it can be handled now. If this member cannot yet tell whether the call's token is valid,
+    /// queues the event and returns `None`.
     pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
         let intercepted = match &event {
             Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } => {
@@ -82,8 +84,8 @@ impl Auth {
         }
     }
 
-    /// Returns what a new call must wait for, and starts the verification of its token if necessary. As in etcd, a call
-    /// that lacks the leader that it requires does not wait.
+    /// Returns what a new call must wait for before its token can be checked, and starts the verification of a signed
+    /// token if necessary. As in etcd, a call does not wait if it requires a leader and there is none.
     fn awaited(
         &mut self,
         rpc: Rpc,
@@ -115,18 +117,21 @@ impl Auth {
         Ok(Some(Awaited::Verification(ticket)))
     }
 
-    /// Ends the wait of the deferred calls that require a leader. They are refused when they start.
+    /// Called when the cluster has no leader. Calls that require a leader stop waiting for their token to be recognized, so
+    /// that they fail at once.
     pub fn on_no_leader(&mut self) {
         self.deferred.expire_if(metadata::requires_leader);
     }
 
-    /// Updates the tokens after applied entries.
+    /// Updates this member's table of auth tokens with the logins and logouts in applied log entries.
     pub fn observe(&mut self, events: Vec<state::auth::Event>, env: &mut Env<'_>) {
         for event in events {
             env.tokens.observe(event, env.now);
         }
 
-        // A token of etcd 3.5.2 or older names its own entry, and so waits for one entry too many.
+        // A simple token ends in a log index N, and a call with an unknown token waits until entry N + 1 is applied. But in
+        // tokens from etcd 3.5.2 and older, the login is entry N itself, and no further entry may come. So release the calls
+        // that still wait for the next entry although their token is already known.
         let is_known =
             |token: Bytes| str::from_utf8(&token).is_ok_and(|token| env.tokens.session(token).is_some());
         let next = Awaited::Login(env.member.applied_index() + 1);
@@ -161,8 +166,9 @@ impl Auth {
             }
             Rpc::AuthEnable => check_go_members(env).map(|()| Request::Enable)?,
             Rpc::AuthDisable => Request::Disable,
-            // This entry would crash every member of etcd before 3.4.31, again at each start. A caller that is no user
-            // must not add to the log either.
+            // Answer `AuthStatus` without a log entry in two cases. If the cluster version is below 3.5, the entry would
+            // crash every member that runs etcd before 3.4.31, and again at each restart. And a caller that is not a known
+            // user must not be able to grow the log.
             Rpc::AuthStatus
                 if env.member.state().members().version() < Some(V3_5)
                     || env.caller(&call.credentials).is_ok_and(|caller| env.is_stranger(&caller)) =>
@@ -269,7 +275,7 @@ impl Auth {
         }
     }
 
-    /// Continues a login or a grant whose entry has been applied at store revision `revision`.
+    /// Continues an `Authenticate` or `RoleGrantPermission` call whose entry has been applied at store revision `revision`.
     pub fn on_applied(
         &mut self,
         id: CallId,
@@ -298,7 +304,8 @@ impl Auth {
         simple_token: Option<String>,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        // The password may have changed between its comparison and the login's entry.
+        // If the auth revision has changed since the password was verified, the password may have changed too. Verify it
+        // again.
         if login.revision != env.member.state().auth().revision() {
             log::info!("revision when password checked became stale; retrying");
             return self.compare_password(id, login, env);
@@ -318,7 +325,8 @@ impl Auth {
     }
 }
 
-/// Refuses to enable authentication while the Go members would apply transactions differently.
+/// Refuses to enable authentication if the cluster may have Go etcd members whose permission checks for transactions differ
+/// from this member's. The members could then apply the same entry with different results.
 fn check_go_members(env: &Env<'_>) -> Result<(), Status> {
     match &env.member.apply_rule().conflict {
         Some(advice) if !env.is_auth_enabled() && env.member.state().may_have_older_go() => {
@@ -328,7 +336,8 @@ fn check_go_members(env: &Env<'_>) -> Result<(), Status> {
     }
 }
 
-/// etcd 3.4 ignores a hash, and would set the empty password instead.
+/// Builds a password change. In a 3.4 cluster it refuses one without a plain-text password, because etcd 3.4 ignores
+/// `hashed_password` and would set the empty password.
 fn password_change(change: pb::AuthUserChangePasswordRequest, env: &Env<'_>) -> Result<Request, Status> {
     if change.password.is_empty() && env.member.state().members().version() == Some(V3_4) {
         return Err(status::new(
@@ -348,9 +357,9 @@ fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String>
         _ => return None,
     };
 
-    // In a 3.4 cluster the password stays in the request, because etcd 3.4 ignores an entry's hash and hashes the
-    // password field itself. An empty password is the exception: 3.4 sees an empty field either way. So is
-    // one that is too long, which the caller refuses.
+    // In a 3.4 cluster, leave the plain-text password in the request: etcd 3.4 ignores `hashed_password`, and hashes the
+    // password itself when it applies the entry. An empty password is still returned for hashing, because etcd 3.4 sees an
+    // empty field either way. So is a password that is too long, which the calling function then refuses.
     let is_hashed_at_apply = (1..=PASSWORD_BYTES_MAX).contains(&password.len())
         && env.member.state().members().version() == Some(V3_4);
     (!is_hashed_at_apply).then(|| mem::take(password))
@@ -402,7 +411,7 @@ fn continue_after_job(
 
 fn refuse_login(login: &Login, refusal: Refusal, auth: &state::auth::Auth) -> Status {
     if refusal != Refusal::NotEnabled {
-        // A name that no user has may be a password in the wrong field, or `name:password`.
+        // Do not log an unknown user name: it may be a password typed into the wrong field, or `name:password`.
         let name = login.request.name.as_str();
         let user = if auth.has_user(name) { name } else { "<unknown>" };
         let (_, error) = refusal.status();
@@ -436,7 +445,8 @@ fn verify_grant(id: CallId, grant: Box<Grant>, revision: i64, env: &mut Env<'_>)
 
     let revoke = pb::AuthRoleRevokePermissionRequest { role, key: granted.key, range_end: granted.range_end };
     let revoke_id = env.propose_as(&grant.caller, Payload::Auth(&Request::RoleRevokePermission(revoke)))?;
-    // If the grant is refused, withdraw the revocation, which alone would remove the permission.
+    // If the new grant cannot be proposed, withdraw the queued revocation. Applied alone, it would leave the role without
+    // the permission.
     propose_grant(id, grant, env.server_deadline(), env)
         .map(|ticket| env.waits.add_prerequisite(revoke_id, ticket))
         .inspect_err(|_| env.member.forget(|_| false, |queued| queued == revoke_id))

@@ -1,23 +1,26 @@
 //! The backlog of each streaming response: bytes that were handed to the network and are not yet reported as sent.
 //!
-//! Each sender checks its stream's backlog before it produces more. While memory is short, a stream is *paced*: its limit
-//! is what it has sent lately. A slow or frozen client then holds little, and a fast one keeps its speed.
+//! The code that produces a response checks its stream's backlog before it produces more. While memory is short, a stream is
+//! *paced*: its backlog may be only as large as what it has sent lately. A slow or frozen client then holds little memory,
+//! and a fast one keeps its speed.
 //!
-//! The network reports sent bytes only once [`SENT_REPORT_BYTES`] have accumulated. No stream pauses below that, so a
-//! report always follows when its client reads.
+//! The network layer reports sent bytes in batches of at least [`SENT_REPORT_BYTES`]. A stream is never paused with a
+//! smaller backlog than that, so a report always arrives to resume it when its client reads.
 
 use crate::call_map::{CallMap, KeyedHash};
 use call::{CallId, SENT_REPORT_BYTES};
 use std::collections::BTreeSet;
 use units::Time;
 
-/// A stream's pace counts the current period of this many milliseconds, and the one before. That spans a round trip.
+/// Length in milliseconds of the periods in which each stream's sent bytes are counted. A stream's send rate is estimated
+/// from the current and the previous period, which together cover a network round trip.
 const PERIOD_MS: u64 = 100;
 
 #[derive(Debug, Default)]
 struct Backlog {
     bytes: usize,
-    /// The period of the last report, or else of the stream's start.
+    /// The number of the 100 ms period in which the network last reported sent bytes for this stream. Before the first
+    /// report, it is the period in which the stream was opened.
     period: u64,
     sent_in_period: usize,
     sent_in_period_before: usize,
@@ -37,10 +40,11 @@ impl Backlog {
 pub struct Backlogs {
     streams: CallMap<Backlog>,
     bytes_max: usize,
-    /// See [`call::Event::Congestion`].
+    /// The IDs of the connections that have too many unsent bytes. See [`call::Event::Congestion`].
     congested: BTreeSet<u64>,
     is_memory_short: bool,
-    /// Counts from 1, so that there is always a period before it.
+    /// The current time, counted in periods of [`PERIOD_MS`] milliseconds. It starts at 1, so that `period - 1` cannot
+    /// underflow.
     period: u64,
 }
 
@@ -71,7 +75,8 @@ impl Backlogs {
         self.streams.remove(&id);
     }
 
-    /// Returns the new value of [`Backlogs::has_room`].
+    /// Adds `bytes` to the stream's unsent bytes. Returns true if they are still below half of the stream's limit, so that
+    /// more may be produced.
     #[inline]
     pub fn add(&mut self, id: CallId, bytes: usize) -> bool {
         let Some(backlog) = self.streams.get_mut(&id) else { return true };
@@ -104,20 +109,22 @@ impl Backlogs {
         if self.is_memory_short { self.pace(id) } else { self.bytes_max }
     }
 
-    /// The stream's limit while memory is short.
+    /// The limit on the stream's unsent bytes while memory is short: as many as it has sent in the current and the previous
+    /// 100 ms period, within a fixed minimum and maximum.
     pub fn pace(&self, id: CallId) -> usize {
         let Some(backlog) = self.streams.get(&id) else { return self.bytes_max };
         let sent = backlog.sent_in(self.period) + backlog.sent_in(self.period - 1);
-        // A stream resumes below half of its limit, so that half must suffice for a report.
+        // A paused stream resumes when its unsent bytes fall below half of this limit. The network reports progress only
+        // every `SENT_REPORT_BYTES`, so that half must be at least as large, or the stream might never resume.
         sent.max(2 * SENT_REPORT_BYTES).min(self.bytes_max)
     }
 
-    /// The size for the stream's next chunk.
+    /// The bytes that the stream's next chunk should have: half of its backlog limit.
     pub fn chunk_bytes(&self, id: CallId) -> usize {
         self.limit(id) / 2
     }
 
-    /// The time since the stream's last report.
+    /// Milliseconds since the network last reported sent bytes for the stream, or since it was opened.
     pub fn silent_ms(&self, id: CallId) -> u64 {
         self.streams.get(&id).map_or(0, |backlog| (self.period - backlog.period) * PERIOD_MS)
     }
@@ -133,13 +140,15 @@ impl Backlogs {
         };
     }
 
-    /// True if the connection's reads must wait until its congestion ends, because its client asks faster than it reads.
+    /// True if the read requests on this connection must wait: memory is short, and the connection is congested because
+    /// its client asks for responses faster than it reads them.
     #[inline]
     pub fn must_wait(&self, connection: u64) -> bool {
         self.is_memory_short && self.congested.contains(&connection)
     }
 
-    /// True if a slow client waits while memory is short.
+    /// True if some response is held back for lack of memory: memory is short, and a stream is paused or a connection has
+    /// too many unsent bytes.
     pub fn has_waiting(&self) -> bool {
         let is_paused =
             |(id, backlog): (&CallId, &Backlog)| backlog.bytes >= SENT_REPORT_BYTES && !self.has_room(*id);

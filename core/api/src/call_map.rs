@@ -1,7 +1,7 @@
 //! A hash table keyed by call, for the tables on hot paths. Other tables of calls are ordered maps.
 //!
-//! A client chooses its stream IDs, so the hash is keyed with a secret from the driver. The order of iteration depends
-//! on that secret, and must not affect any output.
+//! A client chooses its stream IDs, so the hash is keyed with a random secret. The order of iteration depends on that
+//! secret, and must not affect any output.
 
 use call::CallId;
 use std::{
@@ -11,9 +11,9 @@ use std::{
 
 pub type CallMap<V> = HashMap<CallId, V, KeyedHash>;
 
-/// Mixes each word into the state with one multiplication. SipHash would cost twenty times as much for each watch
-/// event.
-#[derive(Clone, Copy)]
+/// A fast keyed hasher, which mixes each word into its state with one multiplication. SipHash would cost twenty times
+/// as much for each watch event.
+#[derive(Clone, Copy, Debug)]
 pub struct KeyedHash {
     state: u64,
     multiplier: u64,
@@ -42,7 +42,8 @@ impl BuildHasher for KeyedHash {
 
 impl Hasher for KeyedHash {
     fn write_u64(&mut self, word: u64) {
-        // Folding the high half in makes every bit of the result depend on every bit of the word.
+        // XOR the high half of the product into the low half, so that every bit of the result depends on every bit of
+        // `word`.
         let product = u128::from(self.state ^ word) * u128::from(self.multiplier);
         self.state = product as u64 ^ (product >> 64) as u64;
     }
@@ -52,7 +53,9 @@ impl Hasher for KeyedHash {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
+        let (words, rest) = bytes.as_chunks();
+        words.iter().for_each(|word| self.write_u64(u64::from_le_bytes(*word)));
+        self.write_u64(rest.iter().fold(1, |word, byte| word << 8 | u64::from(*byte)));
     }
 
     fn finish(&self) -> u64 {

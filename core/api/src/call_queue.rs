@@ -7,7 +7,7 @@ use call::{
 };
 use std::collections::BTreeMap;
 
-/// A queue with one item per call, in which the connections take turns.
+/// A queue with at most one item per call. Items are popped round-robin across client connections.
 #[derive(Debug)]
 pub struct CallQueue<T> {
     items: FairQueue<(CallId, T)>,
@@ -29,7 +29,7 @@ impl<T> CallQueue<T> {
         self.places.is_empty()
     }
 
-    /// True if a call is queued whose connection is not set aside.
+    /// True if some queued call can be popped, that is, if its connection has not been paused by [`CallQueue::pop_unless`].
     pub fn has_turns(&self) -> bool {
         self.items.has_turns()
     }
@@ -47,14 +47,16 @@ impl<T> CallQueue<T> {
         self.pop_unless(|_| false)
     }
 
-    /// See [`FairQueue::pop_unless`].
+    /// Pops the next call. A connection for which `must_wait` returns true is paused: its calls are skipped until
+    /// [`CallQueue::resume`] is called for it.
     pub fn pop_unless(&mut self, must_wait: impl FnMut(u64) -> bool) -> Option<(CallId, T)> {
         let (id, item) = self.items.pop_unless(must_wait)?;
         self.places.remove(&id);
         Some((id, item))
     }
 
-    /// Takes the next call that may add to its long response: memory has room, and its client need not wait.
+    /// Takes the next call if the memory budget has room for long responses. While memory is short, calls on congested
+    /// connections are skipped.
     #[inline]
     pub fn pop_with_memory(&mut self, env: &mut Env<'_>) -> Option<(CallId, T)> {
         if !self.may_pop(env) {
@@ -63,8 +65,8 @@ impl<T> CallQueue<T> {
         self.pop_unless(|connection| env.backlogs.must_wait(connection))
     }
 
-    /// Like [`CallQueue::pop_with_memory`], also for a congested connection. A call that holds the keys of a list must not
-    /// be set aside, because other lists may be waiting for that memory.
+    /// Like [`CallQueue::pop_with_memory`], but does not skip congested connections. Use it for range reads that
+    /// already hold their keys in memory: they must go on, because other reads may be waiting for that memory.
     #[inline]
     pub fn pop_holder_with_memory(&mut self, env: &Env<'_>) -> Option<(CallId, T)> {
         if self.may_pop(env) { self.pop() } else { None }
@@ -88,7 +90,7 @@ impl<T> CallQueue<T> {
     }
 }
 
-/// Streaming responses that take turns. A response whose client must read first is set aside until it has.
+/// A round-robin queue of streaming responses. A response whose backlog is full is paused until its client has read enough.
 #[derive(Debug)]
 pub struct StreamQueue<T> {
     pub ready: CallQueue<T>,
@@ -114,7 +116,7 @@ impl<T> StreamQueue<T> {
         }
     }
 
-    /// Call this when the stream's backlog has room again.
+    /// Resumes a paused stream. Call this when the stream's backlog has room again.
     pub fn on_room(&mut self, id: CallId) {
         if let Some(item) = self.paused.remove(&id) {
             self.ready.push(id, item);

@@ -8,7 +8,7 @@ const VERSIONS_MAX: usize = 64;
 
 /// The label of calls that announce no version.
 const UNKNOWN: &str = "unknown";
-/// The label of all versions beyond [`VERSIONS_MAX`].
+/// The metrics label shared by all client API versions that appear after [`VERSIONS_MAX`] different ones have been seen.
 const OTHER: &str = "other";
 
 /// The call counts of one version.
@@ -19,7 +19,7 @@ pub struct ClientCalls {
     pub streams: u64,
 }
 
-/// The call counts of all versions. The first element is for [`UNKNOWN`].
+/// The call counts for each client API version. The first element counts the calls that announce no version.
 #[derive(Debug)]
 pub struct Clients(Vec<ClientCalls>);
 
@@ -55,7 +55,7 @@ impl Clients {
             return Err(status::new(status::INVALID_ARGUMENT, "etcdserver: invalid client api version"));
         };
 
-        // The element at `VERSIONS_MAX` is the last, and counts for `OTHER`.
+        // The list is full. Count the call in its last element, which is labeled "other".
         if self.0.len() > VERSIONS_MAX {
             return Ok(VERSIONS_MAX);
         }

@@ -1,8 +1,8 @@
 //! The Cluster service: lists and changes the members.
 //!
 //! A change passes the [`checks`] before it is proposed, and the state machine validates it again when it is applied.
-//! Followers forward a promotion, because only the leader knows a learner's progress. As in etcd, the response headers
-//! have no revision, and the server sets no timeout on a change that it proposes for its own client.
+//! Followers forward a promotion, because only the leader knows a learner's progress. As in etcd, the response headers have
+//! no revision, and a change that a client has requested directly from this member has no server-side timeout.
 
 mod checks;
 
@@ -26,7 +26,7 @@ use state::member as membership;
 use std::collections::BTreeMap;
 use units::MemberId;
 
-/// The promotions that this member has decided as the leader.
+/// Counts the learner promotions that have succeeded or failed on this member while it was the leader.
 #[derive(Debug, Default)]
 pub struct Promotions {
     pub succeeded: u64,
@@ -77,7 +77,7 @@ impl Cluster {
         }
     }
 
-    /// Responds with the members as they are after the change.
+    /// Responds to an applied membership change with the resulting member list.
     pub fn on_applied(
         &mut self,
         requester: Requester,
@@ -158,7 +158,18 @@ pub fn list_for_peer(id: RequestId, env: &mut Env<'_>) {
     env.outbox.respond(id, peer::members(members, env.member.settings().cluster_id));
 }
 
+/// Refuses a request with so many peer URLs that decoding it would take too much memory: a decoded empty URL takes twelve
+/// times its encoded size.
+fn check_url_count(call: &Call) -> Result<(), Status> {
+    if proto::fields::count(&call.body) > proto::txn::UNCHECKED_ITEMS_MAX {
+        Err(status::bad_urls())
+    } else {
+        Ok(())
+    }
+}
+
 pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    check_url_count(&call)?;
     let request: pb::MemberAddRequest = call.decode()?;
     let peer_urls = membership::peer_urls(&request.peer_ur_ls).map_err(|_| status::bad_urls())?;
     access::check_role(Role::Root, &call.credentials, env)?;
@@ -187,6 +198,7 @@ pub fn remove(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 
 /// Proposes new peer URLs for a member.
 pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    check_url_count(&call)?;
     let request: pb::MemberUpdateRequest = call.decode()?;
     let id = MemberId(request.id);
     let Ok(peer_urls) = membership::peer_urls(&request.peer_ur_ls) else {
@@ -214,7 +226,8 @@ fn start_promotion(
         // The permission of a local client was checked when its call arrived.
         Requester::Client(_) => Deadline::NONE,
         Requester::Peer(_) => {
-            // Unless the peer port demands a certificate, any caller could name a user there. A token proves itself.
+            // Trust a forwarded user name only if the peer port requires client certificates, since otherwise anyone
+            // could claim one. A forwarded token needs no trust, because it is verified here.
             let is_believed = env.config.verifies_peers || !matches!(caller, Forwarded::User(_));
             let proved = if is_believed { &caller } else { &Forwarded::Anonymous };
             access::check_role(Role::Root, &proved.credentials(env.tokens), env)?;

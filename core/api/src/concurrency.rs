@@ -2,12 +2,12 @@
 //!
 //! Each call runs a [`Recipe`]: a state machine that makes KV, lease and watch requests (*subrequests*), one at a time.
 //! Subrequests go to the ordinary handlers with the caller's credentials, so they get the usual checks, errors and
-//! headers. This module takes their responses from the outbox, so they never reach the network.
+//! headers. This module takes their responses out of the queue of outgoing responses, so they never reach the network.
 
 mod election;
 mod lock;
-mod queue;
 mod recipe;
+mod waiter;
 
 use self::recipe::{Recipe, Step, Subrequest, decode};
 use crate::{
@@ -33,28 +33,29 @@ use std::collections::BTreeMap;
 /// renews that lease.
 const LEASE_TTL_S: i64 = 60;
 
-/// The services that serve subrequests.
+/// The services that handle the range and watch requests which a lock or election call makes internally.
 pub struct KeySpace<'a> {
     pub ranges: &'a mut Ranges,
     pub watches: &'a mut Watches,
 }
 
-/// A call in progress.
+/// A lock or election call in progress.
 #[derive(Debug)]
 struct Run {
     recipe: Box<dyn Recipe>,
     call: CallId,
-    /// The ID of the current subrequest: `connection` identifies the run, and `stream` counts its subrequests.
+    /// The call ID of the current internal request: its `connection` field identifies this lock or election call, and
+    /// its `stream` field numbers that call's internal requests.
     subcall: CallId,
-    /// Identifies this call's entry in the table of waits. That entry only enforces the client's deadline.
+    /// Identifies this call's entry in the API's table of waiting calls. That entry only enforces the client's deadline.
     ticket: Ticket,
     credentials: Credentials,
     requires_leader: bool,
-    /// True once a subrequest may have changed the state. The call must then not fail with a status that makes the
-    /// client retry.
+    /// True once this lock or election call has sent an internal request that may have written to the store. From then
+    /// on, the call must not fail with a status that makes the client retry.
     may_have_written: bool,
     phase: Phase,
-    /// The parts of an incomplete watch response, and its whole size.
+    /// The parts of a watch response that have arrived so far. It is complete at `response_len` bytes.
     response: Vec<u8>,
     response_len: usize,
 }
@@ -63,21 +64,23 @@ struct Run {
 enum Phase {
     GrantingLease,
     Running,
-    /// The cleanup request is in flight. The call then fails with this status.
+    /// The lock or election call was aborted, and the request that deletes its key is in flight. When that request
+    /// ends, the call fails with this status.
     CleaningUp(Status),
 }
 
 /// The lock and election calls in progress. The tables are bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Concurrency {
-    /// Keyed by `subcall.connection`.
+    /// The lock and election calls in progress, keyed by the pseudo connection ID that their internal requests carry.
     runs: FxHashMap<u64, Run>,
     by_call: BTreeMap<CallId, u64>,
     runs_started: u64,
 }
 
 impl Concurrency {
-    /// Returns the client's call for a subrequest, and any other ID as it is.
+    /// If `id` belongs to an internal request of a lock or election call, returns the ID of the client's call. Returns
+    /// any other ID unchanged.
     pub fn call_of(&self, id: CallId) -> CallId {
         self.runs.get(&id.connection).map_or(id, |run| run.call)
     }
@@ -107,7 +110,8 @@ impl Concurrency {
         };
 
         self.runs_started += 1;
-        // The worker in this ID makes the outbox keep the responses for `advance`.
+        // Responses to a connection ID with `INTERNAL_WORKER` in it are not sent to the network. They stay queued until
+        // `Concurrency::advance` collects them.
         let connection = CallId::INTERNAL_WORKER << CallId::WORKER_SHIFT | self.runs_started;
         self.by_call.insert(call.id, connection);
         let run = Run {
@@ -126,7 +130,7 @@ impl Concurrency {
         Ok(())
     }
 
-    /// Feeds the responses of subrequests to their recipes until there are no more.
+    /// Passes the responses to internal requests to the lock and election calls that made them, until none are left.
     pub fn advance(&mut self, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
         loop {
             let mut responses = env.outbox.take_internal();
@@ -143,7 +147,8 @@ impl Concurrency {
         }
     }
 
-    /// Joins the parts of a watch response, since a recipe needs it whole. Only the first part has `remaining`.
+    /// Collects the parts of a watch response, and handles the response once it is whole. `remaining` is given only
+    /// with the first part, and is the number of bytes that follow it.
     fn on_part(
         &mut self,
         subcall: CallId,
@@ -191,7 +196,7 @@ impl Concurrency {
         self.execute(run, step, keys, env);
     }
 
-    /// Carries out a step, and puts the run back into the table unless its call has ended.
+    /// Carries out the next step of a lock or election call, and puts `run` back into `runs` unless the call has ended.
     fn execute(&mut self, mut run: Run, step: Step, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
         let call = run.call;
         match step {
@@ -209,7 +214,7 @@ impl Concurrency {
             Step::Abort(status) => {
                 let step = run.recipe.cleanup().map_or(Step::Fail(status.clone()), Step::Request);
                 run.phase = Phase::CleaningUp(status);
-                // As in etcd, the cleanup runs without the caller's credentials.
+                // As in etcd, the key of an aborted lock or election call is deleted without the caller's credentials.
                 run.credentials = Credentials::default();
                 self.execute(run, step, keys, env);
                 return;
@@ -227,7 +232,8 @@ impl Concurrency {
         env.waits.take(run.ticket);
     }
 
-    /// Makes a run wait for the response to a new request, or for more events of its current watch.
+    /// Sends the next internal request of a lock or election call, and stores the call's state `run` until the response
+    /// arrives. If `request` is `None`, the call waits for more events of its current watch instead.
     fn suspend(
         &mut self,
         mut run: Run,
@@ -238,7 +244,7 @@ impl Concurrency {
         if let Some(request) = request
             && let Err(status) = run.send(request, keys, env)
         {
-            // The recipe gets this error from the outbox, like any other response.
+            // Queue the error as the internal request's response, so that the lock or election call handles it like any other.
             env.fail(run.subcall, &status);
         }
 
@@ -248,7 +254,8 @@ impl Concurrency {
         self.runs.insert(run.subcall.connection, run);
     }
 
-    /// Ends a call early, after its cleanup. A proposal that is already in flight still takes effect.
+    /// Fails a lock or election call with `status`, after trying to delete the key with which it waits for the lock or
+    /// the leadership. A proposal that is already in flight still takes effect.
     pub fn abort(&mut self, call: CallId, status: &Status, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
         let Some(key) = self.by_call.get(&call).copied() else { return };
         let Some(run) = self.take_run_if(key, |run| !matches!(run.phase, Phase::CleaningUp(_))) else {
@@ -267,7 +274,7 @@ impl Concurrency {
         }
     }
 
-    /// Resumes the internal watch that feeds a streaming call, after the client has read enough of its backlog.
+    /// Resumes the internal watch that feeds an `Observe` stream, after the client has read enough of its queued responses.
     pub fn on_room(&self, call: CallId, watches: &mut Watches, env: &mut Env<'_>) {
         if let Some(run) = self.by_call.get(&call).and_then(|key| self.runs.get(key)) {
             watches.set_blocked(run.subcall, false, env);
@@ -280,7 +287,7 @@ impl Concurrency {
 }
 
 impl Run {
-    /// Replaces the current subrequest. Late responses to the old one are ignored.
+    /// Sends the call's next internal request. Late responses to the previous one are ignored.
     fn send(
         &mut self,
         request: Subrequest,

@@ -17,10 +17,13 @@ pub enum Continuation {
     /// Send the result of a proposal as the response.
     Respond,
     Propose(Box<Postponed>),
+    /// A write that is delayed because of the size limit of its key prefix. [`crate::room`] retries the write, so this
+    /// entry only enforces the call's deadline.
+    Held,
     Read(ReadStep),
     Fetch {
         step: FetchStep,
-        /// Dropping this tells the reader thread to skip the job.
+        /// Dropping this cancels the read job that the call waits for: the reader thread then skips the job.
         _interest: Interest,
     },
     /// Send the stored events that a reader thread loads for a watch stream.
@@ -34,20 +37,22 @@ pub enum Continuation {
     Maintenance(MaintenanceStep),
     /// Report the outcome of an HTTP health check.
     Probe,
-    /// A lock or election call. Its wait only tracks the client's deadline.
+    /// A lock or election call. Its internal requests drive it, so this entry only enforces the client's deadline.
     Recipe,
 }
 
-/// A proposal that waits for a read index, as a field of a log entry.
+/// A request whose checks and proposal are delayed, either until a read index has brought this member up to date, or
+/// until the size limit of its key prefix admits it. `body` is the encoded request, and `field` is its field number in
+/// the log entry's `InternalRaftRequest`.
 #[derive(Debug)]
 pub struct Postponed {
     pub field: u32,
     pub body: Vec<u8>,
     pub credentials: Credentials,
-    /// The client's deadline, and whether the server sets one too.
+    /// The client's deadline, if it has set one. `is_limited` is true if the server's request timeout applies too.
     pub client_at: Option<Time>,
     pub is_limited: bool,
-    pub _charge: call::Charge,
+    pub charge: call::Charge,
 }
 
 /// A read to run on the local state.
@@ -63,7 +68,10 @@ impl ReadStep {
     pub fn bytes(&self) -> usize {
         let request_bytes = match self {
             ReadStep::Range(request, _) | ReadStep::Stream(request, _) => request.encoded_len(),
-            ReadStep::Txn(request, _) => request.encoded_len(),
+            ReadStep::Txn(request, _) => {
+                let items = request.compare.len() + request.success.len() + request.failure.len();
+                request.encoded_len() + items * size_of::<pb::RequestOp>()
+            }
         };
         size_of::<ReadStep>() + request_bytes
     }
@@ -83,13 +91,14 @@ pub enum FetchStep {
 
 #[derive(Debug)]
 pub enum LeaseStep {
-    /// Try the oldest request of a keep-alive stream again.
+    /// Retry the oldest unanswered lease renewal of a keep-alive stream.
     Renew,
-    /// Have the leader renew the oldest requests of a stream.
+    /// Forward the oldest unanswered lease renewals of a keep-alive stream to the leader.
     Forward(Renewals),
-    /// Serve the renewals that a follower has forwarded.
+    /// Serve the lease renewals that a follower has forwarded, once a read index has confirmed that this member still leads.
     RenewForPeer(Renewals, Confirmation),
-    /// Tell a follower a lease's TTL. The leadership is confirmed already.
+    /// As the leader, answer a `LeaseTimeToLive` request that a follower has forwarded. This step does not wait for
+    /// another read index to confirm that this member still leads.
     ConfirmedTimeToLive(pb::LeaseTimeToLiveRequest),
     TimeToLive(pb::LeaseTimeToLiveRequest, Credentials),
 }
@@ -99,11 +108,11 @@ pub enum AuthStep {
     /// A login waits three times: for a read index, for the password comparison and for its proposal.
     Login(Box<Login>),
     SendSignedToken,
-    /// Answer `AuthStatus` from the local state.
+    /// Answer `AuthStatus` from the local state, without a proposal.
     Status,
     /// Propose this request once its password is hashed.
     ProposeWithHash(Box<(auth::Request, Credentials)>),
-    /// Check that an applied grant has taken effect.
+    /// Check that an applied `RoleGrantPermission` has taken effect.
     VerifyGrant(Box<Grant>),
 }
 
@@ -113,7 +122,7 @@ pub struct Login {
     pub revision: u64,
 }
 
-/// Omits the password.
+/// Prints only the user name, so that the password cannot reach a log.
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "login of {:?}", self.request.name)
@@ -146,7 +155,7 @@ pub enum DowngradeStep {
 pub enum MaintenanceStep {
     Hash,
     StartBackup,
-    /// Send the next chunks of a backup, each of which carries this storage version.
+    /// Send the next chunks of a `Snapshot` response, each of which carries this storage version.
     SendBackup {
         version: String,
     },

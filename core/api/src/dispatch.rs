@@ -31,7 +31,7 @@ use messages::refusal::ClientRefusal;
 use proto::method::{Kind, Rpc};
 use units::Time;
 
-/// Limit on the expired streams that one tick ends, a millisecond or two of work.
+/// Maximum number of streams with an expired deadline that one timer tick ends. Ending this many takes a millisecond or two.
 const EXPIRED_STREAMS_PER_TICK: usize = 1024;
 
 #[derive(Debug, Default)]
@@ -93,24 +93,24 @@ impl Services {
             }
             Event::Closed { id } => self.cancel(id, env),
             Event::Http { id, origin, request, .. } => return Some((id, origin, request)),
-            Event::HttpBody { .. } | Event::Woken => {}
+            Event::HttpBody { .. } | Event::Connected { .. } | Event::Disconnected { .. } | Event::Woken => {}
         }
         None
     }
 
-    /// Lets the reads of a connection go on, whose congestion has ended.
+    /// Resumes the reads and snapshot streams that were paused while this connection was congested.
     fn resume_connection(&mut self, connection: u64) {
         self.ranges.resume_connection(connection);
         self.maintenance.resume_connection(connection);
     }
 
-    /// True if a long response would go on as soon as memory has room for it.
+    /// True if a large range response or a snapshot stream is ready to continue, provided that the memory budget has room.
     #[inline]
     pub fn has_long_responses(&self) -> bool {
         self.ranges.has_long_responses() || self.maintenance.has_long_responses()
     }
 
-    /// Runs the checks that all methods share, in etcd's order, and resolves the caller.
+    /// Runs the checks that all gRPC methods share, in the same order as etcd, and returns the caller's credentials.
     #[inline]
     fn admit(
         &mut self,
@@ -290,7 +290,8 @@ impl Services {
         self.auth.on_no_leader();
         self.start_deferred_calls(env);
 
-        // Locks and elections come first, because they close their own watches.
+        // End the lock and election calls before the watch streams, because those calls close their internal watches
+        // themselves.
         let (concurrency, mut keys) = self.concurrency();
         concurrency.on_outage(outage, &mut keys, env);
         self.watches.on_outage(outage, env);
@@ -303,13 +304,13 @@ impl Services {
         }
     }
 
-    /// Borrows the lock and election service, together with the range and watch services that handle its subrequests.
+    /// Borrows the lock and election service, together with the range and watch services that handle its internal requests.
     fn concurrency(&mut self) -> (&mut Concurrency, KeySpace<'_>) {
         (&mut self.concurrency, KeySpace { ranges: &mut self.ranges, watches: &mut self.watches })
     }
 }
 
-/// Returns the client's deadline, if it has set one. A stream will end then.
+/// Returns the client's deadline, if it has set one. For a streaming call, also schedules the end of the stream at that time.
 #[inline]
 fn start_deadline(id: CallId, rpc: Rpc, metadata: &Metadata, env: &mut Env<'_>) -> Option<Time> {
     // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.

@@ -1,6 +1,7 @@
 //! The state that all services share, and the ways in which a service makes a call wait.
 
 mod foresight;
+mod limits;
 
 use crate::{
     Config,
@@ -11,6 +12,7 @@ use crate::{
     continuation::Continuation,
     headers,
     request::Call,
+    room::Room,
     slow::CallTimer,
     status,
     stream_deadlines::StreamDeadlines,
@@ -31,7 +33,7 @@ const APPLY_TIMEOUT_MS: u64 = 1000;
 /// The parts of the server that the API borrows while it handles an input.
 pub struct Context<'a> {
     pub member: &'a mut Member,
-    /// The member's results, and the jobs for other threads.
+    /// Collects the member's output: the results of proposals and reads, and the jobs for other threads.
     pub out: &'a mut Outputs,
     pub outbox: &'a mut Outbox,
     pub now: Time,
@@ -49,10 +51,11 @@ pub struct Shared {
     pub stream_deadlines: StreamDeadlines,
     pub tokens: Tokens,
     pub timer: CallTimer,
+    pub room: Room,
 }
 
 impl Shared {
-    pub fn new(config: Config, budget: Budget, hash: KeyedHash) -> Shared {
+    pub fn new(config: Config, budget: Budget, seed: u64, hash: KeyedHash) -> Shared {
         Shared {
             connected: Connected::default(),
             waits: Waits::new(hash),
@@ -60,13 +63,15 @@ impl Shared {
             stream_deadlines: StreamDeadlines::default(),
             tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms, &budget),
             timer: CallTimer::new(&config),
+            room: Room::new(seed, &budget),
             config,
             budget,
         }
     }
 
     pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
-        let Shared { config, budget, connected, waits, backlogs, stream_deadlines, tokens, timer } = self;
+        let Shared { config, budget, connected, waits, backlogs, stream_deadlines, tokens, timer, room } =
+            self;
         let Context { member, out, outbox, now } = cx;
         Env {
             member,
@@ -81,6 +86,7 @@ impl Shared {
             stream_deadlines,
             tokens,
             timer,
+            room,
         }
     }
 }
@@ -99,6 +105,7 @@ pub struct Env<'a> {
     pub stream_deadlines: &'a mut StreamDeadlines,
     pub tokens: &'a mut Tokens,
     pub timer: &'a mut CallTimer,
+    pub room: &'a mut Room,
 }
 
 impl Env<'_> {
@@ -139,7 +146,7 @@ impl Env<'_> {
         self.member.consensus().is_leader()
     }
 
-    /// Returns 0 while no leader is known.
+    /// The leader's ID, or [`MemberId::NONE`] while no leader is known.
     pub fn leader_id(&self) -> MemberId {
         self.member.consensus().status().leader
     }
@@ -149,7 +156,8 @@ impl Env<'_> {
         self.member.consensus().commit_max() <= self.member.applied_index()
     }
 
-    /// Refuses a write that would exceed the quota. That raises the NOSPACE alarm, unless the caller is a stranger.
+    /// Refuses a write that would exceed the quota, and raises the NOSPACE alarm. While authentication is on, only a
+    /// known user can raise the alarm.
     pub fn check_quota(&mut self, call: &Call, cost: u64) -> Result<(), Status> {
         if self.member.has_room(cost) {
             return Ok(());
@@ -160,12 +168,12 @@ impl Env<'_> {
         Err(status::no_space())
     }
 
-    /// The server's request timeout, counted from now.
+    /// Returns the deadline that lies one request timeout from now.
     pub fn server_deadline(&self) -> Deadline {
         Deadline::at(self.now + self.member.settings().request_timeout_ms)
     }
 
-    /// Proposes a request in the name of its caller. The result becomes the response.
+    /// Proposes a request to raft on behalf of its caller. The result of applying it is sent as the call's response.
     pub fn propose(&mut self, call: &Call, payload: Payload<'_>) -> Result<(), Status> {
         let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
         self.check_size(payload)?;
@@ -233,7 +241,8 @@ impl Env<'_> {
         self.waits.schedule_forward(ticket, self.now);
     }
 
-    /// Resumes the call with the result of a job for a reader thread. `job` receives the tag that identifies the wait.
+    /// Resumes the call with the result of a job for a reader thread. The closure `job` builds that job from a ticket,
+    /// which links the result to the waiting call.
     pub fn run_on_reader(
         &mut self,
         requester: impl Into<Requester>,

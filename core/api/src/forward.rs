@@ -1,8 +1,8 @@
 //! Forwards the requests that only the leader can answer, by HTTP on the peer port.
 //!
-//! A request is repeated until a leader gives a definite response (a result or a final refusal) or the call expires. A
-//! renewal or a TTL query can safely be served twice, so it goes to each new leader at once, even while the previous
-//! one still owes its response. A promotion has at most one request in flight.
+//! A request is repeated until a leader gives a definite response (a result or a final refusal) or the call expires. A lease
+//! renewal or TTL query can safely be served twice, so it is sent to each new leader at once, even if the previous leader
+//! has not responded yet. A learner promotion has at most one request in flight.
 
 use crate::{
     continuation::{ClusterStep, Continuation, LeaseStep},
@@ -22,25 +22,26 @@ use state::Reject;
 use std::time::Duration;
 use units::{MemberId, Term};
 
-/// Milliseconds before a failed request is repeated.
+/// Milliseconds before a request that was forwarded to the leader and failed is sent again.
 const RETRY_MS: u64 = 50;
-/// Milliseconds between two checks whether a leader is known.
+/// While no leader is known, a request that must be forwarded checks for one at this interval, in milliseconds.
 const LEADER_POLL_MS: u64 = 100;
 /// Maximum bytes of a response from the leader. The limit is high because a response can list all keys of a lease.
 const RESPONSE_BYTES_MAX: usize = 100 << 20;
 
 #[derive(Debug, Default)]
 pub struct Forwarder {
-    /// The term of the last leader that could answer lease requests.
+    /// The term of the last leader that was ready to answer lease requests. When it changes, all forwarded lease requests
+    /// that are still unanswered are sent again.
     lessor_term: Term,
 }
 
 impl Forwarder {
-    /// Sends the requests that are due to the leader. If this member has become the leader, returns their waits
-    /// instead, so that the caller can serve them locally.
+    /// Sends to the leader the forwarded requests whose next attempt is due. If this member has become the leader itself,
+    /// returns them instead, so that the caller can serve them locally.
     pub fn send_due(&mut self, env: &mut Env<'_>) -> Vec<Wait> {
         let status = env.member.consensus().status();
-        // A new leader can answer lease requests only after it has taken over the lease deadlines.
+        // A new leader can answer lease requests only after it has started to track lease expiry.
         let has_lessor =
             status.leader != MemberId::NONE && (!env.is_leader() || env.member.deadlines().is_primary());
         if has_lessor && self.lessor_term != status.term {
@@ -75,7 +76,8 @@ fn is_about_lease(wait: &Wait) -> bool {
     matches!(wait.next, Continuation::Lease(_))
 }
 
-/// Ends the wait if the leader's response is definite, and schedules another attempt otherwise.
+/// Handles the leader's response to the forwarded request `ticket`. For a result or a final refusal, returns the waiting
+/// call and the parsed response. Otherwise schedules another attempt and returns `None`.
 pub fn complete(
     ticket: Ticket,
     answer: Option<ReceivedResponse>,
@@ -127,12 +129,13 @@ fn request(
 #[derive(Clone, Debug, PartialEq)]
 pub enum LeaderResponse {
     Renewed(Renewed),
-    /// `None` if the lease does not exist.
+    /// The leader's response to a `LeaseTimeToLive` request; `None` if the lease does not exist.
     TimeToLive(Option<pb::LeaseTimeToLiveResponse>),
     Promoted(Result<Vec<pb::Member>, Status>),
 }
 
-/// Returns `None` if the response is not definite and the request must be repeated.
+/// Parses the leader's response to a forwarded request. Returns `None` if it is neither a result nor a final refusal, so
+/// that the request must be repeated.
 fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderResponse> {
     match (next, answer.status) {
         (Continuation::Lease(LeaseStep::Forward(asked)), 404) => {
@@ -155,7 +158,7 @@ fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderRespons
         (Continuation::Cluster(ClusterStep::Promote { .. }), 412) => {
             let text = String::from_utf8_lossy(&answer.body);
             let refused = |part: &str| text.contains(part);
-            // The second text is a prefix of the first, so the order matters.
+            // The second error text below is a prefix of the first, so the longer one must be tested first.
             if refused("can only promote a learner member which is in sync with leader") {
                 Some(LeaderResponse::Promoted(Err(status::learner_not_ready())))
             } else if refused("can only promote a learner member") {

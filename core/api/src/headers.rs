@@ -4,7 +4,8 @@ use member::Member;
 use proto::etcdserverpb::ResponseHeader;
 use state::kv::HeaderFields;
 
-/// Returns the fields that do not depend on the call. As in etcd, `raft_term` is the term of the last applied entry.
+/// Returns the response header's fields other than the revision. As in etcd, `raft_term` is the term of the last applied
+/// entry.
 pub fn fields(member: &Member) -> HeaderFields {
     HeaderFields {
         cluster_id: member.settings().cluster_id,

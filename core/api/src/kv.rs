@@ -1,7 +1,7 @@
 //! Put, DeleteRange, Txn and Compact: validates each request and proposes it. The proposal normally contains the
 //! request's bytes exactly as the client sent them.
 
-use crate::{continuation::ReadStep, env::Env, range::Ranges, request::Call, status};
+use crate::{continuation::ReadStep, env::Env, long_txns::LongTxns, range::Ranges, request::Call, status};
 use bytes::Bytes;
 use call::Status;
 use member::proposal::Payload;
@@ -9,13 +9,14 @@ use proto::{Message, etcdserverpb as pb};
 use state::{
     command::Put,
     kv::{check, is_read_only, is_serializable},
+    limits::Write,
 };
 
 pub fn put(call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request = Put::read(&call.body).map_err(|error| status::undecodable(&error))?;
     env.check_quota(&call, state::put_cost(request.key, request.value))?;
     check::put(request).map_err(status::of_invalid)?;
-    env.propose(&call, Payload::Put(&call.body))
+    env.propose_write(&call, Payload::Put(&call.body), Write::Put(request))
 }
 
 pub fn delete_range(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
@@ -26,11 +27,15 @@ pub fn delete_range(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     if request.encoded_len() != call.body.len() {
         call.body = reencode(&request);
     }
-    env.propose(&call, Payload::DeleteRange(&call.body))
+    env.propose_write(&call, Payload::DeleteRange(&call.body), Write::Delete(&request))
 }
 
-/// A read-only transaction bypasses the log and goes to `ranges`.
+/// Validates and proposes a transaction. A read-only one bypasses the log, and `ranges` serves it.
 pub fn txn(mut call: Call, ranges: &mut Ranges, env: &mut Env<'_>) -> Result<(), Status> {
+    if proto::txn::may_be_long(&call.body) {
+        check_outline(&call, &mut ranges.long_txns, env)?;
+    }
+
     let request = proto::txn::decode(call.body.clone()).map_err(|error| status::undecodable(&error))?;
     env.check_quota(&call, state::txn_cost(&request))?;
     check::txn(&request, env.config.txn_ops_max).map_err(status::of_invalid)?;
@@ -45,19 +50,33 @@ pub fn txn(mut call: Call, ranges: &mut Ranges, env: &mut Env<'_>) -> Result<(),
         call.body = reencode(&request);
     }
 
-    // Older Go members may apply a read of a past revision with fewer checks. So this member checks it first, on a
-    // current state.
+    // Go members older than 3.7 do not check at apply whether a transaction reads a compacted or future revision. So this
+    // member checks such a transaction before proposing it, after a read index has brought the local state up to date.
     if env.member.state().may_have_older_go() && state::past_reads(&request).next().is_some() {
         env.postpone(&call, Payload::Txn(&call.body));
         return Ok(());
     }
-    env.propose(&call, Payload::Txn(&call.body))
+    env.propose_write(&call, Payload::Txn(&call.body), Write::Txn(&request))
+}
+
+/// Checks the quota and the operation limits of a transaction without decoding it, because decoding a long one may take
+/// too much memory. The checks run in the same order as in [`txn`].
+fn check_outline(call: &Call, long_txns: &mut LongTxns, env: &mut Env<'_>) -> Result<(), Status> {
+    let (outline, items) =
+        proto::txn::fold::<check::Outline>(call.body.clone()).map_err(|error| status::undecodable(&error))?;
+    env.check_quota(call, outline.cost())?;
+    outline.check(env.config.txn_ops_max).map_err(status::of_invalid)?;
+
+    if items > proto::txn::UNCHECKED_ITEMS_MAX {
+        long_txns.admit(call.id, items, env)?;
+    }
+    Ok(())
 }
 
 pub fn compact(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::CompactionRequest = call.decode()?;
     if request.physical {
-        // Apply only the client's deadline, because removing the rows can take longer than the server's timeout.
+        // A physical compaction can take longer than the server's request timeout, so only the client's deadline applies.
         call.deadline = call.deadline.client_only();
     }
     env.propose(&call, Payload::Compaction(&request))

@@ -3,10 +3,10 @@
 //! A leader may have been replaced without knowing it. Unless it is the only voter, it confirms its leadership before it
 //! answers a renewal or reports a TTL. The one exception is a renewal from a Go follower.
 //!
-//! A renewal that has to wait extends its lease twice: on arrival, so that the lease does not expire meanwhile, and with
-//! the response, from which the client counts the TTL.
+//! A renewal that cannot be answered at once extends its lease twice. It does so on arrival, so that the lease does not
+//! expire meanwhile, and again when it is answered, because the client counts the TTL from the response.
 //!
-//! `tests/models/reads.pml` checks the confirmation of a single renewal.
+//! The model `tests/models/reads.pml` checks this leadership confirmation for a single renewal.
 
 mod keepalive;
 
@@ -37,14 +37,16 @@ use std::{
 };
 use units::{MemberId, Term, Time};
 
-/// The owner of a renewal that has to be tried again.
+/// The sender of a lease renewal that has to be tried again: a client's keep-alive stream, or a follower that has
+/// forwarded it.
 #[derive(Debug)]
 enum Waiter {
     Stream(CallId),
     Peer(RequestId, Renewals, Confirmation),
 }
 
-/// A renewal that waits for a read round.
+/// A lease renewal that waits for a ReadIndex round. `proof` says why: to confirm that this member still leads, or to bring
+/// this follower up to date for a permission check.
 #[derive(Debug)]
 struct Unconfirmed {
     waiter: Waiter,
@@ -52,13 +54,13 @@ struct Unconfirmed {
     since: Time,
 }
 
-/// The renewals in progress.
+/// The keep-alive streams, and the lease renewals that are waiting.
 #[derive(Debug, Default)]
 pub struct Leases {
     streams: CallMap<Stream>,
-    /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
+    /// Renewals of leases that have expired and are being revoked. They are retried after each turn of the main loop.
     expired: Vec<Waiter>,
-    /// Renewals that wait for a read round, in the order in which they began to wait.
+    /// Renewals that wait for a ReadIndex round, in the order in which they began to wait.
     unconfirmed: VecDeque<Unconfirmed>,
 }
 
@@ -90,13 +92,16 @@ impl Leases {
     }
 
     pub fn on_forwarded_renewals(&mut self, id: RequestId, renewals: Renewals, env: &mut Env<'_>) {
-        // The follower has checked the permissions.
+        // Keep the leases from expiring while the renewals wait. The follower has already checked its client's permissions.
         for lease in [renewals.lease].iter().chain(&renewals.further) {
             env.member.extend_lease(*lease);
         }
 
-        // Go names no term, and forwards one renewal of a stream at a time. A round for each would halve the leases that
-        // the stream keeps alive. So it is answered as by a Go leader, and the next leader allows for that.
+        // Normally the leader confirms its leadership before it renews a lease. A request from a Go follower is answered
+        // without that, as a Go leader would answer it. Such a request carries no term that could serve as confirmation, and
+        // Go forwards only one renewal per stream at a time, so a ReadIndex round for each would halve the leases that a
+        // stream can keep alive. In case this member was already deposed, the next leader extends all leases by an
+        // additional election timeout.
         let is_from_go = renewals.follower.is_none() && env.member.may_have_go_voter();
         let confirmation = if is_from_go || is_confirmed_by(renewals.follower, env) {
             Confirmation::GIVEN
@@ -126,7 +131,7 @@ impl Leases {
         }
     }
 
-    /// Retries the renewals that wait for a confirmation or a revocation.
+    /// Retries the renewals that wait for a ReadIndex round, or for their expired lease to be revoked.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
         while let Some(&Unconfirmed { proof, since, .. }) = self.unconfirmed.front() {
             let awaits = proof.is_pending(env);
@@ -137,7 +142,8 @@ impl Leases {
             let Some(Unconfirmed { waiter, .. }) = self.unconfirmed.pop_front() else { break };
             match waiter {
                 waiter if !awaits => self.retry(waiter, env),
-                // Raft stands still. The client must try another member before its lease expires.
+                // The ReadIndex round has not finished within the request timeout. Fail the renewal, so that the client
+                // tries another member before its lease expires.
                 Waiter::Stream(id) => self.fail_stream(id, &status::timeout(), env),
                 Waiter::Peer(id, ..) => env.outbox.respond(id, peer::text(400, &status::timeout().message)),
             }
@@ -170,7 +176,8 @@ impl Leases {
             }
             (Requester::Peer(id), ..) => env.outbox.respond(id, peer::text(400, &status.message)),
             (Requester::Client(id), LeaseStep::TimeToLive(..), _) => env.fail(id, status),
-            // The proposal to clear a checkpoint has ended with the leadership. The next leader gets the renewal.
+            // This member lost its leadership while its proposal to clear the lease's checkpoint was pending. The retry
+            // forwards the renewal to the next leader.
             (Requester::Client(id), LeaseStep::Renew, WaitFor::Proposal) if !env.is_leader() => {
                 self.advance(id, env, |stream, _| stream.retry());
             }
@@ -186,7 +193,8 @@ impl Leases {
         }
     }
 
-    /// Applies `change` to a stream, if it is still open, and serves as many of its requests as possible.
+    /// Applies `change` to the keep-alive stream `id`, if it is still open, and then answers as many of its requests as
+    /// possible.
     fn advance(&mut self, id: CallId, env: &mut Env<'_>, change: impl FnOnce(&mut Stream, &mut Env<'_>)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         change(stream, env);
@@ -194,7 +202,8 @@ impl Leases {
         self.track(id, state, env);
     }
 
-    /// Schedules the next attempt of a stream that has just been served, or ends the stream.
+    /// Handles the result of serving the keep-alive stream `id`. Queues the stream for a retry if its oldest request must
+    /// wait, and ends it if it has finished or failed.
     #[inline(always)]
     fn track(&mut self, id: CallId, state: Result<StreamState, Status>, env: &mut Env<'_>) {
         match state {
@@ -259,7 +268,9 @@ fn is_confirmed_by(follower: Option<Follower>, env: &Env<'_>) -> bool {
     follower.is_some_and(|Follower { id, term }| env.member.is_confirmed_by(MemberId(id), Term(term)))
 }
 
-/// Renews the further leases, up to the first that would have to wait. `ttl` is the result for the lease before them.
+/// Finishes a batch of lease renewals that a follower has forwarded, and builds the response. The first lease is already
+/// handled, with the result `ttl`. This renews the others (`renewals.further`), and stops at the first that cannot be
+/// renewed at once.
 fn renew_further(renewals: &Renewals, ttl: i64, env: &mut Env<'_>) -> HttpResponse {
     let further = renewals.further.iter().map_while(|lease| match env.member.renew(*lease) {
         Renewal::Renewed { ttl } => Some(ttl),
@@ -304,7 +315,8 @@ pub fn time_to_live(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// The request needs no credentials, because the peer checks its client's permission to read the keys.
+/// Serves a `LeaseTimeToLive` request that a follower has forwarded. It needs no credentials, because the follower
+/// checks its client's permission to read the keys.
 pub fn on_forwarded_time_to_live(id: RequestId, query: TimeToLive, env: &mut Env<'_>) {
     let request = query.request.unwrap_or_default();
     if !is_confirmed_by(query.follower, env) {
@@ -316,7 +328,7 @@ pub fn on_forwarded_time_to_live(id: RequestId, query: TimeToLive, env: &mut Env
     }
 }
 
-/// Responds once all committed entries are applied.
+/// Serves a `LeaseTimeToLive` request once all committed entries are applied and the leadership is confirmed.
 fn time_to_live_when_applied(
     requester: Requester,
     request: pb::LeaseTimeToLiveRequest,
@@ -363,7 +375,7 @@ fn read_time_to_live(
     });
 
     match (requester, found) {
-        // The lease exists but has no remaining time here, which means that this member is not the leader.
+        // The lease exists, but this member does not know its remaining TTL, so it is not the leader. Forward the request.
         (Requester::Client(id), None) if lease.is_some() => {
             env.forward(id, LeaseStep::TimeToLive(request, credentials))
         }

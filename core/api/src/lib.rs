@@ -1,4 +1,4 @@
-//! The client API as a deterministic machine: it takes calls and writes their responses to an outbox.
+//! The client API as a deterministic state machine: it takes gRPC calls and queues their responses in an `Outbox`.
 //!
 //! The API uses no socket, thread or clock, and changes the replicated state only by proposals. It also serves other
 //! members' non-raft HTTP requests, such as forwarded lease renewals.
@@ -34,12 +34,14 @@ mod continuation;
 mod env;
 mod forward;
 mod headers;
+mod long_txns;
 mod memory_waits;
 mod metadata;
 mod methods;
 mod outage;
 mod peer;
 mod request;
+mod room;
 pub mod slow;
 mod status;
 mod stream_deadlines;

@@ -44,7 +44,8 @@ impl Maintenance {
         Ok(())
     }
 
-    /// With `rests`, the hash pauses after each slice of its work, for as long as that slice took.
+    /// Serves a peer's request for the hash of the keys. If `rests` is true, hashing alternates short periods of work with
+    /// equally long pauses.
     pub fn hash_kv_for_peer(&mut self, id: RequestId, revision: i64, rests: bool, env: &mut Env<'_>) {
         self.hashes.request(id.into(), HashTarget::Keys { revision, rests }, env);
     }
@@ -82,7 +83,7 @@ impl Maintenance {
         }
     }
 
-    /// Continues after [`wait_for_commit`].
+    /// Continues a `Hash` or `Snapshot` call once the database file has all applied entries; see [`wait_for_commit`].
     pub fn resume(&mut self, id: CallId, step: &MaintenanceStep, env: &mut Env<'_>) {
         match step {
             MaintenanceStep::Hash => self.hashes.request(id.into(), HashTarget::File, env),
@@ -137,7 +138,7 @@ impl Maintenance {
         self.transfers.forget_ended(env);
     }
 
-    /// Call this when the backlog of a snapshot stream has room again.
+    /// Resumes a paused `Snapshot` stream. Call this when its client has read enough of the chunks sent so far.
     pub fn on_room(&mut self, id: CallId) {
         self.snapshot_streams.on_room(id);
     }

@@ -1,4 +1,4 @@
-//! Measures for how long each kind of work has waited for memory, by a sample at each tick.
+//! Measures how long each kind of work has been held back by the memory budget. The state is sampled at each tick.
 
 use call::Work;
 use units::Time;
@@ -23,12 +23,13 @@ impl MemoryWaits {
         }
     }
 
-    /// The time during which some work of this kind has waited, since the start.
+    /// Total milliseconds for which some work of this kind has waited for memory since the member started.
     pub fn total_ms(&self, work: Work) -> u64 {
         self.total_ms[work as usize]
     }
 
-    /// The time since the last tick at which no work of this kind waited.
+    /// Milliseconds for which work of this kind has been waiting for memory without a break; 0 if none waited at the
+    /// last tick.
     pub fn current_ms(&self, work: Work) -> u64 {
         self.current_ms[work as usize]
     }

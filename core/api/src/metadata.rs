@@ -20,8 +20,9 @@ pub fn client_version(metadata: &Metadata) -> Option<&[u8]> {
     first(metadata, "client-api-version").map(|version| &version[..])
 }
 
-/// Refuses a call that requires a leader while there is none. As in etcd, a dead leader still counts for an election
-/// timeout. Its clients reconnect at once, and Go's client ends a watch for good on this error.
+/// Fails with "no leader" if the call requires a leader and there is none. As in etcd, such calls are still admitted for one
+/// election timeout after the leader has died. That is because the dead leader's clients reconnect to other members at once,
+/// and Go's client ends a watch for good on this error.
 pub fn check_leader(metadata: &Metadata, member: &Member) -> Result<(), Status> {
     if metadata.headers.is_empty() {
         return Ok(());

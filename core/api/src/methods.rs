@@ -1,4 +1,4 @@
-//! The facts about a method that only a member needs. [`proto::method`] has the table of methods.
+//! The properties of gRPC methods that only the server needs. [`proto::method`] has the table of methods.
 
 use crate::status;
 use call::{Method, Status};
@@ -48,15 +48,16 @@ pub fn op(rpc: Rpc) -> Option<Op> {
     })
 }
 
-/// True if a call goes on to make further requests. It keeps its credentials even while authentication is off, because
-/// authentication may be enabled meanwhile.
+/// True for a stream, lock or election call, which makes further requests after it has started. Such a call keeps its
+/// credentials even while authentication is off, because authentication may be enabled meanwhile.
 pub fn makes_later_requests(rpc: Rpc) -> bool {
     use Rpc::{Campaign, Leader, Lock, Observe, Proclaim, Resign, Unlock};
     rpc.kind() == Kind::Bidirectional
         || matches!(rpc, Lock | Unlock | Campaign | Proclaim | Leader | Observe | Resign)
 }
 
-/// A learner serves only `Status`, `Snapshot` and serializable ranges.
+/// Refuses a call that this member cannot serve as a learner. A learner serves only `Status`, `Snapshot` and
+/// serializable ranges.
 pub fn check_learner(rpc: Rpc, body: &[u8], member: &Member) -> Result<(), Status> {
     let own = member.settings().member_id;
     if member.state().members().get(own).is_none_or(|member| !member.is_learner) {

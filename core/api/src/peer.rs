@@ -29,10 +29,11 @@ pub enum PeerRequest {
     },
     Renew(leases::Renewals),
     TimeToLive(leases::TimeToLive),
-    /// Revision 0 means the current one.
+    /// A request for the hash of the keys at `revision`. Revision 0 means the current one.
     HashKv {
         revision: i64,
-        /// Quorate's regular comparison sets this field, which Go etcd ignores.
+        /// If true, hashing pauses regularly, to leave time for other work. Quorate sets this field when members regularly
+        /// compare their hashes in the background. Go etcd ignores it.
         rests: bool,
     },
     DowngradeEnabled,
@@ -185,7 +186,7 @@ pub fn hash_refusal(reject: Reject) -> &'static str {
     message.strip_prefix("etcdserver: ").unwrap_or(message)
 }
 
-/// `enabled` holds the error text if the linearizable read failed.
+/// Builds the response to `GET /downgrade/enabled`. `enabled` holds the error text if the linearizable read failed.
 pub fn downgrade_enabled(enabled: Result<bool, &str>, cluster_id: u64) -> HttpResponse {
     let response = match enabled {
         Ok(enabled) => plain(200, "text/plain", enabled.to_string()),
@@ -209,7 +210,7 @@ pub fn not_promoted(error: &str, cluster_id: u64) -> HttpResponse {
     with_cluster_id(response, cluster_id)
 }
 
-/// Lists the members in the order of their IDs.
+/// Builds the JSON member list for a peer, sorted by member ID.
 pub fn members(members: Vec<pb::Member>, cluster_id: u64) -> HttpResponse {
     let mut members: Vec<Member> = members
         .into_iter()

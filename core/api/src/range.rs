@@ -1,7 +1,7 @@
 //! Reads of the key space: Range, RangeStream, read-only transactions, and the values that writes return.
 //!
-//! A short read is answered at once. A long one scans the index in slices over several turns, a reader thread then
-//! fetches its values, and [`chunked`] sends a large response as fast as its client reads. A scan pins a revision, so
+//! A short read is answered at once. A long one scans the key index over several turns of the main loop, a reader thread
+//! then fetches its values, and [`chunked`] sends a large response as fast as its client reads. A scan pins a revision, so
 //! any code that drops an unfinished scan must call `State::end_range` or `State::end_stream`.
 
 mod chunked;
@@ -20,6 +20,7 @@ use crate::{
     continuation::{Continuation, FetchStep, ReadStep},
     env::Env,
     headers,
+    long_txns::LongTxns,
     request::Call,
     slow::CallTiming,
     status,
@@ -37,19 +38,23 @@ use state::{
     kv::{Invalid, RangeStream, StreamStep, check},
 };
 
-/// Once a turn has produced this many bytes of responses, further reads wait for the next turn. This keeps turns short.
+/// Once a turn of the main loop has produced this many bytes of responses, further reads wait for the next turn. This keeps
+/// turns short.
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 
-/// The largest message that Go's gRPC sends.
+/// The size in bytes of the largest message that Go's gRPC sends.
 pub const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// Maximum number of scan steps per turn. Each step walks one slice of the key index.
+/// Maximum number of steps that long range reads take in one turn of the main loop. Each step walks a bounded number of keys
+/// in the key index.
 const SLICES_PER_TURN: usize = 4;
 
-/// Maximum number of postponed reads that one turn starts. Each may walk a slice of the index.
+/// Maximum number of postponed reads (see `Ranges::postponed`) that start in one turn of the main loop. The limit keeps
+/// turns short, because each read may walk many keys of the index.
 const POSTPONED_PER_TURN: usize = 32;
 
-/// A read whose keys take at most this many bytes, a page of about 500, keeps no other list from its memory.
+/// A range read whose list of keys takes at most this many bytes (about 500 keys) holds too little memory to delay other
+/// reads. It may therefore be paused while its connection is congested, and is never failed to free memory.
 const FEW_KEYS_BYTES: usize = 8 << 10;
 
 #[derive(Debug)]
@@ -62,13 +67,14 @@ struct PostponedRead {
 /// The reads in progress. Each collection is bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Ranges {
-    /// The reads that have not begun, because their client must first read earlier responses.
+    /// The reads that have not begun, because memory is short and their connection is congested with earlier responses.
     postponed: CallQueue<PostponedRead>,
     scans: Scans,
     /// The RangeStream calls that are between two messages.
     streams: StreamQueue<Box<RangeStream>>,
     fetches: Fetches,
     chunked: ChunkedResponses,
+    pub long_txns: LongTxns,
     fault: Option<state::Error>,
 }
 
@@ -98,8 +104,8 @@ impl Ranges {
         Ok(())
     }
 
-    /// Runs a read now, or makes it wait. A linearizable read waits for a read index. A serializable one waits only if
-    /// the outbox already holds [`READ_BYTES_PER_TURN`].
+    /// Runs a read now, or makes it wait. A linearizable read waits for a read index. A serializable one waits for the next
+    /// turn of the main loop, but only if this turn has already produced [`READ_BYTES_PER_TURN`] bytes of responses.
     #[inline]
     pub fn schedule(
         &mut self,
@@ -156,7 +162,8 @@ impl Ranges {
     ) -> Result<(), Refusal> {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
 
-        // A slow read skips the fast path, which keeps no details for the log.
+        // A read that has already taken long enough to be logged as slow bypasses the row cache, because that fast path
+        // records no details for the slow-request log.
         let is_slow = env.timer.is_slow_read(env.now);
         let header = headers::fields(env.member);
         if !is_slow && let Some(row) = env.member.state_mut().range_cached(&request) {
@@ -235,7 +242,7 @@ impl Ranges {
         self.queue_scan(id, Scan { task: Task::Unary(task), timing: env.timer.current, charge }, env);
     }
 
-    /// Does one turn's share of the pending work.
+    /// Advances the reads in progress by a bounded amount of work. Called once per turn of the main loop.
     pub fn advance(&mut self, env: &mut Env<'_>) {
         if self.is_idle() {
             return;
@@ -294,7 +301,8 @@ impl Ranges {
         }
     }
 
-    /// Queues an unfinished scan, or fails it if its keys alone exceed the memory budget.
+    /// Queues an unfinished scan of the key index for its next step. Fails its call instead if the keys found so far exceed
+    /// the whole memory budget.
     fn queue_scan(&mut self, id: CallId, scan: Scan, env: &mut Env<'_>) {
         let bytes = scan.task.bytes();
         let bytes_max = env.budget.limit();
@@ -309,7 +317,7 @@ impl Ranges {
         env.fail(id, &status::response_exceeds_memory(bytes, bytes_max, in_stream));
     }
 
-    /// Returns the task if it has more keys to walk.
+    /// Scans the next batch of index keys for a `Range` or `Txn` call. Returns the task if it has more keys to scan.
     fn step_unary(&mut self, id: CallId, mut task: Box<RangeTask>, env: &mut Env<'_>) -> Option<Task> {
         match env.member.state_mut().step_range(&mut task) {
             Ok(RangeStep::Again) => return Some(Task::Unary(task)),
@@ -325,7 +333,7 @@ impl Ranges {
         None
     }
 
-    /// Returns the task if its next message has more keys to walk.
+    /// Scans the next batch of index keys for a `RangeStream` call. Returns the task if its next message needs more keys.
     fn step_stream(&mut self, id: CallId, mut stream: Box<RangeStream>, env: &mut Env<'_>) -> Option<Task> {
         match env.member.state_mut().step_stream(&mut stream) {
             Ok(StreamStep::Again) => return Some(Task::Stream(stream)),
@@ -339,7 +347,7 @@ impl Ranges {
         None
     }
 
-    /// Only the last message of a stream has a header and a count.
+    /// Sends one message of a `RangeStream` response. Only the last message has a header and a count.
     fn send_stream_message(
         &mut self,
         id: CallId,
@@ -370,7 +378,8 @@ impl Ranges {
         self.streams.push(id, stream, env.backlogs);
     }
 
-    /// Starts a reader job that reads the values and builds the response. A large response is queued first.
+    /// Hands a response to a reader thread, which reads its values from the database and encodes it. The job for a small
+    /// response starts at once; that for a large one is queued in `fetches`.
     fn fetch(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) {
         if fetch.is_small() {
             start_fetch(id, step, fetch, env);
@@ -448,8 +457,8 @@ impl Ranges {
         }
     }
 
-    /// Drops the read of a canceled call. `wait` is the call's entry from the table of waits, if any. That entry owns
-    /// the call's `RangeStream` while a reader thread builds a message.
+    /// Drops the read of a canceled call. `wait` is what the call was waiting for, if anything. It is needed because it
+    /// holds the call's `RangeStream` while a reader thread builds a message.
     pub fn cancel(&mut self, id: CallId, wait: Option<Wait>, env: &mut Env<'_>) {
         let state = env.member.state_mut();
         self.postponed.remove(id);
@@ -470,8 +479,8 @@ impl Ranges {
         self.chunked.cancel(id);
     }
 
-    /// Fails all scans and streams after a snapshot has replaced the state. Their pinned revisions need no release,
-    /// because the pins belonged to the old state.
+    /// Fails all index scans and `RangeStream` calls after a raft snapshot has replaced the store. The revisions that they
+    /// pinned against compaction need no release, because the pins were dropped with the old store.
     pub fn on_state_replaced(&mut self, env: &mut Env<'_>) {
         for id in self.scans.take_calls().chain(self.streams.take_calls()) {
             env.fail(id, &status::leader_changed());
@@ -490,13 +499,13 @@ impl Ranges {
         self.fault.take()
     }
 
-    /// True if a read would go on whatever the room for responses.
+    /// True if a read can make progress even when the memory budget has no room for long responses.
     #[inline]
     pub fn has_work(&self, budget: &Budget) -> bool {
         self.scans.has_work(budget) || self.postponed.has_turns()
     }
 
-    /// True if a read would go on if there is room for long responses.
+    /// True if a read is ready to continue, provided that the memory budget has room for long responses.
     #[inline]
     pub fn has_long_responses(&self) -> bool {
         self.streams.ready.has_turns() || self.fetches.has_work() || self.chunked.has_work()

@@ -11,8 +11,8 @@ use state::{ChunkedResponse, KvReply, KvResponse, Op, Reject, Reply};
 use std::{mem, net::SocketAddr};
 use units::Time;
 
-/// Maximum number of slow calls that are kept until the server takes them. Further ones are only counted, so that they
-/// cannot flood the log.
+/// Maximum number of slow calls whose details are buffered until the server logs them. Further ones are only counted, so
+/// that they cannot flood the log.
 const SLOW_CALLS_MAX: usize = 10;
 
 /// A slow range's response is decoded to count its keys for the log, but only if it has at most this many bytes.
@@ -32,7 +32,8 @@ pub struct SlowCall {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum SlowRequest {
-    /// Both fields are `None` if the entry is no longer in memory.
+    /// A write, with its raft log entry and the time that each processing step took. Both fields are `None` if the entry is
+    /// not in the in-memory log any more.
     Write {
         entry: Option<raftpb::Entry>,
         steps: Option<Steps>,
@@ -49,11 +50,11 @@ pub enum SlowRequest {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallTiming {
-    /// `None` for stream messages and requests of other members, which are not measured.
+    /// The call's method; `None` for stream messages and requests of other members, which are not measured.
     pub rpc: Option<Rpc>,
     pub remote: Option<SocketAddr>,
     pub since: Time,
-    /// Milliseconds until the ReadIndex round confirmed that the read is linearizable.
+    /// Milliseconds from the start of a linearizable read until its ReadIndex round completed.
     pub read_index_ms: u64,
 }
 
@@ -77,7 +78,8 @@ impl CallTiming {
 
 #[derive(Debug, Default)]
 pub(crate) struct CallTimer {
-    /// The call that is being handled. Code that suspends a call saves this, and restores it when the call resumes.
+    /// The timing of the call that is being handled. Code that suspends a call saves this, and restores it when the
+    /// call resumes.
     pub current: CallTiming,
     slow_read_ms: u64,
     slow_request_ms: u64,
@@ -142,8 +144,8 @@ impl CallTimer {
         self.keep(rpc, SlowRequest::Write { entry, steps }, response_bytes, None, now);
     }
 
-    /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in. With `rest`,
-    /// `reply` is only the first chunk.
+    /// Records a successful read in the metrics and, if it was slow, for the log. `spans_turns` is true if it finished in a
+    /// later turn of the main loop than it started in. If `rest` is given, `reply` is only the first chunk of the response.
     pub fn record_read(
         &mut self,
         request: Option<RangeRequest>,
@@ -209,7 +211,7 @@ impl CallTimer {
         self.keep(rpc, request, bytes + rest_bytes, rows, now);
     }
 
-    /// Counts the current call as omitted, and returns true, if no more slow calls can be kept.
+    /// Returns true if the buffer of slow calls to log is full, and then counts the current call as omitted from the log.
     fn omit_if_full(&mut self) -> bool {
         let is_full = self.slow_calls.len() >= SLOW_CALLS_MAX;
         self.omitted += u64::from(is_full);

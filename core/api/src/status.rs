@@ -2,8 +2,11 @@
 
 use call::Status;
 use member::proposal::Refused;
-use messages::refusal::ClientRefusal;
-use state::{Reject, auth::Refusal, kv::Invalid};
+use messages::{
+    limits::{self, NEW_KEYS_PERCENT, Size},
+    refusal::ClientRefusal,
+};
+use state::{Reject, auth::Refusal, kv::Invalid, limits::Claim};
 
 pub use call::code::*;
 
@@ -30,7 +33,8 @@ pub fn of_invalid(invalid: Invalid) -> Status {
     new(code, message)
 }
 
-/// etcd sends "too many requests" with code Unknown, because its error table maps it to a client-side error.
+/// The status for a proposal that the member has refused. etcd sends "too many requests" with code Unknown, because its
+/// error table maps it to a client-side error.
 pub fn of_refused(refused: Refused) -> Status {
     match refused {
         Refused::TooManyRequests => new(UNKNOWN, "etcdserver: too many requests"),
@@ -42,9 +46,15 @@ pub fn too_many_requests() -> Status {
     of_refused(Refused::TooManyRequests)
 }
 
-/// Ends a watch stream whose client is too slow. The code lets clients resume their watches.
+/// The status that ends a watch stream whose client is too slow. `Unavailable` makes clients resume their watches.
 pub fn watch_stream_unread() -> Status {
     new(UNAVAILABLE, "etcdserver: the watch stream was not read in time")
+}
+
+/// The status that ends a watch stream on which a watcher has lost its permission. `Unavailable` makes clients log in
+/// again, and resume their other watches.
+pub fn watch_permission_lost() -> Status {
+    new(UNAVAILABLE, "etcdserver: permission denied for an open watch; log in again, and resume the watches")
 }
 
 pub fn undecodable(error: &impl std::fmt::Display) -> Status {
@@ -74,13 +84,24 @@ pub fn response_too_large(bytes: usize, bytes_max: usize, in_stream: bool) -> St
     )
 }
 
-/// [`response_too_large`] for a response that Go would send, with the remedies.
+/// The error for a response that Go etcd would send, but that does not fit this member's memory budget. Its message is
+/// gRPC's "message larger than max" ([`response_too_large`]), followed by the remedies.
 pub fn response_exceeds_memory(bytes: usize, bytes_max: usize, in_stream: bool) -> Status {
     let mut status = response_too_large(bytes, bytes_max, in_stream);
     status
         .message
         .push_str("; read a smaller range, or raise the member's memory or --quorate-client-memory-bytes");
     status
+}
+
+/// The error for a transaction that Go etcd would accept, but that does not fit this member's memory budget. `items`
+/// counts its compares and operations, including nested ones.
+pub fn txn_exceeds_memory(items: usize, items_max: usize) -> Status {
+    let remedy = "split it, or raise the member's memory or --quorate-client-memory-bytes";
+    let message = format!(
+        "etcdserver: txn request has too many operations for the member's memory ({items} vs. {items_max}); {remedy}"
+    );
+    new(RESOURCE_EXHAUSTED, &message)
 }
 
 pub fn response_waits_for_memory() -> Status {
@@ -109,7 +130,7 @@ pub fn no_leader() -> Status {
     new(UNAVAILABLE, "etcdserver: no leader")
 }
 
-/// The code makes a client try its other endpoints.
+/// The status of a member that refuses clients. `Unavailable` makes a client try its other endpoints.
 pub fn refuses_clients(refusal: ClientRefusal) -> Status {
     new(UNAVAILABLE, &format!("etcdserver: this member refuses clients, because {refusal}"))
 }
@@ -128,6 +149,40 @@ pub fn canceled() -> Status {
 
 pub fn no_space() -> Status {
     new(RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
+}
+
+/// The reason why the size limit of a key prefix refuses a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// The write would take its prefix above the limit.
+    Bytes,
+    /// The write would create a key, but the prefix is nearly full and keeps its remaining space for updates of existing keys.
+    NewKey,
+    /// The write would start a new sub-prefix under a wildcard limit (such as `/tenants/*/`), and the member has no
+    /// memory left to track the size of another one.
+    NewFolder,
+}
+
+/// The status of a write that the size limit of a key prefix refuses.
+pub fn limit_reached(claim: &Claim<'_>, lack: Lack) -> Status {
+    let (prefix, limit) = (notation::quote(claim.prefix), Size(Some(claim.limit_bytes)));
+    let reason = match lack {
+        Lack::Bytes => format!("the write would take the prefix {prefix} above its limit of {limit}"),
+        Lack::NewKey => {
+            format!("the prefix {prefix} takes no new keys from {NEW_KEYS_PERCENT} % of its limit of {limit}")
+        }
+        Lack::NewFolder => {
+            format!("the member has no memory to count another prefix, {prefix}, with a limit of {limit}")
+        }
+    };
+    let message = format!(
+        "etcdserver: prefix limit reached: {reason}; deleting keys frees room only after a compaction"
+    );
+    Status { code: RESOURCE_EXHAUSTED, message }
+}
+
+pub fn invalid_limit(reason: limits::Invalid) -> Status {
+    new(INVALID_ARGUMENT, &format!("etcdserver: invalid limit of a prefix: {reason}"))
 }
 
 pub fn timeout_leader_lost() -> Status {

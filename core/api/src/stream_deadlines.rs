@@ -1,6 +1,7 @@
 //! The deadlines that clients have given their streams.
 //!
-//! A unary call always has a wait, which carries its deadline. A stream has none while it is idle, or waits for its client.
+//! The deadline of a pending unary call is kept with its entry in the table of waiting calls (`waits.rs`). A stream has no
+//! such entry while it is idle or waits for its client, so its deadline is kept here.
 
 use call::CallId;
 use std::collections::{BTreeMap, BTreeSet};

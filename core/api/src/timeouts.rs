@@ -34,14 +34,16 @@ impl Timeouts {
         self.expired_reads
     }
 
-    /// Removes the expired waits, and withdraws their proposals if those are still queued.
+    /// Removes the waiting calls whose deadline has passed, and returns each with its error. Their proposals are withdrawn
+    /// if they have not reached raft yet.
     pub fn take_expired(&mut self, env: &mut Env<'_>) -> Vec<(Wait, Status)> {
         let expired = env.waits.take_expired(env.now);
         if expired.is_empty() {
             return Vec::new();
         }
 
-        // List the queued proposals before they are withdrawn. Only their calls are safe to repeat.
+        // Record which proposals have not reached raft yet, before the next line withdraws the expired ones. A client can
+        // safely retry such a call, so it gets `DEADLINE_EXCEEDED`.
         let unproposed: FxHashSet<u64> = env.member.consensus().unproposed().collect();
         env.member.forget(|_| false, |id| !env.waits.needs_proposal(id));
 
@@ -50,7 +52,7 @@ impl Timeouts {
             let status = match wait.reason {
                 WaitFor::Proposal if unproposed.contains(&ticket) => status::deadline_exceeded(),
                 WaitFor::Proposal => self.proposal_timeout(wait.since, env),
-                WaitFor::Read if by_client => status::deadline_exceeded(),
+                WaitFor::Read | WaitFor::Room if by_client => status::deadline_exceeded(),
                 WaitFor::Recipe => status::deadline_exceeded(),
                 WaitFor::Transfer if by_client => status::transfer_timeout(),
                 WaitFor::Applied(_) => status::timeout_applied(),

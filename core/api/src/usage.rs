@@ -1,20 +1,22 @@
-//! The walks that `/quorate/usage` has begun. A client polls for its walk, which ends if nobody does.
+//! The *walks* that `/quorate/usage` has started: background scans that sum the database's space by key prefix. A
+//! client polls for the result of its walk, and a walk that nobody polls is abandoned.
 //!
-//! A walk pins no revision, so it never holds up the compaction of a full database. It fails if a compaction passes it.
+//! A walk pins no revision, so it never holds up the compaction of a full database. It fails if its revision is compacted.
 
 use member::{Member, reader::ReadJob};
 use mvcc::{Largest, Tally, UsageWalk};
 use std::collections::BTreeMap;
 use units::Time;
 
-/// Limits the walks at a time, and so their memory.
+/// Maximum number of concurrent scans for `/quorate/usage`, which sum the database's space by key prefix. This bounds
+/// their memory.
 const WALKS_MAX: usize = 2;
-/// A walk ends this long after its last poll.
+/// A usage scan is abandoned this many milliseconds after its client's last poll.
 const PATIENCE_MS: u64 = 5000;
 
 #[derive(Debug)]
 pub enum Progress {
-    /// A reader job is in flight.
+    /// The scan is still running on a reader thread, and has read `read_bytes` so far.
     Reading {
         read_bytes: u64,
     },
@@ -27,12 +29,12 @@ pub enum Progress {
 
 #[derive(Debug, Default)]
 pub struct Walks {
-    /// Each walk's progress, and the time of its last poll.
+    /// The progress of each usage scan and the time of its last poll, by the scan's ID.
     walks: BTreeMap<u64, (Progress, Time)>,
 }
 
 impl Walks {
-    /// Returns the walk's ID and its first job, or `None` if too many are running.
+    /// Starts a usage scan. Returns its ID and its first reader job, or `None` if too many are running.
     pub fn begin(
         &mut self,
         tally: Tally,
@@ -40,7 +42,8 @@ impl Walks {
         member: &mut Member,
         now: Time,
     ) -> Option<(u64, ReadJob)> {
-        // A walk whose job is in flight still holds memory, so only `on_slice` may remove it.
+        // Drop the finished scans whose client has stopped polling. A scan that still runs on a reader thread keeps its
+        // memory until that job returns, so only `on_slice` may remove it.
         self.walks.retain(|_, (progress, polled_at)| {
             matches!(progress, Progress::Reading { .. }) || now < *polled_at + PATIENCE_MS
         });
@@ -51,10 +54,11 @@ impl Walks {
         let tag = member.next_id();
         let walk = Box::new(UsageWalk::new(member.state().revision(), tally, limit));
         self.walks.insert(tag, (Progress::Reading { read_bytes: 0 }, now));
-        Some((tag, ReadJob::Usage { tag, view: member.state_mut().view(), walk }))
+        Some((tag, member.continue_walk(tag, walk)))
     }
 
-    /// Returns the walk's next job, if it goes on.
+    /// Handles the end of a usage scan's reader job. Returns the next job, unless the scan has finished, failed or been
+    /// abandoned.
     pub fn on_slice(
         &mut self,
         tag: u64,
@@ -71,13 +75,13 @@ impl Walks {
             *progress = Progress::Compacted;
         } else {
             *progress = Progress::Reading { read_bytes: walk.read_bytes() };
-            walk.judge(member.state().mvcc());
-            return Some(ReadJob::Usage { tag, view: member.state_mut().view(), walk });
+            return Some(member.continue_walk(tag, walk));
         }
         None
     }
 
-    /// Forgets a walk that has ended.
+    /// Returns the progress of a usage scan, or `None` for an unknown ID. A scan that has ended is reported once, and
+    /// then forgotten.
     pub fn poll(&mut self, id: u64, now: Time) -> Option<Progress> {
         if let (Progress::Reading { read_bytes }, polled_at) = self.walks.get_mut(&id)? {
             *polled_at = now;

@@ -1,10 +1,10 @@
 //! The table of calls that cannot be answered yet.
 //!
 //! A call waits for one thing at a time, and each wait ends once. When a call is canceled, its wait normally stays in
-//! the table until it completes or expires. The network then drops the response. A wait without a server deadline might
-//! never end, so canceling removes it at once. So a read that is canceled while it waits for its round still runs,
-//! although a reader thread skips the job of a canceled call. A waiting read is dropped at the first tick after its
-//! deadline.
+//! the table until it completes or expires, and the network then drops the response. So a read that is canceled while
+//! it waits for its read index still runs, although a reader thread skips the job of a canceled call. The exception is
+//! a wait without a server deadline: it might never end, so canceling removes it at once. A waiting read is dropped at
+//! the first tick after its deadline.
 
 use crate::{
     call_map::{CallMap, KeyedHash},
@@ -50,28 +50,32 @@ impl From<RequestId> for Requester {
     }
 }
 
-/// Identifies a wait. Tickets are drawn from the member's request IDs, and a proposal's ticket is its request ID.
+/// The ID of a waiting call's entry in [`Waits`]. It comes from the same sequence as the request IDs of proposals, so a call
+/// that waits for a proposal uses that proposal's request ID.
 pub type Ticket = u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitFor {
     Proposal,
-    /// A ReadIndex round, and then a turn that has not yet reached its limit of response bytes.
+    /// The call waits for a ReadIndex round, and then for a turn of the main loop that has not yet produced its limit of
+    /// response bytes.
     Read,
-    /// The applied index must reach this value.
+    /// The call waits until the applied index reaches this value.
     Applied(Index),
-    /// The count of committed backend batches must reach this value.
+    /// The call waits until the backend has committed this many batches in total.
     Commit(u64),
-    /// The leader's response to a forwarded request.
+    /// The call was forwarded to the leader, and waits for its response.
     Leader,
-    /// A job on a reader thread.
+    /// The call waits for a job on a reader thread.
     Reader,
-    /// A password or token job.
+    /// The call waits for a background job that hashes or compares a password, or signs a token.
     Secret,
-    /// A leadership transfer.
+    /// The call waits for a leadership transfer to finish.
     Transfer,
-    /// The subrequests of a lock or election call.
+    /// A lock or election call waits until the internal KV, lease and watch requests that implement it have finished.
     Recipe,
+    /// Room under the limit of a key prefix.
+    Room,
 }
 
 #[derive(Debug)]
@@ -83,11 +87,11 @@ pub struct Wait {
     pub timing: CallTiming,
 }
 
-/// The times, on the member's clock, at which a wait expires.
+/// The server's and the client's deadline for a waiting call, on the member's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
-    /// `Time::MAX` if the server sets no limit. Waits that share a [`timer_queue`] must be added in the order of this
-    /// value.
+    /// The server's deadline; `Time::MAX` if it sets none. Deadlines are kept in FIFO queues (see [`timer_queue`]), so the
+    /// waits of one queue must be added in ascending order of this value.
     pub server_at: Time,
     pub client_at: Option<Time>,
 }
@@ -120,29 +124,31 @@ pub struct ProposalCounts {
     pub failed: u64,
 }
 
-/// The number of values that [`timer_queue`] returns.
+/// The number of FIFO queues for server deadlines. [`timer_queue`] returns an index below this.
 const TIMER_QUEUES: usize = 4;
 
 #[derive(Debug, Default)]
 pub struct Waits {
-    /// The position of each wait in `slots`. Waits are large, and a hash table would scatter them over more memory than
-    /// the CPU cache holds.
+    /// Maps each waiting call's ID to its position in `slots`. The `Wait` values are not stored in the hash table itself,
+    /// because they are large, and it would scatter them over more memory than the CPU cache holds.
     calls: FxHashMap<Ticket, usize>,
     slots: Slab<Wait>,
-    /// The waits without a server deadline, which must end when their call is canceled.
+    /// The waiting calls that have no server-side deadline. They must be removed when the client cancels, because no timeout
+    /// would remove them.
     unbounded: CallMap<Ticket>,
     server_timers: [VecDeque<(Time, Ticket)>; TIMER_QUEUES],
     client_timers: BinaryHeap<Reverse<(Time, Ticket)>>,
-    /// The waits for [`WaitFor::Applied`] with their indexes, oldest first.
+    /// The calls that wait for the applied index to reach some value, each with that value, oldest first.
     applied: VecDeque<(Index, Ticket)>,
-    /// The waits for [`WaitFor::Commit`] with their batch counts, oldest first.
+    /// The calls that wait for a backend commit, each with the count of committed batches that it needs, oldest first.
     committed: VecDeque<(u64, Ticket)>,
-    /// Reads that may run as soon as a turn has room for their responses.
+    /// Reads that need no further read index. They run in the next turn of the main loop that has not reached its limit of
+    /// response bytes.
     readable: VecDeque<Ticket>,
     /// Requests to send to the leader, each with the time of its next attempt.
     forwards: Vec<(Time, Ticket)>,
-    /// Maps the request ID of a proposal to the ticket of the wait that depends on it. These proposals have no wait of
-    /// their own; see [`Waits::add_prerequisite`].
+    /// Proposals for which no call waits directly, but which a call's later proposal depends on. Maps each one's request ID
+    /// to the ID of that waiting call; see [`Waits::add_prerequisite`].
     prerequisites: FxHashMap<u64, Ticket>,
     proposals: ProposalCounts,
     pub proposed: Journal<(Requester, Ticket)>,
@@ -173,7 +179,8 @@ impl Waits {
             | WaitFor::Reader
             | WaitFor::Secret
             | WaitFor::Transfer
-            | WaitFor::Recipe => {}
+            | WaitFor::Recipe
+            | WaitFor::Room => {}
         }
 
         match (deadline.server_at, wait.requester) {
@@ -188,7 +195,7 @@ impl Waits {
         self.calls.insert(ticket, slot);
     }
 
-    /// Ends a wait. Returns `None` if it has already ended.
+    /// Removes and returns the waiting call `ticket`. Returns `None` if it has already been removed.
     #[inline]
     pub fn take(&mut self, ticket: Ticket) -> Option<Wait> {
         let slot = self.unregister(ticket)?;
@@ -199,7 +206,8 @@ impl Waits {
         let slot = self.calls.remove(&ticket)?;
         let wait = &self.slots[slot];
 
-        // Waits mostly end in order. `shrink` drops the timers of the others.
+        // Calls mostly finish waiting in the order in which they began, so this call's deadline is usually the first in its
+        // queue. If it is not, `shrink` removes it later.
         let timers = &mut self.server_timers[timer_queue(wait.reason)];
         if timers.front().is_some_and(|(_, first)| *first == ticket) {
             timers.pop_front();
@@ -216,11 +224,16 @@ impl Waits {
         Some(slot)
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = &Wait> {
+        self.slots.iter().map(|(_, wait)| wait)
+    }
+
     pub fn get(&self, ticket: Ticket) -> Option<&Wait> {
         self.calls.get(&ticket).map(|slot| &self.slots[*slot])
     }
 
-    /// Keeps the proposal `request_id` in the member's queue for as long as the wait `ticket` exists.
+    /// Records that the waiting call `ticket` also depends on the proposal `request_id`. That proposal is then not withdrawn
+    /// from the member's queue while the call is waiting.
     pub fn add_prerequisite(&mut self, request_id: u64, ticket: Ticket) {
         self.prerequisites.retain(|_, ticket| self.calls.contains_key(ticket));
         self.prerequisites.insert(request_id, ticket);
@@ -251,7 +264,8 @@ impl Waits {
         self.forwards.push((at, ticket));
     }
 
-    /// Makes the selected requests to the leader due now, whether they are scheduled or in flight.
+    /// Makes forwarded requests be sent to the leader again at once, whether they are scheduled for later or already in
+    /// flight. `is_selected` chooses the requests.
     pub fn restart_forwards(&mut self, is_selected: impl Fn(&Wait) -> bool) {
         let restarts = |slot: &usize| {
             let wait = &self.slots[*slot];
@@ -277,7 +291,8 @@ impl Waits {
         ready.into_iter().filter_map(|ticket| self.take(ticket)).collect()
     }
 
-    /// Removes and returns the wait of a canceled call. A wait with a server deadline stays in the table instead.
+    /// Removes and returns the entry of a call that its client has canceled. If the entry has a server-side deadline, it
+    /// stays until it completes or expires, and the result is `None`.
     pub fn cancel(&mut self, id: CallId) -> Option<Wait> {
         let ticket = self.unbounded.get(&id).copied()?;
         let wait = self.take(ticket)?;
@@ -310,7 +325,8 @@ impl Waits {
         due.pop_front().map(|(_, ticket)| (ticket, false))
     }
 
-    /// Drops the timers of waits that have ended. The heap is only swept when most of it is stale.
+    /// Drops the deadlines of calls that are not waiting any more. The heap of client deadlines is filtered only when most
+    /// of its entries are stale.
     fn shrink(&mut self) {
         let calls = &self.calls;
         for timers in &mut self.server_timers {
@@ -337,7 +353,7 @@ impl Waits {
 fn timer_queue(reason: WaitFor) -> usize {
     match reason {
         WaitFor::Proposal => 0,
-        WaitFor::Read => 1,
+        WaitFor::Read | WaitFor::Room => 1,
         WaitFor::Applied(_) => 2,
         WaitFor::Leader
         | WaitFor::Commit(_)
@@ -348,8 +364,9 @@ fn timer_queue(reason: WaitFor) -> usize {
     }
 }
 
-/// Removes the waits at the front of `queue` whose target (an index or a batch count) is at most `reached`. Targets are
-/// almost always ascending. If not, a wait behind a higher target is merely delayed.
+/// Removes and returns the waiting calls at the front of `queue` whose target (a log index or a count of backend commits) is
+/// at most `reached`. The targets are almost always in ascending order. If they are not, a call queued behind a higher
+/// target is merely delayed.
 fn take_reached<T: Copy + Ord>(queue: &mut VecDeque<(T, Ticket)>, reached: T) -> Vec<Ticket> {
     let count = queue.iter().take_while(|(number, _)| *number <= reached).count();
     queue.drain(..count).map(|(_, ticket)| ticket).collect()

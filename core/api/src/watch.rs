@@ -1,12 +1,15 @@
-//! The Watch service: passes requests to the member's watch hub and encodes the hub's deliveries.
+//! The Watch service. It passes requests to the member's watch hub, which matches events to watchers, and encodes the
+//! hub's *deliveries* (events and notifications) as responses.
 
 mod encodings;
 mod loading;
+mod rights;
 mod sender;
 
 use self::{
     encodings::Encodings,
     loading::Loading,
+    rights::{Rights, Sweep},
     sender::{Address, Sender},
 };
 use crate::{
@@ -33,24 +36,28 @@ use units::Time;
 /// Responses are fragmented at the request size limit plus this many bytes, as in etcd.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// Refused watchers are logged at most once in this many milliseconds, since a client may retry without pause.
+/// The warning that a watcher was refused for lack of memory is logged at most once in this many milliseconds, since a
+/// client may retry without pause.
 const REFUSAL_LOG_MS: u64 = 10_000;
 
 #[derive(Debug)]
 struct Stream {
     sender: Sender,
     credentials: Credentials,
+    rights: Rights,
     requires_leader: bool,
     next_progress_at: Time,
     /// The interval between this stream's progress notifications.
     period_ms: u64,
     is_blocked: bool,
-    /// The number of events queued since the stream's backlog reached half of its limit.
+    /// The number of events queued for this stream since its unsent responses reached half of their byte limit.
     pending_events: usize,
 }
 
 impl Stream {
-    /// Stops the stream's events if the queue that they would join, the held responses or else the backlog, is full.
+    /// Stops the delivery of watch events to this stream if too many of its responses are queued. While the stream
+    /// waits for events to be loaded from the database, the responses queued behind those events count. Otherwise the
+    /// bytes that wait to be sent over the network count.
     fn block_if_full(&mut self, id: StreamId, env: &mut Env<'_>) {
         let call = self.sender.call;
         let is_full = match self.sender.is_holding() {
@@ -73,37 +80,43 @@ pub struct Watches {
     progress_timers: BTreeSet<(Time, StreamId)>,
     encodings: Encodings,
     loading: Loading,
+    sweep: Sweep,
     /// The number of watchers that were refused for lack of memory.
     refused_count: u64,
     next_refusal_log_at: Time,
-    /// The sum of the streams' `pending_events`.
+    /// The number of events that are queued for slow clients: the sum of `pending_events` over all watch streams.
     pending_events: usize,
-    /// The random number generator that varies the streams' progress periods.
-    jitter: seeded::Xorshift,
+    /// The random number generator that gives each stream a slightly different interval between progress notifications.
+    jitter: seeded::Rng,
 }
 
 impl Watches {
     pub fn new(seed: u64, hash: KeyedHash) -> Watches {
-        Watches {
-            by_call: CallMap::with_hasher(hash),
-            jitter: seeded::Xorshift::new(seed),
-            ..Watches::default()
-        }
+        Watches { by_call: CallMap::with_hasher(hash), jitter: seeded::Rng::new(seed), ..Watches::default() }
     }
 
     pub fn contains(&self, id: CallId) -> bool {
         self.by_call.contains_key(&id)
     }
 
+    /// Returns the number of watchers on a call, which is 0 unless it is a watch stream.
+    pub fn watcher_count(&self, id: CallId, member: &member::Member) -> usize {
+        self.by_call.get(&id).map_or(0, |stream| member.hub().watcher_count_of(*stream))
+    }
+
     pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool, env: &mut Env<'_>) {
         self.next_stream += 1;
 
-        // Lengthen the period by up to a tenth, so that streams opened together do not notify together.
+        // Lengthen this stream's interval between progress notifications by up to a tenth, so that streams that were
+        // opened together do not all notify at once.
         let interval_ms = env.config.progress_interval_ms;
         let period_ms = interval_ms + self.jitter.below((interval_ms / 10).max(1));
+        let mut rights = Rights::new(env);
+        rights.identify(&credentials, env);
         let stream = Stream {
             sender: Sender::new(id),
             credentials,
+            rights,
             requires_leader,
             next_progress_at: env.now + period_ms,
             period_ms,
@@ -176,15 +189,19 @@ impl Watches {
             return;
         }
 
-        // The keys are copied below. The request's keys are slices of a read buffer, which a long-lived watcher would
-        // keep in memory.
+        // `key` and `range_end` are copied below. In the request they are slices of a network read buffer, which a
+        // long-lived watcher would keep in memory.
         let key = if request.key.is_empty() { &b"\0"[..] } else { &request.key };
-        if let Some(Stream { credentials, .. }) = self.streams.get(&stream)
-            && let Err(refusal) = access::check_read(credentials, key, &request.range_end, env)
-        {
+        let Some(Stream { credentials, rights, .. }) = self.streams.get_mut(&stream) else { return };
+        let checked = match access::check_read(credentials, key, &request.range_end, env) {
+            Err(Refusal::OldRevision) => rights.check_as_user(key, &request.range_end, env),
+            checked => checked,
+        };
+        if let Err(refusal) = checked {
             self.refuse(stream, revision, &cancel_reason(refusal), env);
             return;
         }
+        rights.identify(credentials, env);
 
         let range = KeyRange::new(Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end));
         let mut filters = Filters::default();
@@ -223,7 +240,8 @@ impl Watches {
         }
     }
 
-    /// Clients match the text of the refusal, so only the log can name the remedy.
+    /// Counts a watcher that was refused for lack of memory, and logs the remedy at a limited rate. The response cannot
+    /// name the remedy, because clients match its exact text.
     fn count_refusal(&mut self, env: &Env<'_>) {
         self.refused_count += 1;
         if env.now >= self.next_refusal_log_at {
@@ -240,7 +258,8 @@ impl Watches {
 
     /// Reports that a watcher was not created. The stream stays open.
     fn refuse(&mut self, stream: StreamId, revision: i64, reason: &str, env: &mut Env<'_>) {
-        // Clients match responses to create requests by their order, so a refusal must not overtake those in the hub.
+        // First send the watch responses that are already queued. Clients match responses to create requests by their
+        // order, so this refusal must not overtake them.
         self.deliver(env);
 
         let Some(stream) = self.streams.get_mut(&stream) else { return };
@@ -255,7 +274,7 @@ impl Watches {
         stream.sender.send_response(&response, env);
     }
 
-    /// Lets a stream go on whose backlog has room.
+    /// Resumes a watch stream after its client has read enough of the queued responses.
     pub fn on_room(&mut self, call: CallId, env: &mut Env<'_>) {
         let Some(&id) = self.by_call.get(&call) else { return };
         let Some(stream) = self.streams.get_mut(&id) else { return };
@@ -271,7 +290,8 @@ impl Watches {
         }
     }
 
-    /// Blocks or unblocks the internal stream of a lock or election call, which has no backlog of its own.
+    /// Pauses or resumes the events of the internal watch of a lock or election call. That watch has no network queue
+    /// of its own that could apply backpressure.
     pub fn set_blocked(&mut self, id: CallId, is_blocked: bool, env: &mut Env<'_>) {
         if let Some(stream) = self.by_call.get(&id) {
             env.member.hub_mut().set_blocked(*stream, is_blocked);
@@ -300,6 +320,9 @@ impl Watches {
                 };
                 (stream, response)
             }
+            // The stream is ending because a watcher has lost its permission, and events may have been withheld. A
+            // progress notification would make the client skip them.
+            Delivery::Progress { stream, .. } if self.sweep.is_ending(stream) => return,
             Delivery::Progress { stream, watch_id, revision } => {
                 (stream, pb::WatchResponse { header: at(revision), watch_id, ..Default::default() })
             }
@@ -325,7 +348,14 @@ impl Watches {
         fragment_bytes: usize,
         env: &mut Env<'_>,
     ) {
-        let Some(stream) = self.streams.get_mut(&id) else { return };
+        let Some(mut stream) = self.streams.get_mut(&id) else { return };
+        if stream.rights.is_stale(env) {
+            if !self.may_receive(id, address.watch_id, env) {
+                return;
+            }
+            stream = self.streams.get_mut(&id).expect("a permitted stream stays open");
+        }
+
         match events {
             Events::Loaded(events) => {
                 env.member.times_mut().watched(events.len());
@@ -347,7 +377,8 @@ impl Watches {
         }
     }
 
-    /// Checks the held responses, and requests the periodic progress notifications that are due.
+    /// Ends the streams that have queued too much, or for too long, behind events that are being loaded from the
+    /// database. Also requests the periodic progress notifications that are due.
     pub fn tick(&mut self, env: &mut Env<'_>) {
         self.check_held(env);
 
@@ -375,23 +406,32 @@ impl Watches {
         self.pending_events
     }
 
-    /// Does one turn's work.
+    /// Runs once per iteration of the main loop: rechecks the watchers' permissions, sends the queued watch responses,
+    /// and starts the jobs that load events from the database.
     pub fn advance(&mut self, env: &mut Env<'_>) {
+        self.sweep(env);
         self.deliver(env);
         self.start_jobs(env);
     }
 
-    /// Sends the deliveries that the hub has queued.
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        self.loading.has_work() || self.sweep.is_running()
+    }
+
+    /// Sends the queued watch events and notifications, then ends the streams on which a watcher has lost its read permission.
     fn deliver(&mut self, env: &mut Env<'_>) {
         let fragment_bytes = env.member.settings().request_bytes_max + FRAGMENT_OVERHEAD_BYTES;
         for delivery in env.member.hub_mut().take() {
             self.send_one(delivery, fragment_bytes, env);
         }
+        self.end_refused(env);
     }
 }
 
-/// Formats a refusal as Go prints a gRPC error. An invalid token, an old auth revision and an empty user name keep
-/// their own texts. Every other refusal is reported as "permission denied".
+/// Returns the `cancel_reason` for a watcher that authentication refuses, formatted as Go prints a gRPC error. An
+/// invalid token, an old auth revision and an empty user name keep their own texts. Every other refusal is reported as
+/// "permission denied".
 fn cancel_reason(refusal: Refusal) -> String {
     let (code, text) = match refusal {
         Refusal::InvalidToken | Refusal::OldRevision | Refusal::UserEmpty => refusal,

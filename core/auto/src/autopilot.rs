@@ -1,8 +1,10 @@
-//! The part of a running member that looks after the membership.
+//! The part of a running member that manages the membership: it admits empty hosts, replaces dead members, and decides
+//! whether a member is safe to stop.
 //!
-//! Every member reports what it sees, whether or not it was started with `auto`. Only the [`leader`] acts on the reports.
-//! It keeps no durable state of its own, so the next leader continues from the membership as it finds it.
-//! `tests/models/founding.pml` checks when a founder counts as unused.
+//! Every member reports its view of the cluster, whether or not it was started with `--initial-cluster-state=auto`. Only
+//! the [`leader`] acts on the reports. The leader keeps no durable state of its own, so the next leader continues from
+//! the membership as it finds it. The model `tests/models/founding.pml` checks when an initial member counts as never
+//! having received an entry from a leader.
 
 mod attribute_sync;
 mod failing;
@@ -15,6 +17,7 @@ mod policy;
 mod rejoin;
 mod relocation;
 mod rivalry;
+mod screening;
 mod step;
 mod stop_guard;
 mod stopping;
@@ -25,7 +28,7 @@ pub use step::{Step, StepKind};
 
 use crate::{
     Addresses, Config, Lineage, Urls,
-    protocol::{MemberReport, Query, RESERVATION_PATH, Report, STOPPABLE_PATH, StopQuery, Verdict},
+    protocol::{MemberReport, Query, Report, STOPPABLE_PATH, StopQuery, Verdict},
     round::{Requests, Response, failure_text},
 };
 use api::connected::Connected;
@@ -44,24 +47,25 @@ use std::{collections::BTreeMap, mem::take};
 use stop_guard::StopGuard;
 use units::{Index, MemberId, Term, Time};
 
-/// Maximum number of open questions whether a member is safe to stop. Only one of them can get a yes.
+/// Maximum number of pending requests for permission to stop a member. Only one member can get it at a time.
 const STOP_REQUESTS_MAX: usize = 64;
 
-/// Work and news for the driver.
+/// An action that the [`Autopilot`] asks its caller to perform, or a result that it reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Ask the source where the hosts are. Reported with [`Autopilot::on_addresses`].
+    /// Look up the hosts' addresses, and pass the result to [`Autopilot::on_addresses`].
     LookUp,
     /// These members belong to the cluster, although the local state does not list them yet. The transport must exchange
     /// messages with them.
     Introduce(Vec<peer::Member>),
-    /// The transport must dial this listed member at these URLs, until the membership gives it new ones.
+    /// The transport must dial member `id` at `urls` instead of its registered peer URLs, until those are updated.
     Redirect { id: MemberId, urls: Urls },
-    /// Call [`crate::DataDir::write_lineage`] before the turn goes on.
+    /// Persist `lineage`, the cluster's record of restores and split brains, with [`crate::DataDir::write_lineage`]
+    /// before the server loop continues.
     Record { cluster_id: u64, lineage: Lineage },
-    /// A change that this member proposed has been applied.
+    /// A membership change that this member's autopilot proposed has been applied.
     Step(Step),
-    /// The answer to [`Autopilot::ask_stoppable`].
+    /// The answer to the question whether a member is safe to stop, which was asked with [`Autopilot::ask_stoppable`].
     Verdict { token: u64, verdict: Verdict },
 }
 
@@ -77,7 +81,8 @@ struct Outputs {
     requests: Requests,
     responses: Vec<peer::Response>,
     events: Vec<Event>,
-    /// The answer that the [`StopGuard`] gets at the next tick.
+    /// The leader's answer to the local member's own request for permission to stop. At the next tick it is passed to the
+    /// [`StopGuard`], which delays the shutdown.
     own_verdict: Option<Verdict>,
 }
 
@@ -118,19 +123,20 @@ pub struct Autopilot {
     config: Config,
     started_at: Time,
     seen: Observations,
-    /// Set while this member leads.
+    /// The state of the leader's duties; `None` unless this member is the raft leader.
     leader: Option<Leader>,
     host_poller: HostPoller,
     relocation: Relocation,
-    /// The stop requests that were forwarded to the leader, by the token of the peer request.
+    /// Who is waiting for each request for permission to stop that this member has forwarded to the leader. The key is
+    /// the token that the leader's response will carry.
     forwarded: BTreeMap<u64, StopRequester>,
-    /// Set once the local member has been told to stop.
+    /// Delays the shutdown until it is safe. Set once the local member has been told to stop.
     stop_guard: Option<StopGuard>,
     out: Outputs,
 }
 
 impl Autopilot {
-    /// Call this before the member's first turn.
+    /// Creates the autopilot. Call this before the member first runs, because it may postpone the member's first election.
     pub fn new(mut config: Config, member: &mut Member, now: Time) -> Autopilot {
         if config.auto.is_some() {
             HostPoller::postpone_elections(member);
@@ -144,11 +150,17 @@ impl Autopilot {
         self.config.auto.is_some()
     }
 
-    /// Call this once per heartbeat interval. Returns a reason if the member must give up its data.
+    /// Call this once per heartbeat interval. Returns a reason if the member must move its data aside and rejoin as an
+    /// empty host.
     pub fn tick(&mut self, member: &mut Member, connected: &Connected, now: Time) -> Option<Rejoin> {
         self.seen.tick(member, connected, now);
         self.tick_stop_guard(member, now);
         self.follow_leadership(member, now);
+        if let (Some(leader), Some(auto)) = (&self.leader, &self.config.auto) {
+            // While it was a follower, this member recorded every empty host that asked to join. As the leader, it
+            // forgets the hosts that are not on its configured list of hosts.
+            self.seen.retain_applicants(|host| leader.screening.allows(auto, host));
+        }
 
         let is_stopping = self.stop_guard.is_some();
         let mut cx =
@@ -158,11 +170,17 @@ impl Autopilot {
         }
 
         let auto = self.config.auto.as_ref()?;
+        // Refresh the list of hosts that may join only after the leader's tick. The next tick then drops the waiting
+        // hosts that are not on the new list, before the leader decides which host to admit.
+        if let Some(leader) = &mut self.leader {
+            leader.screening.tick(auto, &mut cx);
+        }
         self.relocation.tick(auto, &mut cx);
         self.host_poller.tick(auto, &mut cx)
     }
 
-    /// Begins or ends the leader's duties. A question can arrive between an election and the next tick.
+    /// Creates or drops `self.leader` to match the raft state. This also runs when a request for permission to stop
+    /// arrives, because that can happen between an election and the next tick.
     fn follow_leadership(&mut self, member: &Member, now: Time) {
         let term = member.consensus().is_leader().then(|| member.consensus().status().term);
         if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
@@ -178,16 +196,19 @@ impl Autopilot {
         self.seen.on_heard(peer, now);
     }
 
-    /// Records that the connection to this peer has begun or ended.
+    /// Records that the connection to this peer was established or lost.
     pub fn on_connection(&mut self, peer: MemberId, is_connected: bool, now: Time) {
         self.seen.on_connection(peer, is_connected, now);
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
+        if let Some(leader) = &mut self.leader {
+            leader.screening.on_addresses(&addresses);
+        }
         self.host_poller.on_addresses(addresses);
     }
 
-    /// Changes the number of voters that this member wants.
+    /// Sets the number of voters that the cluster should have according to this member (`--quorate-cluster-size`).
     pub fn set_size(&mut self, size: usize) {
         if let Some(auto) = &mut self.config.auto {
             auto.size = size;
@@ -200,19 +221,18 @@ impl Autopilot {
             return;
         }
 
-        // Each round ignores the responses to the requests of the others.
+        // The response may belong to any of the polls of other hosts that are in flight, so pass it to all of them. Each
+        // poll ignores a token that is not from one of its own requests.
         if let Some(round) = self.stop_guard.as_mut().and_then(StopGuard::round_mut) {
             round.on_response(token, response);
         }
-        let leader_round = self.leader.as_mut().and_then(Leader::round_mut);
-        for round in
-            [leader_round, self.host_poller.round_mut(), self.relocation.round_mut()].into_iter().flatten()
-        {
+        let leader_rounds = self.leader.iter_mut().flat_map(Leader::rounds_mut);
+        for round in leader_rounds.chain(self.host_poller.round_mut()).chain(self.relocation.round_mut()) {
             round.on_response(token, response);
         }
     }
 
-    /// Takes a query that another member has forwarded. Exactly one response with this ID follows.
+    /// Handles a request for permission to stop that another member has forwarded. Exactly one response with this `id` follows.
     pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now: Time) {
         self.follow_leadership(member, now);
 
@@ -225,7 +245,7 @@ impl Autopilot {
         }
     }
 
-    /// Starts to wait until the local member is safe to stop, unless it waits already. Returns true once it may stop.
+    /// Starts to wait until the local member is safe to stop, unless it is waiting already. Returns true once it may stop.
     pub fn request_stop(&mut self, now: Time) -> bool {
         let wait_ms = self.config.stop_wait_ms;
         wait_ms == 0 || self.stop_guard.get_or_insert_with(|| StopGuard::new(wait_ms, now)).is_released()
@@ -294,25 +314,30 @@ impl Autopilot {
             }
             Some(leader) => {
                 let query = StopQuery { cluster_id: settings.cluster_id, member: name, action };
-                let path = if action == StopAction::Reserve { STOPPABLE_PATH } else { RESERVATION_PATH };
-                let token =
-                    self.out.requests.post(&leader.peer_urls, path, &query, settings.request_timeout_ms);
+                let token = self.out.requests.post(
+                    &leader.peer_urls,
+                    STOPPABLE_PATH,
+                    &query,
+                    settings.request_timeout_ms,
+                );
                 self.forwarded.insert(token, requester);
             }
         }
     }
 
-    /// Describes the members and newcomers that are not in their ordinary state, as this member sees them.
+    /// Returns the notes for `etcdctl member list`: which members are unreachable, catching up or about to stop, and
+    /// which empty hosts wait to join.
     pub fn member_notes(&self, member: &Member, now: Time) -> Vec<MemberNote> {
         notes::list(&self.config, member, &self.seen, now)
     }
 
-    /// The number of rival clusters that need an operator.
+    /// The number of clusters that form a split brain with this one, which an operator must resolve.
     pub fn dispute_count(&self) -> usize {
         self.host_poller.rivalry.disputes().len()
     }
 
-    /// True if a rival that needs an operator is neither an ancestor of the local cluster, nor has lost against it.
+    /// True if this cluster is in a split brain with another cluster that may have replaced it. The other cluster does
+    /// not count if this one was restored from it, or if an operator has decided that it must discard its data.
     pub fn knows_successor(&self) -> bool {
         let lineage = self.host_poller.rivalry.lineage();
         let succeeds = |id: &u64| !lineage.ancestors.contains_key(id) && lineage.decision_against(*id) == 0;
@@ -324,12 +349,13 @@ impl Autopilot {
         self.seen.live_leader(member).is_some()
     }
 
-    /// Describes the local cluster, and then each rival that needs an operator.
+    /// Describes the local cluster, and then each cluster that forms a split brain with it, for `quorate cluster keep`.
     pub fn sides(&self, member: &Member) -> Vec<Side> {
         self.host_poller.rivalry.sides(&rivalry::report(&self.host_poller.rivalry, member, &self.seen))
     }
 
-    /// Makes the rivals of the local cluster give up their data. Returns their IDs, or the reason for refusing.
+    /// Resolves a split brain in favor of the local cluster, so that the other clusters move their data aside. Returns
+    /// their IDs, or the reason for refusing.
     pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, KeepRefusal> {
         let own = rivalry::report(&self.host_poller.rivalry, member, &self.seen);
         let losers = self.host_poller.rivalry.keep(&own)?;
@@ -345,7 +371,7 @@ impl Autopilot {
         Ok(losers)
     }
 
-    /// The number of newcomers that wait for a place.
+    /// The number of empty hosts that are waiting to join the cluster.
     pub fn applicant_count(&self) -> usize {
         self.seen.applicants().count()
     }
@@ -358,7 +384,7 @@ impl Autopilot {
         has_any.then(|| (take(&mut requests.unsent), take(responses), take(events)))
     }
 
-    /// Answers the query of a newcomer or of another member.
+    /// Answers the query of an empty host or of another member with this member's status. Records a request to join.
     pub fn report(&mut self, query: Query, member: &Member, now: Time) -> Report {
         let settings = member.settings();
         let members = member.state().members();
@@ -366,7 +392,8 @@ impl Autopilot {
         let auto = self.config.auto.as_ref();
         let has_token = auto.is_some_and(|auto| auto.cluster_token == query.token);
 
-        // Any host can send a query, so its lineage is only a reason to ask the listed hosts.
+        // The query carries the sender's record of restores and split brains. Any host can send a query, so do not trust
+        // that record. If it shows something new, verify it by polling the hosts on the configured host list.
         if has_token
             && query.applicant.is_none()
             && self.host_poller.rivalry.is_news(&query, settings.cluster_id)
@@ -374,8 +401,9 @@ impl Autopilot {
             self.host_poller.search();
         }
 
-        // A member that starts at a new address with another cluster token runs on a copy of the data. It must act on
-        // nothing in this report.
+        // If the sender claims to be a member, but has an unregistered address and another cluster token, it runs on a
+        // copy of that member's data. The field `token_differs` of the response tells such a sender to ignore the rest of
+        // the response.
         let registered = members.get(query.member_id).map(|member| &member.peer_urls);
         let is_outsider = query.applicant.is_some()
             || query.peer_urls.as_ref().is_some_and(|urls| Some(urls) != registered);
@@ -393,9 +421,11 @@ impl Autopilot {
             (None, _) => None,
             (_, None) => Some(Obstacle::LeaderNotAuto(settings.name.clone())),
             _ if token_differs => None,
-            (Some(host), _) => {
+            (Some(host), Some(auto)) => {
+                let screen = |leader: &mut Leader| leader.screening.on_application(auto, &host, now);
                 let accepted = check_quota(query.quota_bytes, member)
                     .and_then(|()| relocation::check_reachable(member, &host.peer_urls))
+                    .and_then(|()| self.leader.as_mut().map_or(Ok(()), screen))
                     .and_then(|()| self.seen.on_application(host, now));
                 accepted.err().or_else(|| self.leader.as_ref()?.obstacle())
             }
@@ -409,13 +439,13 @@ impl Autopilot {
             has_token,
             token_differs,
             applied_index: member.applied_index(),
-            auto_members: Some(attribute_sync::auto_members(members)),
+            auto_members: attribute_sync::auto_members(members),
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
-            uptime_ms: Some(now - self.started_at),
+            uptime_ms: now - self.started_at,
             disk_wait_ms: failing::disk_wait_ms(member),
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
-            is_full: Some(matches!(obstacle, Some(Obstacle::Full { .. }))),
+            is_full: matches!(obstacle, Some(Obstacle::Full { .. })),
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
             quota_bytes: settings.quota_bytes,
             ..rivalry::report(&self.host_poller.rivalry, member, &self.seen)
@@ -423,7 +453,7 @@ impl Autopilot {
     }
 }
 
-/// Refuses a future voter whose quota cannot hold the database.
+/// Refuses a joining host whose `--quota-backend-bytes` is too small for the current database.
 fn check_quota(quota_bytes: Option<u64>, local: &Member) -> Result<(), Obstacle> {
     let size = local.state().read_tx().size();
     let running = local.settings().quota_bytes;
@@ -444,18 +474,24 @@ fn list_members(member: &Member) -> Vec<peer::Member> {
 fn forwarded_verdict(response: &Response) -> Verdict {
     match response {
         Ok(response) if response.status == 404 => Verdict::No(
-            "the leader is Go etcd or an older Quorate, which does not know this request; use `etcdctl move-leader`".into(),
+            "the leader is Go etcd, which does not know this request; use `etcdctl move-leader`".into(),
         ),
-        _ => response.as_ref().ok().and_then(|response| serde_json::from_slice(&response.body).ok()).unwrap_or_else(
-            || Verdict::No(format!("the leader does not answer ({})", failure_text(response))),
-        ),
+        _ => response
+            .as_ref()
+            .ok()
+            .and_then(|response| serde_json::from_slice(&response.body).ok())
+            .unwrap_or_else(|| {
+                Verdict::No(format!("the leader does not answer ({})", failure_text(response)))
+            }),
     }
 }
 
-/// True for a founder under `auto` whose log has only the entries that it wrote itself, which have term 1.
+/// True if the member has bootstrapped its cluster with `--initial-cluster-state=auto`, and has never received an entry
+/// from a leader. Its log then has only the bootstrap entries, which have term 1.
 fn is_unused(member: &Member) -> bool {
     let node = member.consensus().node();
-    // A founder has no membership until its first turn. A member that was restored from a backup has one from the start.
+    // A member that bootstraps has an empty membership until it applies its first entries. One that was restored from a
+    // backup has a membership from the start.
     let is_auto_founder = match member.state().members().get(member.settings().member_id) {
         Some(own) => own.attributes.is_auto,
         None => member.applied_index() == Index::ZERO && member.state().members().is_empty(),

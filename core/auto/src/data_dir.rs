@@ -1,19 +1,18 @@
-//! The files of a host under `auto`: the durable state of a newcomer (its *ticket*), and old data that is set aside.
+//! The files of a host with `--initial-cluster-state=auto`: the state that an empty host persists before it becomes a
+//! member (its *ticket*), and old member data that was moved to the directory `aside/N`.
 //!
-//! A crash may interrupt any function here. The next start then either finds the old log whole, or becomes a newcomer.
+//! A crash may interrupt any function here. The next start then either finds the old WAL intact, or starts as an empty host.
 //! `tests/models/founding.pml` checks these rules.
 
 mod aside;
 mod lineage_file;
-
-pub(crate) use aside::MarkedCopy;
 
 use crate::{
     Rejoin,
     protocol::{Host, Plan},
 };
 use disk::{Disk, OpenMode};
-use member::restart::{Error, Layout, markers, outvoted_note, recover};
+use member::restart::{Error, Layout, earlier_cluster, markers, recover};
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -26,26 +25,24 @@ use wal::Wal;
 #[derive(Clone, Debug)]
 pub struct DataDir {
     pub disk: Arc<dyn Disk>,
-    /// The directory that holds `member`.
+    /// The data directory (`--data-dir`), which contains the directory `member`.
     pub path: PathBuf,
     pub layout: Layout,
 }
 
-/// The durable state of a newcomer.
+/// The state that an empty host persists in `newcomer.json` until it starts as a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Ticket {
     pub host: Option<Host>,
-    /// The plans that this host has endorsed, in ascending order of their ballots.
+    /// The proposals for bootstrapping a new cluster that this host has accepted, in ascending order of their ballot numbers.
     pub plans: Vec<Plan>,
-    /// True if the host knows that a cluster has existed. It must not found a second one while the first is unreachable.
+    /// True if the host knows that a cluster has existed. It must not bootstrap a second one while the first is unreachable.
     pub joins_only: bool,
-    /// The `N` of `aside/N`, while the member's files are being moved there.
+    /// Set while old member files are being moved to the directory `aside/N`, so that the move can resume after a crash.
+    /// Holds `N`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moving_to: Option<u32>,
-    /// True if those files may hold writes that no running cluster has.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub keeps_moved: bool,
 }
 
 impl DataDir {
@@ -74,18 +71,7 @@ impl DataDir {
 
     pub(crate) fn write_ticket(&self, ticket: &Ticket) -> io::Result<()> {
         self.disk.create_dir_all(&self.path)?;
-        let temporary = self.ticket_path().with_extension("tmp");
-        // A killed process of another user may have left the file.
-        if self.disk.exists(&temporary)? {
-            self.disk.remove_file(&temporary)?;
-        }
-
-        let file = self.disk.open(&temporary, OpenMode::Truncate)?;
-        file.write_at(&serde_json::to_vec(ticket)?, 0)?;
-        file.sync_data()?;
-
-        self.disk.rename(&temporary, &self.ticket_path())?;
-        self.disk.sync_dir(&self.path)?;
+        disk::small_file::replace(&*self.disk, &self.ticket_path(), &serde_json::to_vec(ticket)?)?;
         disk::ancestors::sync(&*self.disk, &self.path, 1)
     }
 
@@ -93,24 +79,22 @@ impl DataDir {
         self.disk.exists(&self.layout.backend())
     }
 
-    /// The members that a database without a log lists. An unreadable database lists none.
+    /// Returns the member IDs stored in a database whose WAL is lost. Returns none if the database is unreadable.
     pub(crate) fn members_of_remains(&self) -> Vec<MemberId> {
         let remains = recover::read_file(&*self.disk, &self.layout.backend());
         remains.iter().flat_map(|remains| &remains.survivor.members).map(|peer| peer.id).collect()
     }
 
-    /// Sets aside a database whose log is lost, and makes room, before a new member starts in the directory.
+    /// Moves a database whose WAL is lost to `aside/N`, before a new member starts in the data directory.
     pub(crate) fn clear_remains(&self) -> io::Result<()> {
         if self.has_database()? {
             let path = self.move_aside()?;
-            // The newcomer has compared this database with the cluster already.
-            self.confirm_mark(&path)?;
             log::warn!(path:% = path.display(); "moved aside a database that has no log");
         }
-        self.make_room()
+        Ok(())
     }
 
-    /// True if the log has an entry from a leader. The founders write the entries of term 1 themselves.
+    /// True if the WAL has an entry from a leader. Term 1 does not count: each initial member writes those entries itself.
     fn has_entry_of_leader(&self) -> bool {
         let snapshot =
             Wal::newest_snapshot(&*self.disk, &self.layout.wal_dir).ok().flatten().unwrap_or_default();
@@ -119,7 +103,7 @@ impl DataDir {
             || replay.is_ok_and(|replay| replay.entries.iter().any(|entry| entry.raft_term() > Term(1)))
     }
 
-    /// True if the log records no term. Its member has then never voted or acknowledged an entry.
+    /// True if the WAL has neither a snapshot nor a term. Its member has then never voted or acknowledged an entry.
     fn is_log_blank(&self) -> wal::Result<bool> {
         let Layout { wal_dir, segment_bytes, .. } = &self.layout;
         let snapshot = Wal::newest_snapshot(&*self.disk, wal_dir)?.unwrap_or_default();
@@ -128,9 +112,9 @@ impl DataDir {
     }
 }
 
-/// Returns true if the host has a log to go on with. Sets aside the files of an interrupted first start.
+/// Returns true if the host has a WAL to restart from. Moves the files of an interrupted first start to `aside/N`.
 ///
-/// A database without a log stays until a cluster has admitted the host. The cause may be only a wrong `--wal-dir`.
+/// A database without a WAL stays in place until a cluster has admitted the host, because `--wal-dir` may just be wrong.
 pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
     recover::finish(&*dir.disk, &dir.layout)?;
     let has_ticket = dir.disk.exists(&dir.ticket_path())?;
@@ -144,6 +128,13 @@ pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
         return Ok(true);
     }
 
+    if earlier_cluster::evidence(&*dir.disk, &dir.layout)?.is_some() {
+        // A marker file says that this host has belonged to a cluster, and so must not bootstrap a new one. Move that
+        // fact into `newcomer.json`, so that an operator who does want a new cluster has only one file to delete.
+        dir.write_ticket(&Ticket { joins_only: true, ..dir.read_ticket()?.unwrap_or_default() })?;
+        earlier_cluster::forget(&*dir.disk, &dir.layout)?;
+    }
+
     if has_log {
         dir.move_aside()?;
     } else if !has_ticket && dir.has_database()? {
@@ -153,7 +144,8 @@ pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// Deletes the ticket, so that the member's ID cannot be taken again if its log is lost.
+/// Deletes `newcomer.json` once the member has a WAL. The member ID derives from that file, and the host must not take
+/// the same ID again if it loses the WAL.
 pub fn finish_start(dir: &DataDir) -> io::Result<()> {
     if dir.disk.exists(&dir.ticket_path())? {
         dir.disk.remove_file(&dir.ticket_path())?;
@@ -161,7 +153,7 @@ pub fn finish_start(dir: &DataDir) -> io::Result<()> {
     dir.disk.sync_dir(&dir.path)
 }
 
-/// Turns a stopped member into a newcomer. Returns the directory that now holds its old data.
+/// Moves a stopped member's data to `aside/N`, so that the host starts again as an empty one. Returns that directory.
 pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
     if reason == Rejoin::FoundingFailed && dir.has_entry_of_leader() {
         return Err(io::Error::other(
@@ -169,16 +161,6 @@ pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
         ));
     }
 
-    // The disk may have no room even for the ticket.
-    dir.make_room()?;
-
-    // The files are never deleted if they may hold writes that no running cluster has.
-    let is_redundant = matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned);
-    let keeps_moved = !is_redundant || outvoted_note::exists(&*dir.disk, &dir.layout)?;
-    dir.write_ticket(&Ticket {
-        joins_only: reason != Rejoin::FoundingFailed,
-        keeps_moved,
-        ..Ticket::default()
-    })?;
+    dir.write_ticket(&Ticket { joins_only: reason != Rejoin::FoundingFailed, ..Ticket::default() })?;
     dir.move_aside()
 }

@@ -1,10 +1,10 @@
-//! Founds and repairs a cluster under `--initial-cluster-state=auto`, and decides whether a member is safe to stop.
+//! Bootstraps and repairs a cluster under `--initial-cluster-state=auto`, and decides whether a member is safe to stop.
 //!
-//! A host without data is a [`Newcomer`]. It founds a cluster with the other listed hosts, or applies to a running one.
-//! A running member has an [`Autopilot`], which answers newcomers and, on the leader, changes the membership. Both are
-//! deterministic, and talk through one JSON request on the peer port ([`protocol`]).
+//! A host without data is a [`Newcomer`]. It bootstraps (*founds*) a cluster with the other listed hosts, or asks to
+//! join a running one. A running member has an [`Autopilot`], which answers newcomers and, on the leader, changes the
+//! membership. Both are deterministic, and talk through one JSON request on the peer port ([`protocol`]).
 //!
-//! Under `auto`, a driver must:
+//! The *driver* is the code that runs these state machines and does their I/O. Under `auto`, it must:
 //!
 //! 1. Call [`has_data`]. If it returns false, run a [`Newcomer`] until it returns a [`Beginning`].
 //! 2. Open the data with [`member::restart`], and call [`finish_start`] before the server's first turn.
@@ -26,25 +26,26 @@ pub use protocol::Verdict;
 /// The peer URLs of one host.
 pub type Urls = Vec<String>;
 
-/// The result of asking the configured source (a list, DNS, a file or a command) where the hosts are.
+/// The peer URLs of all hosts, as the configured discovery source (a list, DNS, a file or a command) has returned them.
 pub type Addresses = Result<Vec<Urls>, LookupError>;
 
-/// The driver's own error for a failed lookup. It is only reported, and the lookup is repeated.
+/// The error of a failed lookup of the hosts' addresses. This crate only reports it, and repeats the lookup.
 pub type LookupError = std::sync::Arc<dyn std::error::Error + Send + Sync>;
 
-/// Election timeouts between two lookups in the source, which may be a cloud's API with a rate limit.
+/// Election timeouts between two lookups of the hosts' addresses. A lookup may call a cloud API that has a rate limit.
 const LOOKUP_TIMEOUTS: u64 = 3;
 
 /// The settings of an [`Autopilot`].
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// `None` unless the member was started with `auto`.
+    /// `None` unless the member was started with `--initial-cluster-state=auto`.
     pub auto: Option<Auto>,
-    /// The lifetime of a reservation to stop.
+    /// How long a member's permission to stop stays valid once the leader has granted it. During that time, the leader
+    /// permits no other member to stop.
     pub stop_reservation_ms: u64,
-    /// How long a member that is told to stop waits until that is safe. With 0, it does not ask.
+    /// How long a member that gets a stop signal waits for the leader's permission to stop. With 0, it stops without asking.
     pub stop_wait_ms: u64,
-    /// The result of [`DataDir::read_lineage`].
+    /// The stored record of the clusters from which this one was restored, as [`DataDir::read_lineage`] returns it.
     pub lineage: Lineage,
 }
 
@@ -54,7 +55,7 @@ impl Default for Config {
     }
 }
 
-/// The settings of a host under `auto`.
+/// The settings of a host that runs with `--initial-cluster-state=auto`.
 #[derive(Clone, Debug)]
 pub struct Auto {
     pub name: String,
@@ -62,12 +63,14 @@ pub struct Auto {
     pub peer_urls: Urls,
     /// `--initial-cluster-token`. Hosts with different tokens never form a cluster.
     pub cluster_token: String,
+    /// True if the peer port requires a trusted client certificate. Otherwise the leader admits only hosts on its host list.
+    pub verifies_peers: bool,
     /// The number of voters that the cluster should have.
     pub size: usize,
     /// How long a voter must be unreachable before it is replaced. `None` means never.
     pub replace_after_ms: Option<u64>,
     pub election_ms: u64,
-    /// The release that this host reports.
+    /// The etcd version that this host reports. The host cannot join a cluster with a higher cluster version.
     pub release: state::Version,
     /// `--quota-backend-bytes`; `None` for no quota.
     pub quota_bytes: Option<u64>,

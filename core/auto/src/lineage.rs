@@ -1,27 +1,32 @@
-//! The recoveries from which a cluster stems, and its disputes with *rivals*: clusters that continue the same data.
+//! A cluster's *lineage*: the clusters from which it was restored, and its *rivals*. A rival is another cluster that
+//! continues the same data after a restore, so that the two form a split brain.
 //!
-//! The log cannot hold this record, because Go etcd applies the same entries. So each member keeps it in a file, and adopts
-//! the additions of its peers. It only grows, so the order of those merges does not matter.
+//! The raft log cannot hold the lineage, because Go etcd applies the same entries. So each member keeps it in a file,
+//! and merges in the lineages of its peers. A lineage only grows, so the order of the merges does not matter.
 
 use member::restart::recover::RecoveryPoint;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of clusters of each kind that a member adopts from its peers. Each takes a recovery by an operator.
+/// Maximum number of cluster IDs in each field of a [`Lineage`] (a record of restores and split brains) when a peer's
+/// record is merged into it. Only an operator's restore adds an ID, so real records are much shorter.
 const CLUSTERS_MAX: usize = 64;
-/// Maximum number of member IDs that it adopts for one ancestor, so that a full record fits a query of 64 KiB.
-/// A shortened list can only keep an old member from yielding.
+/// Maximum number of member IDs that are copied from a peer's restore record for each old cluster, so that the whole
+/// record fits in a query of 64 KiB. Truncating is safe: at worst, a member of the old cluster keeps its data instead of
+/// joining the restored cluster.
 const MEMBERS_MAX: usize = 24;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Lineage {
-    /// The clusters whose data a restore has kept, or has listed as given up. A recovery by an earlier release has no point.
+    /// The earlier clusters whose data was kept or explicitly discarded by a restore that led to this cluster, by cluster
+    /// ID. The value says where the earlier cluster's log ended at that restore; it is `None` if only the ID was
+    /// recorded.
     pub ancestors: BTreeMap<u64, Option<RecoveryPoint>>,
-    /// The rivals with which only an operator can settle the dispute.
+    /// The IDs of the clusters that form a split brain with this one, which only an operator can resolve.
     pub rivals: BTreeSet<u64>,
-    /// The clusters that must give up their data for this one, each with the number of that decision. If each of two
-    /// clusters was kept, the higher number wins.
+    /// The clusters that must discard their data because an operator has chosen this one, each with the sequence number
+    /// of that decision. If two clusters were each chosen over the other, the higher number wins.
     pub defeated: BTreeMap<u64, u64>,
 }
 
@@ -30,12 +35,13 @@ impl Lineage {
         *self == Lineage::default()
     }
 
-    /// The number of the decision against this cluster; 0 if there is none.
+    /// The sequence number of the operator's decision that cluster `cluster_id` must discard its data; 0 if there is none.
     pub(crate) fn decision_against(&self, cluster_id: u64) -> u64 {
         self.defeated.get(&cluster_id).copied().unwrap_or(0)
     }
 
-    /// True if the lineage of either cluster names the other, or both have a common ancestor.
+    /// True if restores link this cluster (`own_id`) to cluster `other_id`, whose record is `other`: either record names
+    /// the other cluster, or both clusters stem from the same earlier one.
     pub(crate) fn is_related(&self, own_id: u64, other_id: u64, other: &Lineage) -> bool {
         other.names(own_id)
             || self.names(other_id)
@@ -46,7 +52,7 @@ impl Lineage {
         self.ancestors.contains_key(&id) || self.rivals.contains(&id) || self.defeated.contains_key(&id)
     }
 
-    /// Adds the record of another member of the same cluster.
+    /// Adds the entries of `other`, which is the record of restores and split brains of another member of the same cluster.
     pub(crate) fn merge(&mut self, other: &Lineage) {
         for (id, point) in &other.ancestors {
             if self.ancestors.len() < CLUSTERS_MAX {
@@ -92,7 +98,8 @@ mod tests {
         let mut own = Lineage::default();
         own.merge(&long);
 
-        // The other eight numbers of each point can have 20 digits too.
+        // Each `RecoveryPoint` has eight more numbers, which this test leaves at their defaults. Allow 20 digits for each
+        // of them.
         let bytes = serde_json::to_vec(&own).unwrap().len() + CLUSTERS_MAX * 8 * 20;
         assert!(bytes < 64 << 10, "{bytes}");
     }

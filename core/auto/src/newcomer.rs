@@ -1,4 +1,5 @@
-//! A host without data. It asks the other hosts in rounds, until it can found a cluster or has been admitted to one.
+//! The state machine of a host without data. It polls the other hosts until it can bootstrap a cluster, or a running
+//! cluster has admitted it.
 //! `tests/models/founding.pml` checks these rules.
 
 mod founding;
@@ -12,7 +13,7 @@ pub use waiting::WaitKind;
 
 use crate::{
     Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
-    data_dir::{DataDir, MarkedCopy, Ticket},
+    data_dir::{DataDir, Ticket},
     protocol::{self, EmptyReport, Host, Plan, Query, REPORT_PATH, Report},
     round::{Answer, Requests, Response, Round},
 };
@@ -28,22 +29,25 @@ use seeded::Rng;
 use std::io;
 use units::{MemberId, Time};
 
-/// After this many election timeouts without any change, a newcomer asks only once per election timeout.
+/// An empty host polls the other hosts at a high rate for this many election timeouts after each change in the reason why
+/// it cannot start yet. After that, it polls once per election timeout.
 const EAGER_TIMEOUTS: u64 = 10;
 
-/// Election timeouts between two lookups while the host applies to a cluster, which names its members itself.
+/// Election timeouts between two address lookups while the host asks to join a cluster. They can be rare, because the
+/// cluster's members report each other's addresses.
 const APPLICANT_LOOKUP_TIMEOUTS: u64 = 30;
 
-/// Work for the driver of a [`Newcomer`].
+/// The I/O that a [`Newcomer`] asks its caller to perform.
 #[derive(Debug)]
 pub enum Action {
-    /// Ask the source where the hosts are. Reported with [`Newcomer::on_addresses`].
+    /// Look up the hosts' addresses, and pass the result to [`Newcomer::on_addresses`].
     LookUp,
-    /// Reported with [`Newcomer::on_response`], also if it fails or times out.
+    /// Send this request, and pass the outcome to [`Newcomer::on_response`], even if it is a failure or a timeout.
     Request(Request),
-    /// The reason for waiting has changed.
-    Waiting(String),
-    /// Drop the newcomer and start the member.
+    /// The reason why the host can neither bootstrap nor join a cluster has changed. `public_reason` is the form for an
+    /// unauthenticated status page.
+    Waiting { reason: String, public_reason: String },
+    /// The host has bootstrapped or joined a cluster. Drop the [`Newcomer`], and start the member.
     Begin(Beginning),
 }
 
@@ -57,36 +61,35 @@ pub struct Beginning {
 #[derive(Debug)]
 pub struct Newcomer {
     auto: Auto,
-    /// False after [`Newcomer::forbid_founding`].
+    /// Whether the host may bootstrap a new cluster. If false, it only joins a running one. See [`Newcomer::forbid_founding`].
     may_found: bool,
     dir: DataDir,
     rng: Rng,
-    /// Every change is durable before a request or report shows it.
+    /// The host's persistent state. Every change is written to disk before a request or a response reveals it.
     ticket: Ticket,
-    /// The IDs in a database whose log is lost, if the host had one at its start.
+    /// The member IDs in the local database, if the host started with a database but no WAL.
     old_members: Option<Vec<MemberId>>,
-    /// They are read at the start, because a leader does not wait long for a learner that it has admitted.
-    marked_copies: Vec<MarkedCopy>,
     lookup: Lookup,
     requests: Requests,
-    /// The round in flight, with the source's answer at its start.
+    /// The poll of the other hosts that is in flight, with the address list from which it was started.
     round: Option<(Round, Addresses)>,
     next_round_at: Time,
-    /// See [`EmptyReport::listed`].
+    /// The hosts with which this host is ready to bootstrap a cluster. It reports this list to them ([`EmptyReport::listed`]).
     listed: Vec<Host>,
-    /// The ID of the cluster to which this host applies; 0 if there is none.
+    /// The ID of the cluster that this host asks to join; 0 if there is none.
     target: u64,
-    /// The addresses that running members have named. They may be missing in the source.
+    /// The peer URLs that running members have reported in their member lists. They are polled too, because the lookup of
+    /// the configured hosts may not return them.
     member_urls: Vec<Urls>,
     waiting: Waiting,
 }
 
-/// The last reason for waiting.
+/// The latest reason why the host can neither bootstrap nor join a cluster.
 #[derive(Debug, Default)]
 struct Waiting {
     reason: String,
     since: Time,
-    /// True if the reason is that the cluster has all its voters.
+    /// True if the host waits only because the cluster already has all its voters.
     is_spare: bool,
 }
 
@@ -100,10 +103,13 @@ struct Lookup {
 impl Newcomer {
     /// `seed` must be random, and different at every start.
     pub fn open(dir: DataDir, auto: Auto, seed: u64) -> io::Result<Newcomer> {
+        // Delete redundant old data in `aside/` before asking to join. The deletion is slow, and once the host is a
+        // learner, the leader would soon remove it for staying silent.
+        dir.delete_contained()?;
+
         let mut newcomer = Newcomer {
             ticket: dir.read_ticket()?.unwrap_or_default(),
             old_members: dir.has_database()?.then(|| dir.members_of_remains()),
-            marked_copies: dir.marked_copies()?,
             auto,
             may_found: true,
             dir,
@@ -118,13 +124,15 @@ impl Newcomer {
             waiting: Waiting::default(),
         };
 
-        // The ticket may be older than the database. An interrupted first start leaves a database without members.
+        // A database that lists members proves that a cluster has existed, so this host must not bootstrap a new one,
+        // whatever an older `newcomer.json` says. A database without members is only the remains of an interrupted first
+        // start.
         if let Some(old_members) = &newcomer.old_members {
             newcomer.ticket.joins_only |= !old_members.is_empty();
-            newcomer.ticket.keeps_moved = true;
         }
 
-        // A ticket with another name or address may have been copied with a machine image.
+        // If the identity in `newcomer.json` has another name or address than this host, the file may have been copied
+        // with a machine image. Make a new identity then.
         let Newcomer { ticket, auto, .. } = &newcomer;
         let is_local = |host: &Host| host.name == auto.name && host.peer_urls == auto.peer_urls;
         if !ticket.host.as_ref().is_some_and(is_local) {
@@ -140,7 +148,8 @@ impl Newcomer {
         self.may_found = false;
     }
 
-    /// Changes the number of voters that this host wants. As after a restart, it must then become ready again.
+    /// Sets the number of voters that the cluster should have. Before it bootstraps a cluster, the host then checks anew
+    /// that all configured hosts have the same number.
     pub fn set_size(&mut self, size: usize) {
         if size != self.auto.size {
             self.auto.size = size;
@@ -169,29 +178,31 @@ impl Newcomer {
             return method_not_allowed("POST");
         }
 
-        let report = Report::Empty(EmptyReport {
+        let query: Query = match protocol::parse(request) {
+            Ok(query) => query,
+            Err(refusal) => return refusal,
+        };
+        json(&Report::Empty(EmptyReport {
             host: self.host().clone(),
-            token: self.auto.cluster_token.clone(),
+            token: if query.token == self.auto.cluster_token { query.token } else { "<hidden>".into() },
             size: self.auto.size,
             listed: self.listed.clone(),
             plan: self.ticket.plans.last().cloned(),
-        });
-        match protocol::parse::<Query>(request) {
-            Ok(_) => json(&report),
-            Err(refusal) => refusal,
-        }
+        }))
     }
 
-    /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
+    /// Advances the state machine. Call this after every input, and once per heartbeat interval. It may write
+    /// `newcomer.json`; an error must end the process.
     pub fn turn(&mut self, now: Time) -> io::Result<Vec<Action>> {
         let mut actions = Vec::new();
         let election_ms = self.auto.election_ms;
         if let Some((round, _)) = &mut self.round {
-            round.identify_legacy(&mut self.requests, election_ms);
+            round.identify_go(&mut self.requests, election_ms);
         }
 
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
-            // A volume that is mounted late must not be set aside unread.
+            // If a database has appeared since this host started without one, its volume was mounted late. Fail, because
+            // starting a new member would move that database aside without having read it.
             if self.old_members.is_none() && self.dir.has_database()? {
                 return Err(io::Error::other(
                     "a database has appeared while this host waited; it stays. Start the host again",
@@ -207,16 +218,17 @@ impl Newcomer {
             }
 
             self.waiting.is_spare = decision.as_ref().is_err_and(Wait::is_spare);
-            match decision.map_err(|wait| wait.to_string()) {
+            match decision {
                 Ok(beginning) => {
-                    self.clear_old_data(&beginning)?;
+                    self.dir.clear_remains()?;
                     return Ok(vec![Action::Begin(beginning)]);
                 }
-                Err(reason) if reason == self.waiting.reason => {}
-                Err(reason) => {
+                Err(wait) if wait.to_string() == self.waiting.reason => {}
+                Err(wait) => {
+                    let reason = wait.to_string();
                     self.waiting.reason = reason.clone();
                     self.waiting.since = now;
-                    actions.push(Action::Waiting(reason));
+                    actions.push(Action::Waiting { reason, public_reason: wait.public_text() });
                 }
             }
 
@@ -239,14 +251,6 @@ impl Newcomer {
         }
         actions.extend(self.requests.unsent.drain(..).map(Action::Request));
         Ok(actions)
-    }
-
-    fn clear_old_data(&self, beginning: &Beginning) -> io::Result<()> {
-        let members: Vec<MemberId> = beginning.remotes.iter().map(|member| member.id).collect();
-        for copy in &self.marked_copies {
-            self.dir.check_mark(copy, &members)?;
-        }
-        self.dir.clear_remains()
     }
 
     fn host(&self) -> &Host {
@@ -278,7 +282,7 @@ impl Newcomer {
         self.requests.start_round(listed.chain(others).collect(), &query, self.auto.election_ms)
     }
 
-    /// Evaluates a complete round. Returns how to start, or the reason for waiting.
+    /// Evaluates the answers of all polled hosts. Returns how to start the member, or the reason for waiting.
     fn decide(&mut self, round: &Round, addresses: Addresses) -> Result<Beginning, Wait> {
         assert!(round.is_complete(), "an answer that is still to come may show a running cluster");
 
@@ -290,14 +294,14 @@ impl Newcomer {
             return Ok(found(plan, &host, round));
         }
 
-        // A host that has once seen a cluster must not found a second one while the first is unreachable.
+        // A host that has once seen a cluster must not bootstrap a second one while the first is unreachable.
         if round.members().any(|report| !report.is_unused) {
             self.ticket.joins_only = true;
             return self.apply_to_cluster(round);
         }
-        if let Some((urls, _)) = round.answers.iter().find(|(_, answer)| matches!(answer, Answer::Legacy)) {
+        if let Some((urls, _)) = round.answers.iter().find(|(_, answer)| matches!(answer, Answer::Go)) {
             self.ticket.joins_only = true;
-            return Err(Wait::Legacy(urls.clone()));
+            return Err(Wait::Go(urls.clone()));
         }
         if self.ticket.joins_only {
             let data_dir = self.dir.path.clone();
@@ -329,18 +333,18 @@ impl Newcomer {
         let cluster_id = report.cluster_id;
 
         if let Some(old_members) = &self.old_members {
-            // A restore gives all members new IDs, and has taken this host for empty. So its database may have the only copy of some writes.
-            let known = report.members.iter().filter(|member| old_members.contains(&member.id)).count();
-            if known == 0 && !old_members.is_empty() {
+            // This host has a database but no WAL. If the running cluster has none of the members that the database
+            // lists, it may stem from a restore, which gives all members new IDs. That restore took this host for empty,
+            // so the local database may have the only copy of some writes. Do not join then.
+            let is_known = report.members.iter().any(|member| old_members.contains(&member.id));
+            if !is_known && !old_members.is_empty() {
                 return Err(Wait::OldDatabase(cluster_id));
             }
-
-            // One common member proves nothing, because `--force-new-cluster` keeps its ID. Neither does an unreadable database.
-            self.ticket.keeps_moved = known < 2;
         }
 
         self.target = cluster_id;
-        // A cluster never admits a removed ID again.
+        // If the cluster has removed the member ID that this host would get, pick a new identity: a removed ID is never
+        // admitted again.
         if round.members().any(|report| report.sender_is_removed) {
             self.renew_identity();
         }
@@ -361,7 +365,8 @@ impl Newcomer {
     }
 }
 
-/// Returns how `host` starts as a founder of the plan's cluster.
+/// Logs that a new cluster is being bootstrapped as agreed in `plan`, and returns the settings with which `host` starts
+/// as one of its initial members.
 fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
     assert!(plan.founders().contains(host), "a spare does not found the cluster");
 

@@ -1,4 +1,5 @@
-//! The JSON messages on the peer port. Later releases may add fields, which readers ignore.
+//! The JSON messages that empty hosts and members exchange on the peer port. Readers ignore unknown fields, so that
+//! later releases can add some.
 //! `tests/models/founding.pml` checks these rules.
 
 use crate::{Lineage, Urls};
@@ -13,12 +14,12 @@ use state::member::{cluster_id, member_id};
 use std::collections::BTreeMap;
 use units::{Index, MemberId};
 
-/// Takes a [`Query`] and returns a [`Report`].
+/// The path on the peer port at which a host reports its status. Takes a [`Query`] and returns a [`Report`].
 pub const REPORT_PATH: &str = "/quorate/assembly";
-/// Takes a [`StopQuery`] and returns the leader's [`Verdict`].
+/// The path on the peer port for asking whether a member is safe to stop. Takes a [`StopQuery`] and returns the leader's
+/// [`Verdict`].
 pub const STOPPABLE_PATH: &str = stoppable::PATH;
-/// Like [`STOPPABLE_PATH`], for every [`StopAction`] but the default. At that path, earlier builds would ignore the action
-/// and reserve.
+/// A second path for the same request as [`STOPPABLE_PATH`]. Members that run Quorate 0.5.0 use it during a rolling upgrade.
 pub const RESERVATION_PATH: &str = "/quorate/reservation";
 
 /// A host without data.
@@ -38,12 +39,13 @@ impl Host {
     }
 }
 
-/// A proposal to found a cluster.
+/// A proposal to bootstrap a cluster from a set of empty hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// A host endorses plans only in ascending order of this number.
+    /// Orders competing bootstrap proposals, like a Paxos ballot: a host accepts a proposal only if its ballot is higher
+    /// than that of the last proposal that the host has accepted.
     pub ballot: u64,
-    /// All listed hosts, sorted. The first `size` of them are the founders; the others become spares.
+    /// All configured hosts, sorted. The first `size` of them bootstrap the cluster; the others stay empty until they are needed.
     pub hosts: Vec<Host>,
     pub size: usize,
 }
@@ -53,7 +55,7 @@ impl Plan {
         &self.hosts[..self.size.min(self.hosts.len())]
     }
 
-    /// The random value that all founders mix into their IDs.
+    /// The value that the initial members mix into their IDs, in the role of a cluster token. The hosts' nonces make it random.
     fn id_salt(&self) -> String {
         self.hosts.iter().fold(self.ballot.to_string(), |token, host| format!("{token}-{:x}", host.nonce))
     }
@@ -77,19 +79,20 @@ impl Plan {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Query {
-    /// The cluster that the sender belongs or applies to; 0 if there is none.
+    /// The ID of the cluster that the sender is a member of, or asks to join; 0 if there is none.
     pub cluster_id: u64,
-    /// The ID that the sender has, or would have, in that cluster.
+    /// The sender's member ID, or the ID that it would get if the cluster admitted it.
     pub member_id: MemberId,
-    /// Set if the sender asks to be admitted.
+    /// The sender's identity, if it is an empty host that asks to join.
     pub applicant: Option<Host>,
-    /// The advertised URLs of a member that is starting, and may have a new address.
+    /// The sender's advertised peer URLs, if it is a member that is starting. They may differ from its registered ones.
     pub peer_urls: Option<Urls>,
     /// The sender's `--initial-cluster-token`.
     pub token: String,
-    /// The applicant's quota; `None` if it has none, or does not say.
+    /// The `--quota-backend-bytes` of a sender that asks to join, if it has a quota.
     pub quota_bytes: Option<u64>,
-    /// The sender's record. Any host can send a query, so the recipient only takes it as a reason to ask the hosts itself.
+    /// The sender's record of restores and split brains. Any host can send a query, so the recipient does not trust
+    /// this field. If it shows something new, the recipient polls the listed hosts itself.
     #[serde(skip_serializing_if = "Lineage::is_empty")]
     pub lineage: Lineage,
 }
@@ -106,15 +109,17 @@ pub enum Report {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EmptyReport {
     pub host: Host,
+    /// The host's `--initial-cluster-token` if the query had the same one. Otherwise a placeholder, so that the token
+    /// does not leak.
     pub token: String,
     pub size: usize,
-    /// The hosts with which it is ready to found a cluster, sorted. Empty if it is not ready.
+    /// The hosts with which this host is ready to bootstrap a cluster, sorted. Empty if it is not ready.
     pub listed: Vec<Host>,
-    /// The last plan that it has endorsed.
+    /// The last proposal for bootstrapping a cluster that this host has accepted.
     pub plan: Option<Plan>,
 }
 
-/// The extent of a member's log and keys.
+/// How far a member's raft log and key-value store have advanced.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Position {
     pub last: EntryId,
@@ -124,63 +129,61 @@ pub struct Position {
 }
 
 /// The report of a running member.
-///
-/// Many fields: a message.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct MemberReport {
     pub cluster_id: u64,
-    /// The ancestors in `lineage`, where earlier releases look for them.
+    /// The IDs of the clusters from which this one was restored, as also given in `lineage`. Only an empty host that runs
+    /// Quorate 0.5.0 reads this field, during a rolling upgrade.
+    #[serde(default)]
     pub former_cluster_ids: Vec<u64>,
     pub lineage: Lineage,
-    /// The rivals of which the member has logged an error.
+    /// The IDs of the clusters with which this member reports a split brain that needs an operator.
     pub disputes: Vec<u64>,
-    /// `None` from an earlier release.
-    pub position: Option<Position>,
+    pub position: Position,
     pub cluster_version: Option<String>,
     pub member_id: MemberId,
-    /// The member's `--quorate-cluster-size`; `None` without `auto`.
+    /// The member's `--quorate-cluster-size`; `None` unless it runs with `--initial-cluster-state=auto`.
     pub size: Option<usize>,
     /// True until the attributes that the member publishes at its start are applied.
     pub is_starting: bool,
     /// True if the member has got a stop signal, and waits or has waited until it is safe to stop.
     pub is_stopping: bool,
-    /// True if the applicant, or a member at a new address, has another `--initial-cluster-token` than this member.
+    /// True if the sender of the query asks to join or has a new address, and its `--initial-cluster-token` differs from
+    /// that of the answering member.
     pub token_differs: bool,
-    /// True if the member runs under `auto` with the sender's cluster token. An earlier release does not say.
+    /// True if the answering member runs in `auto` mode, and its `--initial-cluster-token` equals the one in the query.
     pub has_token: bool,
-    /// 0 unless the member leads, or has just heard from its leader.
+    /// The leader's ID; 0 unless this member leads, or has heard from the leader within an election timeout.
     pub leader: MemberId,
     pub applied_index: Index,
     pub members: Vec<Member>,
-    /// The IDs of those members that it knows to run under `auto`; `None` from an earlier release.
-    pub auto_members: Option<Vec<MemberId>>,
-    /// True for a founder whose log has received nothing from any leader.
+    /// The IDs of the members that, as far as this member knows, run with `--initial-cluster-state=auto`.
+    pub auto_members: Vec<MemberId>,
+    /// True if this member has bootstrapped the cluster under `auto`, and has never received a log entry from a leader.
     pub is_unused: bool,
     /// For each peer, the time since this member last had contact with it.
     pub silent_ms: BTreeMap<MemberId, u64>,
-    /// For each peer, the time over which this member has lost its connection again and again.
+    /// For each peer, how long this member's connection to it has been flapping; 0 if the connection is stable.
     pub unsteady_ms: BTreeMap<MemberId, u64>,
-    /// The time since this process started; `None` from an earlier release.
-    pub uptime_ms: Option<u64>,
-    /// How long the log or the database has had work without finishing any.
+    /// The time since this process started.
+    pub uptime_ms: u64,
+    /// How long the member's WAL or database has had pending writes without completing any.
     pub disk_wait_ms: u64,
-    /// True if the cluster has removed the ID in the query.
+    /// True if the cluster has removed the member that sent the query.
     pub sender_is_removed: bool,
-    /// Why the leader has not admitted the applicant yet.
+    /// If the query came from an empty host that asks to join: the reason why the leader has not admitted that host yet.
     pub obstacle: Option<String>,
-    /// True if the obstacle is that the cluster has all its voters; `None` from an earlier release.
-    pub is_full: Option<bool>,
-    /// The member's quota; `None` if it has none, or does not say.
+    /// True if the empty host that sent the query is not admitted because the cluster already has all its voters.
+    pub is_full: bool,
+    /// The member's `--quota-backend-bytes`; `None` for no quota.
     pub quota_bytes: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StopQuery {
     pub cluster_id: u64,
-    /// A name, or an ID in hex.
+    /// The member that is to stop: its name, or its ID in hex.
     pub member: String,
-    #[serde(default)]
     pub action: StopAction,
 }
 
@@ -188,7 +191,7 @@ pub struct StopQuery {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The member is safe to stop, or its reservation is cancelled.
+    /// The member is safe to stop, or a request to cancel its permission to stop has succeeded.
     Yes(String),
     No(String),
     UnknownMember(String),

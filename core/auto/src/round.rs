@@ -15,7 +15,7 @@ use std::{
 };
 use units::MemberId;
 
-/// Maximum bytes of a response. A report takes a few hundred bytes per host.
+/// Maximum size of a response body. A member's report takes a few hundred bytes for each member of its cluster.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
 
 pub(crate) type Response = Result<ReceivedResponse, RequestError>;
@@ -25,11 +25,12 @@ pub(crate) type Response = Result<ReceivedResponse, RequestError>;
 pub(crate) enum Answer {
     Empty(EmptyReport),
     Member(MemberReport),
-    /// The server does not know the request. Go etcd and older Quorate releases answer this way.
-    Legacy,
-    /// A server that knows neither the request nor etcd's `/version`. Only [`Round::identify_legacy`] finds this out.
+    /// The server has answered the query with 404, as Go etcd does.
+    Go,
+    /// The server is not etcd: it has answered the status query with 404, and has no etcd version at `/version` either.
+    /// Only [`Round::identify_go`] makes that second request.
     NotEtcd,
-    /// A member whose `--initial-cluster-token` differs from that of the asking newcomer or copy.
+    /// The server is a member whose `--initial-cluster-token` differs from the one in the query.
     OtherToken,
     Failed(String),
 }
@@ -37,7 +38,7 @@ pub(crate) enum Answer {
 impl Answer {
     fn parse(response: &Response) -> Answer {
         match response {
-            Ok(response) if response.status == 404 => Answer::Legacy,
+            Ok(response) if response.status == 404 => Answer::Go,
             Ok(response) if response.status == 200 => match serde_json::from_slice(&response.body) {
                 Ok(Report::Empty(report)) => Answer::Empty(report),
                 Ok(Report::Member(report)) if report.token_differs => Answer::OtherToken,
@@ -48,12 +49,12 @@ impl Answer {
         }
     }
 
-    /// Classifies a host that does not know the query by its response to `GET /version`.
+    /// Tells Go etcd from another web server by the response to `GET /version`.
     fn parse_version(response: &Response) -> Answer {
         match response {
             Ok(received) if received.status < 500 => match serde_json::from_slice::<Versions>(&received.body)
             {
-                Ok(versions) if !versions.server.is_empty() => Answer::Legacy,
+                Ok(versions) if !versions.server.is_empty() => Answer::Go,
                 _ => Answer::NotEtcd,
             },
             failed => Answer::Failed(failure_text(failed)),
@@ -71,7 +72,7 @@ pub(crate) fn failure_text(response: &Response) -> String {
     }
 }
 
-/// Numbers outgoing requests and queues them for the driver.
+/// Gives each outgoing request a token that identifies its response, and queues the request for sending.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     last_token: u64,
@@ -79,7 +80,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Queues a request and returns its token.
+    /// Queues a `POST` request with a JSON body, and returns the token that its response will carry.
     pub fn post(&mut self, urls: &Urls, path: &str, body: &impl Serialize, timeout_ms: u64) -> u64 {
         self.last_token += 1;
         self.unsent.push(Request {
@@ -110,7 +111,7 @@ impl Requests {
         self.last_token
     }
 
-    /// Asks each host at all its URLs at once, so that a dead URL does not use up the time of the others.
+    /// Sends `query` to each host, at all its URLs in parallel, so that a dead URL cannot use up the host's timeout.
     pub fn start_round(&mut self, hosts: BTreeSet<&Urls>, query: &Query, timeout_ms: u64) -> Round {
         let targets =
             hosts.into_iter().flat_map(|urls| urls.iter().map(move |url| (vec![url.clone()], urls)));
@@ -124,13 +125,14 @@ impl Requests {
 pub(crate) struct Round {
     /// The hosts that have not answered, by the token of their request.
     pending: BTreeMap<u64, Urls>,
-    /// True once the pending requests are those of [`Round::identify_legacy`].
+    /// True once the hosts that answered 404 have been asked for `/version`, to tell Go etcd from other web servers
+    /// ([`Round::identify_go`]). The requests in `pending` are then those `/version` requests.
     is_identifying: bool,
     pub answers: BTreeMap<Urls, Answer>,
 }
 
 impl Round {
-    /// Records a response. Ignores the tokens of other rounds.
+    /// Records a host's response. Ignores a response whose token belongs to no pending request of this round.
     pub fn on_response(&mut self, token: u64, response: &Response) {
         if let Some(urls) = self.pending.remove(&token) {
             // The host has answered, so the requests to its other URLs are not waited for.
@@ -142,16 +144,17 @@ impl Round {
         }
     }
 
-    /// Extends a complete round, once: asks the hosts that answered 404 for their version, since any web server answers so.
-    pub fn identify_legacy(&mut self, requests: &mut Requests, timeout_ms: u64) {
+    /// Once all hosts have answered, sends `GET /version` to those that answered 404, because a 404 may come from Go
+    /// etcd or from any other web server. Does so only once per round.
+    pub fn identify_go(&mut self, requests: &mut Requests, timeout_ms: u64) {
         if !self.is_complete() || self.is_identifying {
             return;
         }
 
         self.is_identifying = true;
-        let legacy = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Legacy));
+        let go = self.answers.iter().filter(|(_, answer)| matches!(answer, Answer::Go));
         self.pending =
-            legacy.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
+            go.map(|(urls, _)| (requests.get(urls, "/version", timeout_ms), urls.clone())).collect();
     }
 
     pub fn includes(&self, host: &Urls) -> bool {

@@ -3,11 +3,11 @@
 use crate::{Bucket, row_key::TOMBSTONE_BYTES, rows::Segment};
 use bytes::Bytes;
 
-/// Default number of changes at which a batch is sealed (closed and handed to the committer) without waiting for the
-/// commit interval.
+/// Default number of buffered changes at which they are handed to the commit thread as one batch, without waiting for the
+/// commit interval to end.
 pub const BATCH_CHANGES_MAX: usize = 10_000;
 
-/// One change.
+/// One change to a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     Put { bucket: Bucket, key: Bytes, value: Bytes },
@@ -17,9 +17,9 @@ pub enum Op {
 /// Changes not yet committed.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    /// New rows of the `key` bucket, which the buffer keeps readable until they are committed.
+    /// New rows of the `key` bucket, which are shared with [`crate::Buffer`] so that they can be read before they are committed.
     pub(crate) rows: Vec<Segment>,
-    /// All other changes, oldest first.
+    /// All changes except the new rows of the `key` bucket, oldest first.
     pub ops: Vec<Op>,
 }
 
@@ -28,7 +28,7 @@ impl Batch {
         self.ops.push(Op::Put { bucket, key, value });
     }
 
-    /// The bytes of the key and the value of each row that the batch puts.
+    /// The size in bytes, key plus value, of each row that the batch puts.
     pub(crate) fn added_rows(&self) -> impl Iterator<Item = usize> {
         let rows = self.rows.iter().flat_map(|segment| segment.iter());
         let others = self.ops.iter().filter_map(|op| match op {

@@ -49,7 +49,7 @@ impl Bucket {
 mod tests {
     use super::Bucket;
 
-    /// `Maintenance.Hash` walks buckets in byte order; `ALL` promises the same order.
+    /// `Maintenance.Hash` walks buckets in byte order; `Bucket::ALL` must list them in the same order.
     #[test]
     fn names_ascend() {
         assert!(Bucket::ALL.is_sorted_by(|a, b| a.name() < b.name() && a < b));

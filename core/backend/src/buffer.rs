@@ -14,21 +14,9 @@ use std::collections::VecDeque;
 /// The bytes that a row of the `key` bucket takes in its leaf besides its value: its key, and bolt's element header.
 const ROW_OVERHEAD_BYTES: u64 = TOMBSTONE_BYTES as u64 + 16;
 
-/// Identifies a batch for [`Buffer::is_committed`].
+/// Marks a point in the sequence of buffered changes. [`Buffer::is_committed`] tells whether all changes before it are committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
-
-/// How soon a batch should be committed. The log makes every change durable, so this is never a matter of safety.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Urgency {
-    /// The batch changes only keys and leases.
-    #[default]
-    Routine,
-    /// It changes members, users, alarms or versions, which tools look up in the file of a killed member.
-    Prompt,
-    /// It removes one of those, or rows for a compaction, which waits for that.
-    Immediate,
-}
 
 /// Uncommitted changes on top of a read transaction of the last commit. The state machine owns the buffer,
 /// and reads and writes the backend only through it.
@@ -39,28 +27,30 @@ pub enum Urgency {
 pub struct Buffer {
     /// A read transaction of the last commit.
     read_tx: ReadTx,
-    /// The batch that takes new changes.
+    /// The batch that is being filled: new changes are added to it.
     open: Batch,
-    urgency: Urgency,
-    /// For each `meta` key, the position of its last put in `open.ops`. A further put of the key overwrites that op, so
-    /// the consistent index, for example, is written only once per batch. The list has at most one item per key.
+    is_urgent: bool,
+    /// For each key of the `meta` bucket that the current batch puts, the index of that put in `open.ops`. Another put of
+    /// the same key overwrites it there, so the consistent index, for example, is written only once per batch.
     meta_ops: Vec<usize>,
     /// The rows of the `key` bucket that are not committed yet.
     rows: Rows,
-    /// The oldest batch is first.
+    /// The batches that were handed to the committer and are not committed yet, oldest first.
     sealed: VecDeque<Sealed>,
     committed_batches: u64,
     written_bytes: u64,
-    /// The part of `written_bytes` that is committed.
+    /// The total bytes of `key` rows that were put into this buffer and have been committed.
     committed_bytes: u64,
 }
 
-/// A batch that the committer has yet to finish.
+/// Describes a batch that was handed to the commit thread and is not committed yet.
 #[derive(Debug)]
 struct Sealed {
-    /// The number of its segments in [`Rows`].
+    /// The number of row vectors (segments) that this batch has in the buffer's [`Rows`]. They are dropped when the batch
+    /// is committed.
     segments: usize,
-    /// [`Buffer::written_bytes`] with its last row.
+    /// The total bytes of `key` rows ever buffered ([`Buffer::written_bytes`]) at the time this batch was handed to the
+    /// committer.
     written_bytes: u64,
 }
 
@@ -69,7 +59,7 @@ impl Buffer {
         Buffer {
             read_tx,
             open: Batch::default(),
-            urgency: Urgency::Routine,
+            is_urgent: false,
             meta_ops: Vec::new(),
             rows: Rows::default(),
             sealed: VecDeque::new(),
@@ -90,11 +80,7 @@ impl Buffer {
         match bucket {
             Bucket::Key => panic!("rows of the key bucket are put by their revision"),
             Bucket::Meta => self.put_meta(key, value),
-            Bucket::Lease => self.open.put(bucket, key, value),
-            _ => {
-                self.urgency = self.urgency.max(Urgency::Prompt);
-                self.open.put(bucket, key, value);
-            }
+            _ => self.open.put(bucket, key, value),
         }
     }
 
@@ -109,9 +95,7 @@ impl Buffer {
             _ => {}
         }
 
-        if bucket != Bucket::Lease {
-            self.urgency = Urgency::Immediate;
-        }
+        self.is_urgent |= bucket != Bucket::Lease;
         self.open.delete(bucket, key);
     }
 
@@ -146,7 +130,7 @@ impl Buffer {
         self.rows.first_main()
     }
 
-    /// Number of changes in the open batch.
+    /// Number of buffered changes that have not been handed to the committer yet.
     pub fn pending(&self) -> usize {
         self.open.ops.len() + self.rows.open()
     }
@@ -157,23 +141,31 @@ impl Buffer {
         self.written_bytes
     }
 
-    /// The part of [`Buffer::written_bytes`] that the file does not have yet.
+    /// The bytes of the buffered rows of the `key` bucket that are not committed to the file yet.
     #[inline]
     pub fn uncommitted_bytes(&self) -> u64 {
         self.written_bytes - self.committed_bytes
     }
 
-    /// How soon the open batch should be committed.
-    pub fn urgency(&self) -> Urgency {
-        self.urgency
+    /// The bytes of the buffered rows of the `key` bucket that have not been handed to the committer yet.
+    #[inline]
+    pub fn open_bytes(&self) -> u64 {
+        self.written_bytes - self.sealed.back().map_or(self.committed_bytes, |batch| batch.written_bytes)
     }
 
-    /// Number of batches that are sealed and not yet committed.
+    /// True if the buffered changes should be committed without waiting for the commit interval, because they delete
+    /// something other than a lease. That is a member, a user, an alarm, or compacted rows; a compaction waits until its
+    /// deletions are committed. Safety never depends on this, because the WAL makes every change durable.
+    pub fn is_urgent(&self) -> bool {
+        self.is_urgent
+    }
+
+    /// Number of batches that were handed to the committer and are not committed yet.
     pub fn sealed(&self) -> usize {
         self.sealed.len()
     }
 
-    /// The ticket of the open batch.
+    /// Returns a ticket for the changes made so far. [`Buffer::is_committed`] tells when they are committed.
     pub fn ticket(&self) -> Ticket {
         Ticket(self.committed_batches + self.sealed.len() as u64)
     }
@@ -184,11 +176,13 @@ impl Buffer {
             return true;
         }
 
-        // An empty batch is never sealed, so its ticket must not wait for a commit.
+        // The ticket refers to the batch that is being filled. If that batch is empty and all earlier ones are committed,
+        // there is nothing to wait for: an empty batch is never committed.
         ticket == self.ticket() && self.sealed.is_empty() && self.pending() == 0
     }
 
-    /// Closes the open batch for the committer; `None` when it is empty. Sealed batches commit in order.
+    /// Ends the batch that is being filled, and returns it for the committer; `None` if it is empty. The returned batches
+    /// must be committed in order.
     pub fn seal(&mut self) -> Option<Batch> {
         if self.pending() == 0 {
             return None;
@@ -197,11 +191,12 @@ impl Buffer {
         let rows = self.rows.seal();
         self.sealed.push_back(Sealed { segments: rows.len(), written_bytes: self.written_bytes });
         self.meta_ops.clear();
-        self.urgency = Urgency::Routine;
+        self.is_urgent = false;
         Some(Batch { rows, ..std::mem::take(&mut self.open) })
     }
 
-    /// Records that the oldest sealed batch was committed, with `read_tx` as the result.
+    /// Records that the committer has finished the oldest of the batches that it was given. `read_tx` is a read transaction
+    /// of that commit.
     pub fn committed(&mut self, read_tx: ReadTx) {
         let batch = self.sealed.pop_front().expect("every commit is of a sealed batch");
         self.rows.drop_front(batch.segments);
@@ -225,7 +220,7 @@ impl Buffer {
         View::new(self.read_tx.clone(), self.rows.segments())
     }
 
-    /// A view of the last commit alone.
+    /// A view of the last commit, without the uncommitted rows.
     pub fn committed_view(&self) -> View {
         View::new(self.read_tx.clone(), Default::default())
     }
@@ -244,8 +239,8 @@ impl Buffer {
         self.open.put(Bucket::Meta, key, value);
     }
 
-    /// Removes `key` from `meta_ops` when it is deleted. Otherwise a later put would overwrite the earlier put in
-    /// place, and so take effect before the delete.
+    /// Call this when `key` is deleted from the `meta` bucket, so that a later put of it is appended to the batch.
+    /// Otherwise that put would overwrite the batch's earlier put in place, and so take effect before the delete.
     fn forget_meta(&mut self, key: &Bytes) {
         let ops = &self.open.ops;
         self.meta_ops.retain(|&index| !matches!(&ops[index], Op::Put { key: known, .. } if known == key));

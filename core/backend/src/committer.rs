@@ -5,7 +5,7 @@ use bolt::{Defragmentation, Progress, ReplacedFile, Store, WriteTx};
 use disk::Disk;
 use std::{io::ErrorKind, path::Path, sync::Arc};
 
-/// Why a defragmentation has ended with the file unchanged. The member goes on.
+/// Why a defragmentation has ended with the file unchanged. The member keeps running.
 #[derive(Debug, thiserror::Error)]
 pub enum Abandoned {
     #[error("no space left on device")]
@@ -42,7 +42,7 @@ impl Committer {
         Committer::from_store(Store::open_reading(disk, path, options, Bucket::Key.name(), row)?)
     }
 
-    /// Like [`Committer::open`], for a file that is open.
+    /// Like [`Committer::open`], for a store that is already open.
     pub fn from_store(mut store: Store) -> Result<Committer> {
         let present = store.reader().buckets()?;
         let missing: Vec<_> =
@@ -63,7 +63,7 @@ impl Committer {
         self.store.reader()
     }
 
-    /// Checks that the database's path still names the open file.
+    /// Fails if the open database file has been deleted, moved or replaced at its path.
     pub fn check_file(&self) -> std::result::Result<(), disk::Lost> {
         self.store.check_file()
     }
@@ -73,7 +73,8 @@ impl Committer {
         self.commit_observed(batch, &mut |_| {})
     }
 
-    /// Commits a batch that no log entry would repeat. The batch survives damage to either meta page.
+    /// Commits a batch whose changes are not in the WAL, and so could not be replayed. Both of bolt's meta pages are
+    /// written, so the batch survives the corruption of either.
     pub fn commit_unlogged(&mut self, batch: &Batch) -> Result<()> {
         self.commit(batch)?;
         self.store.repeat_commit()
@@ -94,8 +95,8 @@ impl Committer {
         write(batch, &mut tx, |_, _| true)?;
         tx.commit_observed(on_phase)?;
 
-        // Only the keys that are already copied need the change. Later steps read the others from this commit or a
-        // newer one.
+        // If a defragmentation is running, apply the batch to its new file too, but only for the keys that it has already
+        // copied. It will copy the other keys later, from this commit or a newer one.
         if let Some(defragmentation) = &mut self.defragmentation {
             defragmentation.mirror(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));
             batch.added_rows().for_each(|bytes| defragmentation.count_added(bytes));
@@ -103,22 +104,24 @@ impl Committer {
         Ok(self.store.reader())
     }
 
-    /// Defragments the file in one call. Returns `None`, with the file unchanged, if the disk has no space for the
-    /// copy.
+    /// Defragments the file in one call. Returns `None`, with the file unchanged, if the disk has no space for a second
+    /// copy of the database.
     pub fn defragment(&mut self) -> Result<Option<ReadTx>> {
         Ok(self.store.defragment()?.then(|| self.store.reader()))
     }
 
     /// Starts or restarts an incremental defragmentation. The caller advances it with [`Committer::defragment_step`]
-    /// between commits. It is abandoned before it fills the disk. With `reserve_space`, it is also abandoned if the
-    /// disk's free space is less than twice the size of the copy. A copy may outgrow the file only up to `bytes_max`.
+    /// between commits. It is abandoned before it fills the disk. With `reserve_space`, it is also abandoned if the disk's
+    /// free space is less than twice the size of the new file. The new file may be larger than the old one only as long as
+    /// it stays within `bytes_max`.
     pub fn begin_defragmentation(&mut self, reserve_space: bool, bytes_max: u64) {
         self.abandon_defragmentation();
         self.defragmentation =
             Some(Defragmentation::begin_beside_writers(&self.store, reserve_space, bytes_max));
     }
 
-    /// See [`Defragmentation::set_step_chunks`].
+    /// Sets how many chunks of rows (512 KiB each by default) each step of the running defragmentation copies. See
+    /// [`Defragmentation::set_step_chunks`].
     pub fn set_defragmentation_step(&mut self, chunks: usize) {
         if let Some(defragmentation) = &mut self.defragmentation {
             defragmentation.set_step_chunks(chunks);
@@ -129,14 +132,15 @@ impl Committer {
         self.defragmentation.is_some()
     }
 
-    /// True if the commits outrun the defragmentation. The caller should then take the next step without a rest.
+    /// True if commits add data faster than the defragmentation copies it. The caller should then take the next step
+    /// without a pause.
     pub fn is_defragmentation_behind(&self) -> bool {
         self.defragmentation.as_ref().is_some_and(Defragmentation::is_behind)
     }
 
-    /// Copies the next chunk of the defragmentation, and further ones while it is behind. Returns `Some` when the defragmentation
-    /// ends: either a read transaction of the new file, or the reason why the copy was abandoned, with the old file unchanged. The
-    /// outer error is fatal.
+    /// Runs one step of the defragmentation, and further steps while it lags behind concurrent commits. Returns `Some` when
+    /// the defragmentation ends: either a read transaction of the new file, or the reason why it was abandoned, with the
+    /// old file unchanged. The outer error is fatal.
     pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Abandoned>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
 
@@ -169,7 +173,7 @@ impl Committer {
         self.replaced.is_some()
     }
 
-    /// Removes the partial copy; the database file stays unchanged.
+    /// Stops any running defragmentation and deletes its unfinished new file. The database file stays unchanged.
     pub fn abandon_defragmentation(&mut self) {
         if let Some(mut defragmentation) = self.defragmentation.take() {
             defragmentation.abandon();

@@ -1,6 +1,6 @@
 //! The hash of a whole database, as `Maintenance.Hash` and `snapshot status` report it.
 //!
-//! CRC-32C with seed 0 over every bucket in order: its name, then each key and value. Hashes from different releases
+//! CRC-32C with seed 0 over every bucket in order: its name, then each key and value. Hashes from different etcd releases
 //! are not comparable, because they cover the JSON encoding of the conf state.
 
 use crate::{Bucket, ReadTx, Result, meta};
@@ -25,14 +25,14 @@ pub fn hash(read_tx: &ReadTx, scope: HashScope) -> Result<u32> {
     }
 }
 
-/// A [`hash`] in progress.
+/// Computes the hash of the whole database incrementally, a limited number of bytes per call.
 #[derive(Debug)]
 pub struct FileHash {
     read_tx: ReadTx,
     scope: HashScope,
     hash: u32,
     buckets_done: usize,
-    /// The position in the next bucket.
+    /// The position in the bucket that is being hashed; `None` between buckets.
     cursor: Option<bolt::Cursor>,
 }
 
@@ -42,7 +42,7 @@ impl FileHash {
         FileHash { read_tx, scope, hash: 0, buckets_done: 0, cursor: None }
     }
 
-    /// Reads about `bytes` of rows. Returns the hash after the last slice.
+    /// Hashes about `bytes` more bytes of rows. Returns the hash once the whole database is covered, and `None` before that.
     pub fn read_slice(&mut self, bytes: usize) -> Result<Option<u32>> {
         self.visit_slice(bytes, |_, _| Ok(()))
     }

@@ -8,8 +8,9 @@ use crate::row_key::RowKey;
 use bytes::Bytes;
 use std::{collections::VecDeque, sync::Arc};
 
-/// When the open batch has more segments than this, they are merged into one. Taking a view turns the tail into a new
-/// segment, so without merging, many views between two commits would make lookups and views slow.
+/// The rows of the batch that is being filled are kept in immutable vectors (*segments*). When there are more than this
+/// many, they are merged into one. Each view that is taken for a reader adds a segment, so without merging, many views
+/// between two commits would slow down lookups and the taking of views.
 const OPEN_SEGMENTS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
@@ -22,13 +23,14 @@ pub(crate) type Segment = Arc<Vec<Row>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Rows {
-    /// Non-empty segments. Rows ascend within and across them.
+    /// The uncommitted rows, in immutable vectors that readers can share. No vector is empty, and the revisions ascend
+    /// within and across them.
     segments: VecDeque<Segment>,
-    /// How many of the last segments belong to the open batch.
+    /// How many items at the end of `segments` belong to the batch that is still being filled.
     open_segments: usize,
-    /// The newest rows of the open batch, which are not in a segment yet.
+    /// The newest rows, which have not been moved into `segments` (and so shared with readers) yet.
     tail: Vec<Row>,
-    /// Number of rows in the open batch.
+    /// Number of rows in the batch that is still being filled.
     open: usize,
 }
 
@@ -50,7 +52,7 @@ impl Rows {
         find(front, at).or_else(|| find(back, at))
     }
 
-    /// Number of rows in the open batch.
+    /// Number of rows in the batch that is still being filled.
     pub fn open(&self) -> usize {
         self.open
     }
@@ -61,7 +63,8 @@ impl Rows {
         first.map(|row| row.at.main)
     }
 
-    /// Closes the open batch and returns its segments.
+    /// Ends the batch that is being filled, and returns its rows for committing. They stay readable here until
+    /// [`Rows::drop_front`].
     pub fn seal(&mut self) -> Vec<Segment> {
         self.freeze();
         self.open = 0;
@@ -69,19 +72,21 @@ impl Rows {
         self.segments.range(first..).cloned().collect()
     }
 
-    /// Drops the oldest `segments` segments after their batch was committed.
+    /// Drops the rows of the oldest batch once it is committed. `segments` is the number of row vectors that [`Rows::seal`]
+    /// returned for it.
     pub fn drop_front(&mut self, segments: usize) {
         assert!(segments <= self.segments.len() - self.open_segments, "a batch commits after it is sealed");
         self.segments.drain(..segments);
     }
 
-    /// Returns all rows for a view, after turning the tail into a segment.
+    /// Returns all uncommitted rows as shared, immutable vectors, which a reader thread can keep.
     pub fn segments(&mut self) -> Vec<Segment> {
         self.freeze();
         self.segments.iter().cloned().collect()
     }
 
-    /// Turns the tail into a segment, and merges the open batch's segments if there are too many.
+    /// Moves the newest rows (`tail`) into an immutable, shareable vector (a segment). If the batch that is being filled
+    /// then has too many segments, merges them into one.
     fn freeze(&mut self) {
         if self.tail.is_empty() {
             return;
@@ -100,7 +105,7 @@ impl Rows {
     }
 }
 
-/// Finds a row in ascending segments.
+/// Finds the value of the row with the key `at`. The rows must ascend within and across `segments`.
 pub(crate) fn find(segments: &[Segment], at: RowKey) -> Option<&Bytes> {
     let segment = segments.partition_point(|s| s[0].at <= at).checked_sub(1)?;
     find_in(&segments[segment], at)

@@ -29,7 +29,7 @@ impl View {
         }
     }
 
-    /// See [`ReadTx::list_reader`].
+    /// Creates a reader for the many row lookups of a range request. See [`ReadTx::list_reader`].
     pub fn reader(&self) -> RowReader<'_> {
         let committed = self.read_tx.list_reader(Bucket::Key.name(), number_of_put);
         RowReader { segments: &self.segments, committed }
@@ -45,15 +45,21 @@ impl View {
     }
 }
 
-/// Packs the key of a put into 64 bits. No list returns a tombstone, and the rare row that does not fit only takes longer to read.
+/// Number of bits for the sub revision when a revision is packed into 64 bits. That leaves 53 bits for the main revision.
+/// It needs that many because a restore raises the revision to a large number that is derived from the current time.
+const SUB_BITS: u32 = 11;
+
+/// Packs a key of the `key` bucket (a revision) into the 64-bit number under which bolt remembers the value's position in
+/// the file. Returns `None` for a tombstone, which no range request returns. Also returns `None` for the rare revision that
+/// does not fit; its value is then only slower to read.
 fn number_of_put(key: &[u8]) -> Option<u64> {
     if key.len() != PUT_BYTES {
         return None;
     }
 
     let at = RowKey::decode(key)?;
-    let sub = u16::try_from(at.sub).ok()?;
-    Some((at.main as u64).checked_mul(1 << u16::BITS)? | u64::from(sub))
+    let sub = u64::try_from(at.sub).ok().filter(|sub| *sub < 1 << SUB_BITS)?;
+    Some((at.main as u64).checked_mul(1 << SUB_BITS)? | sub)
 }
 
 /// Reads many rows of a [`View`]. Its methods are those of [`bolt::ListReader`], with the uncommitted rows added.
@@ -108,12 +114,14 @@ impl RowReader<'_> {
 pub struct RowCursor {
     /// The cursor over the committed rows; `None` once they are exhausted.
     committed: Option<bolt::Cursor>,
-    /// Every uncommitted row is greater than every committed one, so the two need no merge.
+    /// The uncommitted rows, which are returned after the committed ones. They all have higher revisions than any committed
+    /// row, so the two sequences need no merging.
     uncommitted: Uncommitted,
 }
 
 impl RowCursor {
-    /// See [`bolt::Cursor::in_runs`].
+    /// Makes the cursor read leaves that lie close together in the file with one system call, which suits long scans. See
+    /// [`bolt::Cursor::in_runs`].
     #[must_use]
     pub fn in_runs(self) -> RowCursor {
         RowCursor { committed: self.committed.map(bolt::Cursor::in_runs), ..self }
@@ -132,7 +140,7 @@ impl RowCursor {
         Ok(self.uncommitted.next().map(|row| (row.at, row.value.clone())))
     }
 
-    /// Like `next`, without the cost of sharing the row's memory.
+    /// Like [`RowCursor::next`], but borrows the value, which saves updating a reference count.
     pub fn next_borrowed(&mut self) -> Result<Option<(RowKey, &[u8])>> {
         if let Some(committed) = &mut self.committed
             && let Some((key, value)) = committed.next_borrowed()?

@@ -100,7 +100,7 @@ fn a_meta_key_is_written_once_per_batch() {
     }
     buffer.delete(Bucket::Meta, Bytes::from_static(meta::TERM));
     buffer.put(Bucket::Meta, Bytes::from_static(meta::TERM), index(3));
-    assert_eq!(buffer.urgency(), backend::Urgency::Immediate);
+    assert!(buffer.is_urgent());
     let batch = buffer.seal().unwrap();
     assert_eq!(batch.ops.len(), 4);
     let last = Op::Put { bucket: Bucket::Meta, key: Bytes::from_static(meta::TERM), value: index(3) };

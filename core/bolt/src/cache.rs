@@ -7,8 +7,9 @@
 //! The cache starts at a fraction of its maximum size and grows with each miss. Pages that are written and never read
 //! therefore occupy little memory.
 //!
-//! Walks and edits add almost no pages, or a hash would evict the pages that gets need. A compaction does cache the pages
-//! that it is about to change, so that the committer need not read them again.
+//! Cursors and write transactions add almost no pages; otherwise hashing the database would evict the pages that single-key
+//! reads need. A compaction does cache the pages that it is about to change, so that the thread that commits its deletions
+//! need not read them again.
 //!
 //! Invariant: if any reader can reach a page, its cached copy equals the page in the file. A commit overwrites only
 //! pages that no reader can reach, and it replaces their cached copies too.
@@ -23,7 +24,7 @@ const SHARDS_MAX: usize = 16;
 const SHARD_BYTES_MIN: usize = 1 << 20;
 /// Bookkeeping bytes charged to each entry in addition to its page.
 const ENTRY_BYTES: usize = 96;
-/// A shard's initial capacity is its maximum capacity divided by this, but at least [`INITIAL_BYTES_MIN`].
+/// A cache shard starts with a capacity of `maximum capacity / INITIAL_DIVISOR`, but at least [`INITIAL_BYTES_MIN`].
 const INITIAL_DIVISOR: usize = 16;
 const INITIAL_BYTES_MIN: usize = 256 << 10;
 /// A miss raises a shard's capacity by this multiple of the page's size. The default cache reaches its maximum after
@@ -83,7 +84,7 @@ impl PageCache {
         slot.page.clone()
     }
 
-    /// Like [`PageCache::get`], but does not count as a use.
+    /// Like [`PageCache::get`], but does not mark the page as recently used, so it does not delay the page's eviction.
     pub fn peek(&self, id: u64) -> Option<Page> {
         let shard = self.shard(id);
         shard.slots[*shard.index.get(&id)? as usize].page.clone()
@@ -120,7 +121,7 @@ fn cost(page: &Page) -> usize {
 
 impl Shard {
     fn insert(&mut self, id: u64, page: &Page, referenced: bool) {
-        // The old version must go even if the new one is not cached.
+        // Remove the page's old version first: it is stale even if the new version turns out too large to cache.
         if let Some(slot) = self.index.remove(&id) {
             self.vacate(slot);
         }

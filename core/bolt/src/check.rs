@@ -31,7 +31,8 @@ pub fn check(commit: &Commit) -> Result<Vec<String>> {
     }
     check.root(commit.meta.root, 0)?;
 
-    // The walk skips the subtree of a bad page, so the two counts are comparable only without problems.
+    // Compare the number of unreachable pages with the number of free pages, but only if no problem was found so far. The
+    // subtree below a corrupt page is not visited, so its pages would look unreachable.
     let unreached = check.used.unmarked();
     if let Some(Inventory { free_pages: free, .. }) = commit.inventory
         && check.problems.is_empty()
@@ -79,7 +80,8 @@ impl Check<'_> {
         self.tree(id, read, None, None, depth).map(drop)
     }
 
-    /// Marks a page that was read. Reports a problem and returns `None` if the page is unusable.
+    /// Marks the page `id` as reachable; `read` is the result of reading it. Reports a problem and returns `None` if the
+    /// page is corrupt or was reached before.
     fn page(&mut self, id: u64, read: Result<Page>) -> Result<Option<Page>> {
         match read {
             Ok(page) => {

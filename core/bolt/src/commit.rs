@@ -15,7 +15,7 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Maximum number of buckets whose top page a [`Commit`] keeps in memory. A lookup in such a bucket starts directly at
+/// Maximum number of buckets whose root page a [`Commit`] keeps in memory. A lookup in such a bucket starts directly at
 /// that page.
 const CACHED_BUCKETS_MAX: usize = 16;
 
@@ -29,14 +29,16 @@ pub struct Bucket {
     pub page: Page,
 }
 
-/// The pages of a commit, as the scan has found them and each later commit has changed them.
+/// Records which pages of the file a commit uses. It is built by scanning the file when the file is opened, and each later
+/// commit updates it.
 #[derive(Clone, Debug)]
 pub struct Inventory {
-    /// The first page of each branch and leaf.
+    /// The ID of each branch and leaf page in use, without their overflow pages.
     pub heads: PageSet,
     /// Number of pages below the high-water mark that the commit does not reach.
     pub free_pages: u64,
-    /// Number of those that this commit could not reuse.
+    /// Number of free pages that were not yet reusable at this commit: the pages that the commit itself freed, and those
+    /// that older read transactions could still see.
     pub held_pages: u64,
     /// Number of branches and leaves that lack a checksum.
     pub unchecked_pages: u64,
@@ -46,19 +48,19 @@ pub struct Inventory {
 pub struct Commit {
     pub file: Arc<PagedFile>,
     pub meta: Meta,
-    /// `None` for a file opened read-only.
+    /// Which pages the commit uses. `None` for a file opened read-only.
     pub inventory: Option<Inventory>,
-    /// Whether the top page of the tree of buckets has a checksum.
+    /// Whether the page `meta.root`, the root of the tree that lists the buckets, has a checksum.
     pub has_checksum: bool,
     /// The first [`CACHED_BUCKETS_MAX`] buckets in name order, or all of them if there are fewer.
     cached: Vec<Bucket>,
-    /// Whether `cached` contains all buckets.
+    /// True if every bucket of the file is in the field `cached`, so that a name that is missing there needs no lookup.
     all_cached: bool,
 }
 
 impl Commit {
-    /// Loads the commit that `meta` describes, and caches the top pages of its buckets. Unchanged pages
-    /// are taken from the previous commit, `before`.
+    /// Loads the commit that `meta` describes, and caches the root pages of its buckets. Unchanged pages are taken from
+    /// the previous commit, `before`.
     pub fn load(
         file: Arc<PagedFile>,
         meta: Meta,
@@ -91,8 +93,8 @@ impl Commit {
         self.file.page(id, &self.meta, Keep::Yes)
     }
 
-    /// Like [`Commit::page`], but adds nothing to the cache. A walk or an edit needs each page once, and a hash would
-    /// otherwise replace the whole cache.
+    /// Like [`Commit::page`], but adds nothing to the cache. Cursors and write transactions need each page only once, and
+    /// hashing the database would otherwise replace the whole cache.
     pub fn page_once(&self, id: u64) -> Result<Page> {
         self.file.page(id, &self.meta, Keep::No)
     }
@@ -124,7 +126,7 @@ impl Commit {
         let (id, page) = match value.root {
             BucketRoot::Inline(page) => (None, page),
             BucketRoot::Page(id) => {
-                // No commit overwrites a page of the one before it, so the same ID means the same content.
+                // A commit never overwrites a page of the previous commit, so an unchanged root page ID means unchanged content.
                 let unchanged =
                     before.and_then(|commit| commit.cached(&name)).filter(|bucket| bucket.id == Some(id));
                 match unchanged {
@@ -194,7 +196,7 @@ pub struct Walk {
     /// The pages from the top down to the leaf, each with an index. In a branch, the index selects the current child.
     /// In the leaf, it selects the next element to return.
     path: Vec<(Page, usize)>,
-    /// If set, moving forwards reads runs of pages.
+    /// If set, moving forwards reads several nearby child pages in one call, instead of one page at a time.
     pub children: Option<Children>,
 }
 

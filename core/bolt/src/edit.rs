@@ -29,13 +29,13 @@ pub struct Edit {
     /// The last committed state, from which the transaction starts.
     pub base: Arc<Commit>,
     pub sources: Sources,
-    /// Pages of the base commit that the transaction replaces.
+    /// The pages of the last commit that this write transaction replaces. They are freed when it commits.
     pub freed: Vec<Extent>,
-    /// Number of the replaced pages that lack a checksum.
+    /// Number of branches and leaves in `freed` that lack a checksum.
     pub freed_unchecked: u64,
 }
 
-/// The arguments of an insertion.
+/// The key and the item that [`Edit::put`] passes down the tree.
 struct Put<'a> {
     key: &'a [u8],
     item: Item,
@@ -79,7 +79,8 @@ impl Edit {
         self.freed_unchecked += u64::from(page.lacks_checksum());
     }
 
-    /// The node of an inline bucket's page.
+    /// Converts the page of an inline bucket into a mutable node. Nothing is freed, because that page lies inside its
+    /// parent's leaf.
     pub fn open_inline(&mut self, page: &Page) -> Node {
         self.sources.node(page)
     }
@@ -206,7 +207,8 @@ impl Edit {
         loop {
             match node {
                 Node::Page(id) => {
-                    // Look the key up first, so that an absent key causes no page to be written again.
+                    // Look the key up before loading the page as a mutable node. Otherwise deleting an absent key would
+                    // make the commit rewrite pages that have not changed.
                     let page = self.base.page_once(*id)?;
                     let is_bucket =
                         self.base.lookup(&page, key, Keep::Yes)?.map(|(_, element)| element.is_bucket());
@@ -233,12 +235,13 @@ impl Edit {
             }
         }
 
-        // Only a damaged tree can hide a key that a lookup in its pages has found.
+        // A lookup found the key, but the descent that should remove it did not. Only a corrupt tree can cause that.
         if was_found { Err(corrupt(self.base.meta.root, Flaw::AmbiguousKey)) } else { Ok(false) }
     }
 }
 
-/// `is_bucket` is `None` for an absent key.
+/// Decides whether a key can be deleted. Returns true if the key has a plain value, and false if it is absent (`is_bucket`
+/// is `None`). Fails if the key names a nested bucket.
 fn may_delete(is_bucket: Option<bool>) -> Result<bool> {
     match is_bucket {
         Some(true) => Err(Error::Invalid("a bucket is not deleted as a key".into())),

@@ -15,8 +15,8 @@ use std::{io::ErrorKind, sync::Arc};
 
 /// Maximum bytes of adjacent pages in one write call. A buffer of this size stays in the processor's cache.
 const WRITE_RUN_BYTES: usize = 256 << 10;
-/// A row or page is *large* above this many bytes. A large row gets a leaf of its own unless that wastes much, so that
-/// reading its neighbours stays cheap.
+/// A row (a key with its value) or a page counts as *large* above this many bytes. A large row gets a leaf of its own, so
+/// that reading the neighbouring rows stays cheap, unless that would leave much space unused.
 pub const LARGE_BYTES: usize = 16 << 10;
 /// Maximum bytes of a page that [`PagedFile::page_without_waiting`] reads, which bounds the time spent copying.
 const WITHOUT_WAITING_BYTES_MAX: usize = 128 << 10;
@@ -25,9 +25,9 @@ const WITHOUT_WAITING_BYTES_MAX: usize = 128 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     Yes,
-    /// The page is cached, and the kernel loads its surroundings.
+    /// The page is cached, and the kernel is asked to read ahead around it. This suits many lookups all over the file.
     InPass,
-    /// The page is not cached, and the kernel loads its surroundings. This suits walks over the whole file.
+    /// The page is not cached, and the kernel is asked to read ahead around it. This suits walks over the whole file.
     No,
 }
 
@@ -50,7 +50,7 @@ impl PagedFile {
         PagedFile { file, page_size, cache, places: Places::new(0), read_ahead: ReadAhead::default() }
     }
 
-    /// Announces that a walk will read `len` bytes from the start of page `id`.
+    /// Asks the kernel to read ahead around the `len` bytes that start at page `id`. Call it before a bulk read of those bytes.
     pub fn expect(&self, id: u64, len: usize) {
         self.read_ahead.load(&*self.file, id * self.page_size as u64, len as u64);
     }
@@ -77,8 +77,8 @@ impl PagedFile {
         Ok(page)
     }
 
-    /// Like [`PagedFile::page`], but returns `None` unless the page is valid and in this cache or the kernel's. A large
-    /// page is left to the kernel's cache, because it would evict many small ones here.
+    /// Like [`PagedFile::page`], but never waits for the disk: returns `None` unless the page is valid, and is in our
+    /// page cache or the kernel's. A large page is not added to our cache, because it would evict many small ones.
     pub fn page_without_waiting(&self, id: u64, meta: &Meta) -> Option<Page> {
         if let Some(page) = self.cache.get(id) {
             return Some(page);
@@ -103,8 +103,9 @@ impl PagedFile {
         Some(page)
     }
 
-    /// Reads a page that is not cached, in one call if it spans at most `guessed_pages`. The page shares `buffer`, which is used again
-    /// once the page is dropped.
+    /// Reads page `id` from the file, bypassing the cache. That takes one read call if the page spans at most
+    /// `guessed_pages`. The returned page shares `buffer`, whose memory the next call reuses if the page has been
+    /// dropped.
     pub fn read_into(&self, buffer: &mut Bytes, id: u64, guessed_pages: u64, meta: &Meta) -> Result<Page> {
         check_number(id, meta.high_water)?;
         let mut bytes = std::mem::take(buffer).try_into_mut().unwrap_or_default();
@@ -114,7 +115,8 @@ impl PagedFile {
         };
 
         let mut guessed = guessed_pages.min(meta.high_water - id) as usize * self.page_size;
-        // A bad sector in a free page does no harm.
+        // A read of the guessed length may extend past the wanted page into free pages, where a bad sector is harmless. So
+        // after an error, read only the wanted page.
         if read(&mut bytes, 0, guessed).is_err() {
             guessed = self.page_size;
             read(&mut bytes, 0, guessed)?;

@@ -1,4 +1,4 @@
-//! The ways in which a stored page can be wrong. Each of them is damage.
+//! The ways in which a stored page can be invalid. Each of them means that the file is corrupt.
 
 /// The check that a page, or the tree at that page, has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

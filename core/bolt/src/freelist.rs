@@ -10,8 +10,9 @@
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of pages whose allocating transaction is tracked. Further pages count as allocated by transaction 0.
-/// That is safe, and only delays their reuse.
+/// Maximum number of pages for which the freelist remembers the transaction that allocated them. Any further page is
+/// treated as allocated by transaction 0, and so as visible to all older readers. That is safe, and only delays the page's
+/// reuse.
 const TRACKED_ALLOCATIONS_MAX: usize = 1 << 20;
 
 /// A run of consecutive pages.
@@ -35,20 +36,22 @@ pub struct FreePages {
     extents: BTreeMap<u64, u64>,
     /// The free extents as (length, start), for best-fit allocation.
     by_len: BTreeSet<(u64, u64)>,
-    /// Freed extents that cannot be reused yet. The map's key is the transaction ID of the open commit that blocks them.
+    /// Freed runs of pages that cannot be reused yet, because a reader of an older commit may still see them. The map's key
+    /// is the transaction ID of that commit.
     blocked: BTreeMap<u64, Vec<Blocked>>,
     /// Number of pages in `extents`.
     free: u64,
     /// Number of pages in `blocked`.
     waiting: u64,
-    /// Maps the first page of an allocation to its transaction ID; kept only while an older commit is open.
+    /// Maps the first page of an allocation to the ID of the transaction that allocated it. Readers of earlier commits
+    /// cannot see that page, so they need not delay its reuse. Entries are kept only while such a reader exists.
     allocated_by: FxHashMap<u64, u64>,
     /// The highest transaction ID that was recorded in `allocated_by`.
     newest_allocation: u64,
 }
 
 impl FreePages {
-    /// Number of free pages, including those that an open commit still blocks.
+    /// Number of free pages, including those that cannot be reused yet because a reader may still see them.
     pub fn count(&self) -> u64 {
         self.free + self.waiting
     }
@@ -57,12 +60,12 @@ impl FreePages {
         self.waiting
     }
 
-    /// Adds pages that no commit reaches.
+    /// Adds a run of pages that no reader can see any more, which makes them available for allocation.
     pub fn insert(&mut self, extent: Extent) {
         let Extent { mut start, mut len } = extent;
         self.free += len;
 
-        // Extents must not touch, so the new one absorbs its neighbours.
+        // Merge the new run of free pages with the free runs directly before and after it.
         if let Some((&before, &before_len)) = self.extents.range(..start).next_back() {
             assert!(before + before_len <= start, "page {start} is freed twice");
             if before + before_len == start {
@@ -110,10 +113,11 @@ impl FreePages {
         self.by_len.insert((len, start));
     }
 
-    /// Records that transaction `txid` allocated the pages that begin at `start`. `open` lists the transaction IDs of
-    /// the open commits, ascending.
+    /// Records that transaction `txid` allocated the pages that begin at `start`. `open` lists the transaction IDs of the
+    /// commits that can still be read, ascending.
     pub fn allocated(&mut self, start: u64, txid: u64, open: &[u64]) {
-        // The record is useful only while a reader holds a commit older than the last one.
+        // Recording which transaction allocated a page allows its earlier reuse only while a reader holds a commit older
+        // than the newest one. Otherwise skip the record.
         let matters = open.first().is_some_and(|oldest| oldest + 1 < txid);
         if matters && self.allocated_by.len() < TRACKED_ALLOCATIONS_MAX {
             self.allocated_by.insert(start, txid);
@@ -124,8 +128,8 @@ impl FreePages {
         }
     }
 
-    /// Takes the extents that the committed transaction `txid` has freed. Each becomes free at once, or is blocked if
-    /// an open commit may reach it. `open` lists the transaction IDs of the earlier open commits, ascending.
+    /// Adds the runs of pages that the committed transaction `txid` has freed. Each run becomes reusable at once, unless a
+    /// reader may still see it. `open` lists the transaction IDs of the earlier commits that readers hold, ascending.
     pub fn release(&mut self, freed: impl IntoIterator<Item = Extent>, txid: u64, open: &[u64]) {
         for extent in freed {
             let allocated_txid = self.allocated_by.remove(&extent.start).unwrap_or(0);
@@ -133,8 +137,8 @@ impl FreePages {
         }
     }
 
-    /// Re-examines the extents whose blocking commit is no longer in `open`. Each becomes free, unless another open commit
-    /// may reach it.
+    /// Makes freed pages reusable once no reader can see them. `open` lists the transaction IDs of the commits that can
+    /// still be read. Only pages that were waiting for a commit that is absent from `open` are examined.
     pub fn unblock(&mut self, open: &[u64]) {
         let closed: Vec<u64> =
             self.blocked.keys().copied().filter(|txid| open.binary_search(txid).is_err()).collect();
@@ -145,15 +149,16 @@ impl FreePages {
             }
         }
 
-        // A record frees a page earlier only while a commit older than its allocation is open.
+        // Knowing which transaction allocated a page allows its earlier reuse only while a reader holds a commit older than
+        // that transaction. Once no such reader is left, clear all these records.
         if open.first().is_none_or(|oldest| *oldest >= self.newest_allocation) {
             self.allocated_by.clear();
         }
     }
 
     fn free_or_block(&mut self, blocked: Blocked, open: &[u64]) {
-        // Block on the oldest commit that may reach the extent. That commit probably stays open longest, so the extent is
-        // re-examined least often.
+        // If readers may still see the freed pages, make the pages wait for the oldest commit that can see them. Its
+        // readers probably finish last, so the pages have to be examined again least often.
         let at = open.partition_point(|txid| *txid < blocked.allocated_txid);
         match open.get(at) {
             Some(txid) if *txid < blocked.freed => {
@@ -203,7 +208,8 @@ mod tests {
         free.insert(extent(12, 1));
     }
 
-    /// Commit 3 stays open and blocks the pages it reaches. Pages allocated after it are blocked by newer commits only.
+    /// A long-lived reader of commit 3 prevents the reuse of the pages that it can see, but not of pages allocated after
+    /// commit 3.
     #[test]
     fn reuse_waits_for_the_commits_that_reach_the_page() {
         let mut free = FreePages::default();
@@ -225,6 +231,6 @@ mod tests {
         free.allocated(100, 9, &[3]);
         free.allocated(100, 10, &[9]);
         free.release([extent(100, 1)], 12, &[5]);
-        assert_eq!(free.pages(), [], "commit 5 may reach it");
+        assert_eq!(free.pages(), [0; 0], "commit 5 may reach it");
     }
 }

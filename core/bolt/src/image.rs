@@ -1,7 +1,7 @@
 //! Streams a database image: what `snapshot save` and snapshots between members carry.
 //!
-//! Invariant: no byte of a page in use is returned before the whole page has been verified. Damage is therefore the
-//! sender's error, and does not travel. Free pages are copied as they are, even while a commit overwrites them.
+//! Invariant: no byte of a page in use is returned before the whole page has been verified. So corruption causes an error
+//! at the sender, and never reaches the receiver. Free pages are copied as they are, even while a commit overwrites them.
 
 use crate::{Result, commit::Commit, meta::Meta, page_set::PageSet, stretch};
 use bytes::Bytes;
@@ -10,11 +10,11 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Image {
     commit: Arc<Commit>,
-    /// The first page of each branch and leaf. `None` before the first read of the file.
+    /// The ID of each branch and leaf page in use: the pages to verify. `None` before the first read of the file.
     heads: Option<PageSet>,
     /// Verified bytes that have not been returned yet.
     ready: Bytes,
-    /// The ID of the page that follows `ready`.
+    /// The ID of the next page to read from the file.
     next: u64,
 }
 
@@ -41,7 +41,8 @@ impl Image {
         Ok(self.ready.split_to(max.min(self.ready.len())))
     }
 
-    /// Reads and verifies whole pages of about `wanted` bytes, and the overflow pages of the last.
+    /// Refills `ready` with about `wanted` bytes of whole, verified pages. If the last page has overflow pages, they are
+    /// included.
     fn fill(&mut self, wanted: usize) -> Result<()> {
         let Commit { file, meta, .. } = &*self.commit;
         let heads = match &mut self.heads {

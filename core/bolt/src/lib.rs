@@ -49,7 +49,8 @@ pub enum Error {
     /// Another process has locked the file at this path.
     #[error("{0} is flocked by another process: an etcd is running on this data directory")]
     Locked(String),
-    /// The file system has refused to rename a defragmented copy over the file, as SMB does while that is open.
+    /// The file system has refused to rename a defragmented copy over the database file. An SMB share does so while the
+    /// database file is open.
     #[error("{0}")]
     NotReplaced(std::io::Error),
     #[error("invalid database: {0}")]
@@ -67,7 +68,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Options {
     /// Bytes of pages kept in memory (clean pages; shared by all readers).
     pub cache_bytes: usize,
-    /// Bytes for the places of the values that lists have read.
+    /// Bytes of memory for the table that remembers where values lie in the file. The table lets a range request read a
+    /// value without its whole leaf page.
     pub places_bytes: usize,
     /// Page size of a file that is created; an existing file keeps its own.
     pub page_size: usize,

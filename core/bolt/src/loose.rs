@@ -20,14 +20,15 @@ use std::{ops::Range, path::Path};
 #[derive(Debug)]
 pub struct Pages {
     file: PagedFile,
-    /// Admits every page in the file.
+    /// A synthetic meta page, used only to validate the pages that are read. Its high-water mark is the end of the file and
+    /// its transaction ID is the maximum, so no page is rejected as out of range or too new.
     bounds: Meta,
     /// The newer of the valid meta pages.
     pub meta: Option<Meta>,
 }
 
 impl Pages {
-    /// Opens the file read-only. Without a valid meta page, it assumes the usual page size.
+    /// Opens the file read-only. If neither meta page is valid, the default page size is assumed.
     pub fn open(disk: &dyn Disk, path: &Path) -> Result<Pages> {
         let file = disk.open(path, OpenMode::Read)?;
         if !file.try_lock(LockKind::SharedFlock)? {
@@ -47,14 +48,15 @@ impl Pages {
         2..self.bounds.high_water
     }
 
-    /// The number of IDs that a page takes, with its overflow.
+    /// The number of page IDs that `page` occupies, including its overflow pages.
     pub fn span(&self, page: &Page) -> u64 {
         (page.bytes().len() / self.bounds.page_size) as u64
     }
 
     /// Returns `None` unless a valid branch or leaf begins at `id`.
     pub fn get(&self, id: u64) -> Result<Option<Page>> {
-        // The middle of a value could pass for a header with a huge overflow.
+        // Before reading the whole page, check that its header contains `id`. If `id` lies in the middle of a large value,
+        // the value's bytes could look like a header with a huge number of overflow pages.
         let mut head = [0; PAGE_HEADER];
         let is_read =
             self.ids().contains(&id) && unless_lost(self.file.read_exact(&mut head, id, 0))?.is_some();
@@ -66,7 +68,7 @@ impl Pages {
     }
 }
 
-/// Turns damage and bad sectors into `None`.
+/// Turns an error that means corruption or a bad sector into `Ok(None)`. Other I/O errors are returned.
 fn unless_lost<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(Error::Io(error)) if !is_unreadable(&error) => Err(error.into()),

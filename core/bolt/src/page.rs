@@ -19,7 +19,7 @@ use std::{cmp::Ordering, ops::Range};
 pub const PAGE_HEADER: usize = 16;
 /// Bytes of one element, branch or leaf, without its key and value.
 pub const ELEMENT: usize = 16;
-/// Bytes of a page that this program writes, without its elements and their data.
+/// Bytes that each branch or leaf page needs besides its elements and their data: the header and the checksum.
 pub const PAGE_OVERHEAD: usize = PAGE_HEADER + checksum::GAP;
 pub const BUCKET_HEADER: usize = 16;
 
@@ -47,7 +47,7 @@ pub const DEPTH_MAX: usize = 64;
 /// Page sizes accepted: powers of two in this range.
 pub const PAGE_SIZES: Range<usize> = 1024..(16 << 20) + 1;
 
-/// The fixed part of a page.
+/// The header with which every page begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     pub id: u64,
@@ -128,7 +128,8 @@ impl Element {
 }
 
 impl Page {
-    /// Checks a page that was read from the file for the commit `txid`. `bytes` is the page with its overflow.
+    /// Validates the page `id`, which was read from the file as a part of the commit `txid`: its bounds, checksum and key
+    /// order. `bytes` includes the overflow pages.
     pub fn parse(bytes: Bytes, id: u64, txid: u64) -> Result<Page, Flaw> {
         let page = Page::within_bounds(bytes, id)?;
         page.verify(txid)?;
@@ -289,7 +290,7 @@ impl Page {
     }
 }
 
-/// Where a bucket's keys are.
+/// The root of a bucket: a leaf that is stored inside the bucket's value, or the ID of a page.
 #[derive(Clone, Debug)]
 pub enum BucketRoot {
     Inline(Page),
@@ -328,14 +329,14 @@ pub struct Encoder {
     /// Offset of the next element's data.
     data: usize,
     size: usize,
-    /// `None` for a page without a checksum.
+    /// Where the checksum will be written; `None` for a page without a checksum.
     gap: Option<Gap>,
 }
 
-/// The room for a page's checksum.
+/// The space between a page's element table and its first key, which holds the checksum.
 struct Gap {
     offset: usize,
-    /// The commit that writes the page.
+    /// The ID of the transaction that writes the page.
     txid: u64,
 }
 
@@ -344,7 +345,7 @@ impl Encoder {
     pub fn page(id: u64, leaf: bool, count: usize, pages: u64, page_size: usize, txid: u64) -> Encoder {
         let overflow = u32::try_from(pages - 1).expect("a page below PAGE_BYTES_MAX");
         let mut encoder = Encoder::new(id, leaf, count, overflow, pages as usize * page_size);
-        // A reader recognizes the gap by the offset of the first key, so an empty page cannot have one.
+        // A reader detects the checksum by the offset of the first key, so a page without keys cannot have one.
         if count > 0 {
             encoder.gap = Some(Gap { offset: encoder.data, txid });
             encoder.data += checksum::GAP;
@@ -365,7 +366,8 @@ impl Encoder {
         Encoder { out, data: PAGE_HEADER + count * ELEMENT, size, gap: None }
     }
 
-    /// Reserves `data_len` bytes for the next element's data, and returns their distance from that element.
+    /// Reserves `data_len` bytes for the next element's key and value. Returns their offset from the element's entry in the
+    /// element table, which bbolt calls `pos`.
     fn pos(&mut self, data_len: usize) -> u32 {
         let pos = self.data - self.out.len();
         self.data += data_len;
@@ -448,7 +450,8 @@ mod tests {
         encoder.finish(keys.iter().copied())
     }
 
-    /// The keys' lengths and the zeros are chosen so that a changed offset, count or type looks most like bbolt's work.
+    /// Changing any one byte of a checksummed page must make parsing fail. The key lengths and the zero bytes are chosen so
+    /// that a page with a corrupt offset, count or type looks as much as possible like a bbolt page, which has no checksum.
     #[test]
     fn no_changed_byte_passes() {
         let zeros = &[0; 40][..];
@@ -474,7 +477,8 @@ mod tests {
         let parse = |at: usize, bytes: &[u8]| {
             let mut bad = good.clone();
             bad[at..at + bytes.len()].copy_from_slice(bytes);
-            // `Page::parse` would refuse any change for its checksum, which Go's pages lack.
+            // Test only the bounds checks. `Page::parse` would reject every change through the checksum, but pages that Go
+            // etcd wrote have no checksum.
             Page::within_bounds(bad.into(), 7)
         };
         let element = PAGE_HEADER;

@@ -1,8 +1,10 @@
-//! A set of page IDs whose copies share their unchanged parts, so that each commit can have its own.
+//! A set of page IDs that is cheap to clone: clones share the unchanged parts of the bitmap. So each commit can keep its
+//! own set of the pages that it uses.
 
 use std::sync::Arc;
 
-/// Words in a part. With pages of 4 KiB, a part of 1 KiB covers 32 MiB of the file.
+/// The bitmap of page IDs is divided into parts, which clones of a set share. This is the number of 64-bit words per part.
+/// With pages of 4 KiB, a part takes 1 KiB of memory and covers 32 MiB of the file.
 const WORDS: usize = 128;
 const PART_PAGES: u64 = WORDS as u64 * 64;
 
@@ -11,11 +13,11 @@ pub struct PageSet {
     parts: Vec<Arc<[u64; WORDS]>>,
 }
 
-/// The place of a page's bit.
+/// The position of a page's bit in a [`PageSet`].
 struct Position {
     part: usize,
     word: usize,
-    /// A mask for the word.
+    /// A mask that selects the page's bit in its word.
     bit: u64,
 }
 

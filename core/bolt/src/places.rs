@@ -1,10 +1,13 @@
-//! Remembers where the values of verified leaves lie in the file, so that a list reads and verifies only the values that it sends.
+//! Remembers the file position (*place*) and the checksum of each value in verified leaves, so that a range request reads
+//! and verifies only the values that it returns.
 //!
-//! A list is in the order of the users' keys, and the leaves are in the order of revisions. Without this table, each value would
-//! cost its whole leaf. Only lists fill the table. It belongs to one open file, and serves one bucket.
+//! A range request reads in the order of the users' keys, but the leaves are in the order of revisions. Without this
+//! table, each value would cost a read of its whole leaf. Only [`crate::ListReader`] fills the table. It belongs to one
+//! open file, and serves one bucket.
 //!
-//! Invariant: each remembered leaf belongs to the newest commit. If an older commit has a page with the same ID, then that is the
-//! same leaf, because the page cannot be overwritten while that commit is open. So a reader never gets the place of other bytes.
+//! Invariant: each leaf in the table belongs to the newest commit. If an older commit has a page with the same ID, then
+//! that is the same leaf, because a page cannot be overwritten while a reader holds a commit that uses it. So a reader of
+//! an older commit never gets a position at which other data is stored.
 
 use crate::{page::Page, page_set::PageSet};
 use std::{
@@ -12,20 +15,24 @@ use std::{
     sync::{Mutex, MutexGuard},
 };
 
-/// The memory that a leaf takes beside its values, with the free slots of the map.
+/// Estimated bytes of memory per entry of [`Table::leaves`], including its share of the map's unused slots.
 const LEAF_BYTES: usize = 32;
-/// The memory that a group takes beside its values.
+/// Estimated bytes of memory for each [`Group`] (a sorted array of value positions), not counting the array's items.
 const GROUP_BYTES: usize = 64;
-/// A group with more values is split. A change copies the whole group, and smaller groups would make their map miss the processor's cache.
+/// A [`Group`] (a sorted array of value positions) is split when it has more items than this. Larger groups cost more to
+/// change, because a change copies the whole array. Smaller ones would make the map of all groups too large for the CPU
+/// cache.
 const GROUP_VALUES_MAX: usize = if cfg!(test) { 6 } else { 192 };
 
-/// A leaf is *recent* until this many further reads are recorded. That covers a short list.
+/// A leaf counts as recently read until this many more values have been read from any leaves. The number is high enough to
+/// span one short range request.
 const RECENT_READS: u32 = 1024;
 
-/// Gives a key a number that takes less memory. The numbers must ascend with the keys. A key without one is not remembered.
+/// Maps a key to a 64-bit number, which the table of value positions stores instead of the key to save memory. The
+/// numbers must ascend with the keys. A key that maps to `None` is left out of the table.
 pub type Numbering = fn(&[u8]) -> Option<u64>;
 
-/// Where a value lies.
+/// The position of a value in the file, with the checksum that verifies the value without its leaf.
 #[derive(Clone, Copy, Debug)]
 pub struct Place {
     pub leaf: u64,
@@ -45,16 +52,19 @@ struct Value {
     sum: u32,
 }
 
-/// The values of neighbouring leaves, in ascending order. A group is not empty, and has each of its leaves whole.
+/// The positions of the values of neighbouring leaves, in key order. A group is never empty, and a leaf is never split
+/// between groups.
 #[derive(Debug)]
 struct Group {
-    /// The number of the first value.
+    /// The lowest key in this group, in the 64-bit form that [`Numbering`] gives it.
     first: u64,
     values: Box<[Value]>,
 }
 
 impl Group {
-    /// Starts where evenly spread numbers would put the value, because each step of a binary search would miss the processor's cache.
+    /// Finds the position of the value whose key, in its 64-bit form, is `number`. `last` is the highest such key in this
+    /// group. The search interpolates a starting point and scans from there, because each step of a binary search would
+    /// miss the CPU cache.
     fn find(&self, number: u64, last: u64) -> Option<&Value> {
         let share = number.checked_sub(self.first)? as f32 / (last - self.first).max(1) as f32;
         let (before, rest) = self.values.split_at((share * (self.values.len() - 1) as f32) as usize);
@@ -69,24 +79,26 @@ impl Group {
 #[derive(Debug)]
 #[repr(C, packed(4))]
 struct Leaf {
-    /// The number of its first value.
+    /// The leaf's first key, in its 64-bit form. It is used to look up the [`Group`] that holds the positions of the leaf's
+    /// values.
     first: u64,
-    /// [`Table::reads`] at its last recorded read.
+    /// When a value of this leaf was last read, measured by the running count of value reads ([`Table::reads`]).
     read_at: u32,
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    /// By the number of the last value.
+    /// The file positions of values, in sorted groups. The map's key is the highest key of the group, in its 64-bit form.
     groups: BTreeMap<u64, Group>,
-    /// By page ID.
+    /// The leaves whose values are in `groups`, by page ID.
     leaves: BTreeMap<u32, Leaf>,
-    /// The first page of each branch and leaf of the newest commit. It stays empty for a file that is opened read-only.
+    /// The ID of each branch and leaf page of the newest commit. Value positions are remembered only for leaves in this
+    /// set. The set stays empty for a file that is opened read-only.
     heads: PageSet,
     /// The number of values in all groups.
     values: usize,
     bytes_max: usize,
-    /// The number of recorded reads. It wraps around.
+    /// Counts the calls of [`Places::record_read`], as a clock that tells how recently a leaf was read. It wraps around.
     reads: u32,
 }
 
@@ -98,7 +110,8 @@ impl Table {
         bytes <= self.bytes_max && self.heads.contains(id.into()) && !self.leaves.contains_key(&id)
     }
 
-    /// Adds the ascending values of one leaf, unless they overlap those of another. Only a damaged tree has such leaves.
+    /// Adds the values of one leaf, which must be in key order. Does nothing if their key range overlaps that of another
+    /// leaf, which happens only in a corrupt tree.
     fn insert(&mut self, new: &[Value]) {
         let (Some(first), Some(last)) = (new.first(), new.last()) else { return };
         let old = self.take_group(first.number);
@@ -127,7 +140,8 @@ impl Table {
         self.put_group(values);
     }
 
-    /// Removes the group to which `number` belongs. The last one also takes the numbers above all others.
+    /// Removes the group of value positions whose key range covers the 64-bit key `number`, and returns its contents. If
+    /// `number` is above all groups, removes the last group.
     fn take_group(&mut self, number: u64) -> Box<[Value]> {
         let last = self.groups.range(number..).next().or(self.groups.last_key_value()).map(|(last, _)| *last);
         let values =
@@ -139,22 +153,25 @@ impl Table {
     fn put_group(&mut self, values: Vec<Value>) {
         let (Some(first), Some(last)) = (values.first(), values.last()) else { return };
         self.values += values.len();
-        // A copy, because shrinking an allocation need not free any of it.
+        // Copy the values into an allocation of the exact size, because shrinking the vector need not free any memory.
         self.groups.insert(last.number, Group { first: first.number, values: values[..].into() });
     }
 }
 
-/// No lock is held during I/O, or while checksums are computed.
+/// The table of value positions that all readers of a file share. Its lock is never held during I/O, or while checksums
+/// are computed.
 #[derive(Debug)]
 pub struct Places(Mutex<Table>);
 
 impl Places {
-    /// A table that takes about `bytes_max`. Once it is full, it takes no further leaf until a commit has freed one.
+    /// Creates a table of value positions that takes at most about `bytes_max` of memory. It does not evict: once it is
+    /// full, it adds no further leaf until a commit frees a leaf that is in the table.
     pub fn new(bytes_max: usize) -> Places {
         Places(Mutex::new(Table { bytes_max, ..Table::default() }))
     }
 
-    /// `heads` are those of the reader's commit.
+    /// Returns the file position of the value whose key, in its 64-bit form, is `number`. Returns `None` if the position is
+    /// unknown, or if the value's leaf is not in `heads`, the set of pages in the commit that the caller reads.
     pub fn find(&self, number: u64, heads: &PageSet) -> Option<Place> {
         let table = self.table();
         let (last, group) = table.groups.range(number..).next()?;
@@ -164,7 +181,8 @@ impl Places {
         heads.contains(place.leaf).then_some(place)
     }
 
-    /// Records a read from a remembered leaf. Returns true if it was also read a short time ago.
+    /// Records that a value was read from the leaf `id`. Returns true if that leaf was also read within the last
+    /// [`RECENT_READS`] reads.
     pub fn record_read(&self, id: u64) -> bool {
         let Table { leaves, reads, .. } = &mut *self.table();
         let Some(leaf) = u32::try_from(id).ok().and_then(|id| leaves.get_mut(&id)) else { return false };
@@ -175,7 +193,8 @@ impl Places {
         is_recent
     }
 
-    /// Adds the values of a verified leaf. The caller must hold a commit to which it belongs.
+    /// Remembers the positions and checksums of the values in a verified leaf, if the table has room. The caller must
+    /// hold a commit to which the leaf belongs.
     pub fn remember(&self, id: u64, page: &Page, numbering: Numbering) {
         let Some(leaf) = u32::try_from(id).ok().filter(|id| self.table().wants(*id, page.count())) else {
             return;
@@ -199,7 +218,8 @@ impl Places {
         }
     }
 
-    /// Forgets the pages that a commit has freed. Call it before any reader gets that commit, whose pages begin at `heads`.
+    /// Forgets the leaves that a commit has freed, and records `heads`, the IDs of that commit's branch and leaf pages.
+    /// Call it before any reader gets that commit.
     pub fn on_commit(&self, heads: &PageSet, freed: impl IntoIterator<Item = u64>) {
         let mut table = self.table();
         table.heads.clone_from(heads);
@@ -266,14 +286,15 @@ mod tests {
     }
 
     proptest! {
-        /// The leaves may overlap, and their keys need not ascend, as in a damaged tree.
+        /// Compares the table with a simple model. As in a corrupt tree, the generated leaves may have overlapping key
+        /// ranges and unsorted keys.
         #[test]
         fn exactly_the_values_of_the_leaves_that_were_taken_are_found(
             steps in prop::collection::vec((2..200u64, any::<u8>(), prop::option::weighted(0.9, 1..4u8), -1..3i8), 0..400),
         ) {
             let all = heads(&Vec::from_iter(2..200));
             let places = Places::new(usize::MAX);
-            // The numbers are far from evenly spread.
+            // Map the keys to very unevenly spaced numbers, so that the interpolation search starts far from its target.
             let numbering: Numbering = |key| Some(u64::from(key[0]).pow(7));
             let mut model = BTreeMap::<u64, Vec<u8>>::new();
 

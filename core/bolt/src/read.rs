@@ -28,13 +28,15 @@ impl ReadTx {
         self.find(bucket, key, Keep::Yes).map(plain_value)
     }
 
-    /// Like [`ReadTx::get`], for one of many lookups all over the file. See [`ReadTx::begin_pass`].
+    /// Like [`ReadTx::get`], but has the kernel read ahead, which suits many lookups all over the file. Call
+    /// [`ReadTx::begin_pass`] before the first of them.
     pub fn get_in_pass(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
         self.find(bucket, key, Keep::InPass).map(plain_value)
     }
 
     fn find(&self, bucket: &[u8], key: &[u8], keep: Keep) -> Result<Option<(Page, Element)>> {
-        // `Commit::bucket` finds a cached bucket too, but clones it.
+        // Fast path: borrow the bucket's root page if the commit has it cached. `Commit::bucket` would find it too, but
+        // would clone it.
         match self.commit.cached(bucket) {
             Some(bucket) => self.commit.lookup(&bucket.page, key, keep),
             None => match self.commit.bucket(bucket)? {
@@ -64,8 +66,9 @@ impl ReadTx {
         try_lookup(&self.commit.cached(bucket)?.page, key, load).map(plain_value)
     }
 
-    /// Announces that a job is going to read much of the file, which may have left the kernel's cache. It is then
-    /// loaded in large pieces. Call this once, and not for each of its slices.
+    /// Call this once at the start of a job that reads much of the file, such as hashing the database, and not for each
+    /// step of the job. It forgets which parts of the file were prefetched, because the kernel may have evicted them since.
+    /// The job's reads then prefetch them again.
     pub fn begin_pass(&self) {
         self.commit.file.read_ahead.begin_pass();
     }
@@ -127,7 +130,8 @@ impl ReadTx {
         self.size() - free_pages * self.commit.meta.page_size as u64
     }
 
-    /// Bytes of the free pages that this commit could not reuse: those that it has freed, and those that older readers held.
+    /// Bytes of the free pages that were not yet reusable at this commit: the pages that the commit itself freed, and those
+    /// that older read transactions could still see.
     pub fn size_held(&self) -> u64 {
         self.commit.inventory.as_ref().map_or(0, |inventory| inventory.held_pages) * self.page_size() as u64
     }
@@ -140,7 +144,7 @@ impl ReadTx {
         Arc::ptr_eq(&self.commit, &other.commit)
     }
 
-    /// Whether a build with page checksums made this commit. Go and earlier builds leave the root page without one.
+    /// True if this commit's root page has a checksum. Always false if Go etcd wrote the commit.
     pub fn is_last_commit_checksummed(&self) -> bool {
         self.commit.has_checksum
     }
@@ -155,8 +159,8 @@ impl ReadTx {
         self.commit.meta.page_size
     }
 
-    /// Starts streaming this commit's image: both meta pages as bbolt's `WriteTo` writes them (meta 0 with this txid,
-    /// meta 1 with txid - 1), then the other pages unchanged.
+    /// Starts streaming a copy of the database file as of this commit. The copy has both meta pages as bbolt's `WriteTo`
+    /// writes them (meta 0 with this txid, meta 1 with txid - 1), and then the other pages unchanged.
     pub fn image(&self) -> Image {
         self.begin_pass();
         Image::new(self.commit.clone())
@@ -178,8 +182,8 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Makes the cursor read neighbouring leaves in one call, which suits long walks. A key or value then keeps up to 256 KiB in
-    /// memory.
+    /// Makes the cursor read leaves that lie close together in the file with one system call, which suits long scans. Each
+    /// returned key or value then keeps a buffer of up to 256 KiB alive.
     #[must_use]
     pub fn in_runs(mut self) -> Cursor {
         if let Some(walk) = &mut self.walk {
@@ -218,7 +222,7 @@ impl Cursor {
         Ok(walk.next(&self.commit)?.map(shared))
     }
 
-    /// Like `next`, without the cost of sharing the page.
+    /// Like [`Cursor::next`], but borrows the key and the value, which saves updating the page's reference count.
     pub fn next_borrowed(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };
         let Some((page, element)) = walk.next(&self.commit)? else { return Ok(None) };
@@ -247,7 +251,7 @@ impl Cursor {
     }
 }
 
-/// `None` for a nested bucket too.
+/// Returns the value that a lookup found; `None` if the key is absent or names a nested bucket.
 fn plain_value(found: Option<(Page, Element)>) -> Option<Bytes> {
     let (page, element) = found?;
     (!element.is_bucket()).then(|| page.bytes().slice(element.value()))

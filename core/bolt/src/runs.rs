@@ -14,15 +14,18 @@ use bytes::{Bytes, BytesMut};
 
 /// Maximum bytes per read call, unless a single page is larger.
 const READ_BYTES_MAX: usize = 256 << 10;
-/// Maximum difference between successive page IDs of a run. The pages in such a gap are read too.
+/// Two wanted pages are fetched with the same read call only if their IDs differ by at most this much. The unwanted pages
+/// between them are read too.
 const GAP_PAGES_MAX: u64 = 4;
 
-/// Whether the page `next` may follow `last` in a run that begins at `first`.
+/// True if a read call that fetches the pages `first..=last` should be extended to the page `next`: that page follows
+/// closely, and the read stays within its size limit.
 fn continues(first: u64, last: u64, next: u64, page_size: usize) -> bool {
     last < next && next - last <= GAP_PAGES_MAX && next - first < (READ_BYTES_MAX / page_size) as u64
 }
 
-/// Splits page IDs into runs. A run ends where the next ID does not ascend or is too far away.
+/// Splits page IDs into runs: groups of nearby pages that one read call can fetch. A run ends where the next ID does not
+/// ascend or is too far away.
 pub fn runs(pages: &[u64], page_size: usize) -> impl Iterator<Item = &[u64]> {
     let mut rest = pages;
     std::iter::from_fn(move || {
@@ -36,13 +39,14 @@ pub fn runs(pages: &[u64], page_size: usize) -> impl Iterator<Item = &[u64]> {
     })
 }
 
-/// The pages from the first to the last of a run.
+/// The bytes of consecutive pages that were read in one call, from the page `first` on.
 #[derive(Debug)]
 pub struct Run {
     first: u64,
     page_size: usize,
     bytes: Bytes,
-    /// Begins with `bytes`. It keeps its length when it is used again, which saves zeroing it.
+    /// The whole read buffer; `bytes` is a prefix of it. The buffer is reused at its full length, so that it need not be
+    /// zeroed again.
     buffer: Bytes,
 }
 
@@ -60,7 +64,8 @@ impl Run {
         &self.bytes[self.offset(id)..][..self.page_size]
     }
 
-    /// Parses a branch or leaf page of the run, reading any overflow pages that extend past the run.
+    /// Parses the branch or leaf page `id` from the bytes that were read. If its overflow pages extend past those bytes,
+    /// reads the rest from the file.
     pub fn page(&self, file: &PagedFile, meta: &Meta, id: u64) -> Result<Page> {
         let header = Header::decode(self.head(id));
         file.check_span(id, header, meta.high_water)?;
@@ -82,7 +87,7 @@ impl Run {
     }
 }
 
-/// Reads runs into reusable buffers.
+/// Reads runs of nearby pages, each in one call, into reusable buffers.
 #[derive(Debug, Default)]
 pub struct RunReader {
     spare: Vec<BytesMut>,
@@ -102,7 +107,7 @@ impl RunReader {
         Ok(Run { first, page_size: file.page_size, bytes: buffer.slice(..len), buffer })
     }
 
-    /// Recycles the buffer of a run, unless a page still refers to it.
+    /// Keeps the read buffer of `run` for a later read, unless a parsed page still refers to it.
     pub fn reuse(&mut self, run: Run) {
         drop(run.bytes);
         if let Ok(buffer) = run.buffer.try_into_mut() {
@@ -111,7 +116,8 @@ impl RunReader {
     }
 }
 
-/// Reads the children of branches in runs, for a walk that visits them in order.
+/// Reads the child pages of branches for a walk that visits them in order. Children that lie close together in the file
+/// are read in one call.
 #[derive(Debug, Default)]
 pub struct Children {
     reader: RunReader,
@@ -142,7 +148,7 @@ impl Children {
 
         match self.reader.read(file, &run) {
             Ok(run) => self.run.insert(run).page(file, meta, id),
-            // A bad sector in a free page does no harm.
+            // The failed read may have covered free pages, where a bad sector is harmless. Read only the wanted page.
             Err(_) => file.page(id, meta, Keep::No),
         }
     }
@@ -183,7 +189,8 @@ impl Sweep<'_> {
             check_number(*id, self.meta.high_water)?;
         }
 
-        // Nothing is served until a sweep has ended, so the device gets many requests at once.
+        // Prefetch all child pages at once. That may saturate the disk, which is acceptable because the member serves no
+        // requests until this walk of the bucket ends.
         for id in &children {
             self.file.expect(*id, self.meta.page_size);
         }

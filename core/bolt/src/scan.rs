@@ -27,10 +27,12 @@ pub struct Scanned {
     pub freelist: Option<Extent>,
     /// Number of branches and leaves that lack a checksum.
     pub unchecked_pages: u64,
-    /// The first page of each branch and leaf.
+    /// The ID of each branch and leaf page in use, without their overflow pages.
     pub heads: PageSet,
 }
 
+/// Verifies every page that the commit `meta` reaches, and derives the free pages from that.
+///
 /// The contents of a stored freelist are ignored, because a wrong entry would let a commit overwrite a page in use.
 /// Walking the trees costs little more than reading the list.
 pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> Result<Scanned> {
@@ -94,18 +96,20 @@ struct Scan<'a> {
     used: Used,
     heads: PageSet,
     unchecked_pages: u64,
-    /// Pages of the next level.
+    /// The IDs of the pages on the next level of the trees, which the scan reads next.
     below: Vec<u64>,
-    /// The name of the bucket that the level-by-level walk skips, because it is read in key order afterwards.
+    /// The name of the bucket whose rows the caller wants. The level-by-level scan skips this bucket, because it is read in
+    /// key order afterwards.
     skipped_bucket: Option<&'a [u8]>,
-    /// The root of `skipped_bucket`, once the walk has reached it.
+    /// The root of the bucket whose rows the caller wants (`skipped_bucket`). `None` until the scan has reached that bucket.
     found: Option<BucketRoot>,
 }
 
 impl Scan<'_> {
     fn levels(&mut self) -> Result<()> {
         let mut reader = RunReader::default();
-        // A bucket's tree starts at a leaf of its parent's tree, so `DEPTH_MAX` limits their combined depth here.
+        // Read one level of all trees per iteration. A bucket's tree hangs below a leaf of its parent's tree, so
+        // `DEPTH_MAX` limits the combined depth of nested trees here.
         for _ in 0..DEPTH_MAX {
             let mut level = std::mem::take(&mut self.below);
             if level.is_empty() {

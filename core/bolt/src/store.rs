@@ -93,10 +93,12 @@ impl Store {
         }
         let (meta, file_bytes) = checked_meta(&*file)?;
 
-        // An earlier process may have left its last meta page unsynced, or have failed to sync it. A power loss would
-        // then fall back to the commit before it, whose pages our next commit may overwrite.
+        // Rewrite and sync the meta pages: an earlier process may have left its last meta page unsynced, or have failed to
+        // sync it. After a power loss, the file would then open at the commit before, whose pages our next commit may have
+        // overwritten.
         if !options.no_sync {
-            // A new file's pages are written together with its meta pages, so they may be unsynced too.
+            // In a newly created file, rewrite all pages: they were written together with the meta pages, so they may be
+            // unsynced too.
             let pages = if meta.high_water == CREATED_PAGES { CREATED_PAGES } else { 2 };
             disk::rewrite(&*file, 0..pages * meta.page_size as u64)?;
             file.sync_data()?;
@@ -141,13 +143,14 @@ impl Store {
         ReadTx { commit: self.commit.clone() }
     }
 
-    /// Checks that the store's path still names its file.
+    /// Fails if the open database file has been deleted, moved or replaced at its path.
     pub fn check_file(&self) -> std::result::Result<(), Lost> {
         disk::lost::check(&*self.disk, &self.path, &*self.commit.file.file)
     }
 
-    /// Commits the current tree once more, so that both meta pages name it. A file with one damaged meta page opens at
-    /// the other, so call this after a commit that replaying the log would not repeat.
+    /// Commits the current tree once more, so that both meta pages point to it. If one meta page gets corrupt, the file is
+    /// opened with the other, which would otherwise lose the last commit. Call this after committing changes that are not
+    /// in the WAL, and so cannot be replayed.
     pub fn repeat_commit(&mut self) -> Result<()> {
         let meta = self.commit.meta;
         self.attempt(|store| store.write(meta.root, meta.high_water, Vec::new(), Vec::new(), 0))
@@ -219,12 +222,22 @@ impl Store {
         }
 
         pages.sort_unstable_by_key(|(id, _)| *id);
+        let mut inventory = base.inventory.clone().expect("a store has scanned its file");
+        let mut end = 0;
+        for (id, page) in &pages {
+            assert!(*id >= end, "the written pages are disjoint");
+            end = id + page.bytes().len().div_ceil(meta.page_size) as u64;
+            assert!(
+                !(*id..end).any(|id| inventory.heads.contains(id)),
+                "no written page belongs to the base commit"
+            );
+        }
+
         file.write_pages(&pages)?;
         self.sync(file)?;
         file.write_at(&meta.encode(meta.slot()), meta.slot())?;
         self.sync(file)?;
 
-        let mut inventory = base.inventory.clone().expect("a store has scanned its file");
         for extent in &freed {
             inventory.heads.remove(extent.start);
         }
@@ -242,8 +255,8 @@ impl Store {
         self.former.push(Arc::downgrade(&base));
         self.commit = Arc::new(next);
 
-        // Only readers may block the freed pages. So drop our reference to the old commit, and leave the new commit
-        // out of the open ones.
+        // Only readers should delay the reuse of the pages that this commit freed. So drop our own reference to the
+        // previous commit, and leave the new commit out of `open`, the list of commits that may still see those pages.
         drop(base);
         let mut open = self.open_txids();
         open.pop();
@@ -286,7 +299,7 @@ fn parent(path: &Path) -> &Path {
     }
 }
 
-/// The bytes of a new file.
+/// The contents of a new, empty database file.
 fn created(page_size: usize) -> Vec<u8> {
     let meta = Meta { page_size, root: 3, sequence: 0, freelist: 2, high_water: CREATED_PAGES, txid: 0 };
     let mut bytes = meta.encode(0);
@@ -297,8 +310,9 @@ fn created(page_size: usize) -> Vec<u8> {
     bytes
 }
 
-/// Whether the file is empty or its creation was interrupted. Such a file has the bytes of a new file, except that some
-/// are zero or missing. A file with data never matches, because the first commit makes the file longer.
+/// Whether the file is empty or its creation was interrupted. An interrupted creation leaves the contents of an empty
+/// database, except that some bytes are zero or missing. A file with data never matches, because the first commit makes the
+/// file longer.
 fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
     let created = created(page_size);
     if file.len()? > created.len() as u64 {
@@ -311,7 +325,8 @@ fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
     Ok(torn && (read < created.len() || bytes != created))
 }
 
-/// Returns the current meta, validated against the file's length, and that length.
+/// Returns the newest valid meta page and the file's length. Fails if the file is shorter than the meta page says, or if
+/// the transaction ID is implausibly high.
 fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
     let file_bytes = file.len()?;
     let meta = read_meta(file, file_bytes)?;
@@ -326,8 +341,9 @@ fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
     Ok((meta, file_bytes))
 }
 
-/// The valid meta with the higher transaction number. If the newest meta is damaged, this is the commit before it, and
-/// the log repeats the lost one. The scan fails if a later commit has already overwritten a page of that older tree.
+/// Returns the valid meta page with the higher transaction ID. If the newest meta page is corrupt, the result describes the
+/// previous commit, and replaying the WAL repeats the lost one. If a page of the previous commit's tree has already been
+/// overwritten, opening the file fails when it verifies the pages.
 pub(crate) fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
     let at = |offset: u64| -> Result<std::result::Result<Meta, Flaw>> {
         let mut bytes = [0; META_BYTES];

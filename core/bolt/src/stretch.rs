@@ -13,10 +13,10 @@ use crate::{
 use bytes::Bytes;
 use std::ops::Range;
 
-/// Room for the overflow pages of a usual last leaf, so that they need no copy of the others.
+/// Spare capacity of the read buffer. The last leaf's overflow pages usually fit in it, so appending them needs no reallocation.
 const OVERFLOW_BYTES: usize = 32 << 10;
 
-/// The first page of each branch and leaf. A file opened read-only has to be scanned for them.
+/// Returns the ID of each branch and leaf page that `commit` uses. For a file opened read-only, this takes a scan of the file.
 pub fn heads(commit: &Commit) -> Result<PageSet> {
     match &commit.inventory {
         Some(inventory) => Ok(inventory.heads.clone()),
@@ -24,7 +24,8 @@ pub fn heads(commit: &Commit) -> Result<PageSet> {
     }
 }
 
-/// Returns `pages`, and the overflow pages of the last. `read` must fill its buffer from the start of the given page.
+/// Reads the page IDs `pages`, plus any overflow pages of the last one. Verifies those that are in `heads`, the set of
+/// branch and leaf pages in use. The callback `read` must fill its buffer from the file, starting at the given page ID.
 pub fn read_verified(
     commit: &Commit,
     heads: &PageSet,

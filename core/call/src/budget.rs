@@ -2,47 +2,63 @@
 //!
 //! The budget only counts bytes; it neither frees memory nor blocks. A [`Charge`] counts bytes until it is dropped.
 //!
-//! A client that reads waits only for output that is on its way out. The output that other clients leave unread is
-//! bounded by evicting them, never by a wait.
+//! A client that keeps up with its responses only ever waits for memory that will be freed soon: that of responses that are
+//! being sent. It never waits for other clients to read theirs. The memory of unread responses is bounded by evicting the
+//! clients that leave them unread.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-/// A quarter has at least this many bytes, one chunk of a response, so that the smallest budget still serves.
+/// [`Budget::room`] sets its limits on unsent responses in quarters of the memory budget. A quarter counts as at least this
+/// many bytes, the size of one chunk of a large response, so that responses can be sent even with the smallest budget.
 const QUARTER_BYTES_MIN: usize = 256 << 10;
 
-/// Unread output may take this many bytes, however small the budget: about twenty of the largest values.
+/// Responses that clients have not read may take this many bytes, however small the budget: about twenty values of the
+/// maximum size.
 const TOLERATED_BYTES_MIN: usize = 32 << 20;
 
-/// Requests that wait may take this many bytes, however small the budget: a few large ones.
+/// Queued requests may take this many bytes, however small the budget. That is enough for a few large requests.
 const WAITING_REQUEST_BYTES_MIN: usize = 8 << 20;
 
-/// The purpose of charged memory.
+/// Open streams may together take this many bytes of memory, however small the budget. That is enough for several thousand
+/// streams.
+const STREAM_BYTES_MIN: usize = 8 << 20;
+
+/// The streams of one client may always take this many bytes: about a dozen calls.
+const CLIENT_STREAM_BYTES_MIN: usize = 16 << 10;
+
+/// What memory is used for. The budget keeps one counter for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Requests that are incomplete or queued, and the records of open calls.
+    /// Requests that are partly received or queued, and the bookkeeping of calls in progress.
     Requests,
-    /// The keys that long reads have found, before their responses begin.
+    /// The state and the headers of open streams, both in the network threads and in the request handlers.
+    Streams,
+    /// The keys that long range reads have collected from the index, until their responses begin.
     Scans,
-    /// The keys of lists that are being sent.
+    /// The keys of large range responses that are being sent in chunks.
     Lists,
-    /// The order in which lists read their rows ahead, before their responses begin.
+    /// The buffers in which large range requests sort the rows that they are about to read, for read-ahead. They count
+    /// until the response begins.
     Windows,
-    /// Responses in a queue between threads. They leave it without the help of any client.
+    /// Responses in a queue between threads. This memory is freed whether or not the clients read.
     Transit,
-    /// Responses in a connection that are expected to leave soon. See [`crate::OutputCharge`].
+    /// Responses buffered in a connection that are expected to be sent soon. See [`crate::OutputCharge`].
     Responses,
-    /// The other responses in a connection.
+    /// Responses buffered in a connection that are not expected to be sent soon, because the client lags in reading.
     Overhang,
-    /// Watch events that streams share, or that wait for their stream.
+    /// Watch events whose encoding several streams share, or that are queued for one stream.
     Events,
+    /// The rules that limit key prefixes, and the counts of their folders.
+    Limits,
 }
 
 impl Purpose {
-    pub const ALL: [Purpose; 8] = [
+    pub const ALL: [Purpose; 10] = [
         Purpose::Requests,
+        Purpose::Streams,
         Purpose::Scans,
         Purpose::Lists,
         Purpose::Windows,
@@ -50,11 +66,13 @@ impl Purpose {
         Purpose::Responses,
         Purpose::Overhang,
         Purpose::Events,
+        Purpose::Limits,
     ];
 
     pub fn label(self) -> &'static str {
         match self {
             Purpose::Requests => "requests",
+            Purpose::Streams => "streams",
             Purpose::Scans => "scans",
             Purpose::Lists => "lists",
             Purpose::Windows => "windows",
@@ -62,18 +80,21 @@ impl Purpose {
             Purpose::Responses => "responses",
             Purpose::Overhang => "overhang",
             Purpose::Events => "events",
+            Purpose::Limits => "limits",
         }
     }
 }
 
-/// The work that can wait for memory. Writes and short responses never wait.
+/// The kinds of work that pause when the memory budget runs short. Writes and short responses never pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// Streams whose clients read less than they ask for. They cause a shortage, so they are the first to wait.
+    /// Responses on streams whose clients do not keep up with reading them. Such streams cause the memory shortage, so they
+    /// are the first to pause.
     SlowClients,
-    /// All events, while another thread lags behind the main loop. A watcher then catches up from history.
+    /// The delivery of all watch events. It pauses while responses pile up between the main loop and a network thread.
+    /// The watchers later catch up from the store's history.
     Watchers,
-    /// All long responses, during a burst of them.
+    /// All long responses, such as large ranges and snapshots. They pause when a burst of them fills the budget.
     Lists,
 }
 
@@ -118,7 +139,8 @@ impl Budget {
         self.0.used[purpose as usize].load(Relaxed)
     }
 
-    /// The bytes of responses that `work` may still produce. At 0 it waits; otherwise its last piece may be larger.
+    /// Returns how many more bytes of responses this kind of `work` may produce. At 0, the work must wait. Any other result
+    /// allows it one more message or chunk, even one that is larger than the result.
     #[inline]
     pub fn room(&self, work: Work) -> usize {
         let quarter = (self.limit() / 4).max(QUARTER_BYTES_MIN);
@@ -126,7 +148,9 @@ impl Budget {
             Work::SlowClients => quarter.saturating_sub(self.output_bytes()),
             Work::Watchers => (2 * quarter).saturating_sub(self.used_for(Purpose::Transit)),
             Work::Lists => {
-                // Evictions remove the excess within seconds, unless its clients all read, as on a saturated network.
+                // Long responses wait for the responses that are being sent, and also for unread responses beyond their
+                // allowance (`overhang_excess`). Evicting the clients that do not read frees that excess within seconds,
+                // unless all of them are reading but slow, as on a saturated network.
                 let leaving = self.used_for(Purpose::Transit) + self.used_for(Purpose::Responses);
                 (3 * quarter).saturating_sub(leaving + self.overhang_excess())
             }
@@ -139,60 +163,93 @@ impl Budget {
         purposes.into_iter().map(|purpose| self.used_for(purpose)).sum()
     }
 
-    /// The bytes of [`Purpose::Overhang`] that take room from long responses.
+    /// The bytes by which responses that clients are slow to read ([`Purpose::Overhang`]) exceed their allowance: the size
+    /// of the budget, but at least 32 MiB. Long responses ([`Work::Lists`]) get that much less memory.
     #[inline]
     pub fn overhang_excess(&self) -> usize {
         self.used_for(Purpose::Overhang).saturating_sub(self.limit().max(TOLERATED_BYTES_MIN))
     }
 
-    /// True if slow clients have to wait.
+    /// True if memory is so short that the responses for slow clients have to wait.
     #[inline]
     pub fn is_short(&self) -> bool {
         self.room(Work::SlowClients) == 0
     }
 
-    /// The bytes that requests may still take. A request that does not fit is refused, so half of the budget is always theirs.
+    /// The bytes of the memory budget that new requests may still take. A request that does not fit is refused instead of
+    /// delayed, so half of the budget is reserved for requests, however much memory is used for other purposes.
     pub fn remaining(&self) -> usize {
         let requests = self.used_for(Purpose::Requests);
         let others = self.used().saturating_sub(requests);
         (self.limit() - others.min(self.limit() / 2)).saturating_sub(requests)
     }
 
-    /// The most bytes of complete requests that wait to begin.
+    /// Limit on the total bytes of requests that have arrived completely and are queued.
     pub fn waiting_request_bytes_max(&self) -> usize {
         (self.limit() / 4).max(WAITING_REQUEST_BYTES_MIN)
     }
 
-    /// The most bytes of all watchers. They last long, so they have a budget's worth of their own, and borrow what is unused.
+    /// The bytes that the table of limited key prefixes may take. A wildcard rule lets clients add folders to it.
+    pub fn limit_table_bytes_max(&self) -> usize {
+        self.waiting_request_bytes_max() / 4
+    }
+
+    /// Limit on the memory of one decoded request, in bytes, not counting its keys and values.
+    pub fn decoded_request_bytes_max(&self) -> usize {
+        (self.limit() / 2).max(WAITING_REQUEST_BYTES_MIN)
+    }
+
+    /// True if a client may open another stream. `own_bytes` is the memory of all its streams, including the new one.
+    ///
+    /// All streams together may take as many bytes as the budget's limit. Once only a quarter of that is free, a client may
+    /// open a stream only if its streams take at most a sixteenth of the free bytes. So a client that leaks streams is
+    /// refused long before other clients are.
+    #[inline]
+    pub fn admits_stream(&self, own_bytes: usize) -> bool {
+        if own_bytes <= CLIENT_STREAM_BYTES_MIN {
+            return true;
+        }
+
+        let share = self.limit().max(STREAM_BYTES_MIN);
+        let free = share.saturating_sub(self.used_for(Purpose::Streams));
+        free > share / 4 || own_bytes <= free / 16
+    }
+
+    /// Limit on the total memory of watchers, in bytes. Watchers are long-lived, so they get a separate allowance as
+    /// large as the budget, plus whatever part of the budget is unused.
     pub fn watcher_bytes_max(&self) -> usize {
         self.limit().saturating_add(self.limit().saturating_sub(self.used()))
     }
 
-    /// The most bytes of responses that are tolerated. Only responses that never wait get there.
+    /// The hard limit on the total bytes of unsent responses. Long responses pause below it, so only those that never wait
+    /// for memory, such as short ones, can reach it.
     #[inline]
     pub fn response_bytes_max(&self) -> usize {
         self.limit().max(TOLERATED_BYTES_MIN).saturating_mul(2)
     }
 
-    /// The bytes of responses beyond [`Budget::response_bytes_max`], which must be freed at once.
+    /// The bytes by which unsent responses exceed their hard limit ([`Budget::response_bytes_max`]). They must be freed at
+    /// once, by evicting unread responses.
     #[inline]
     pub fn excess(&self) -> usize {
         self.output_bytes().saturating_sub(self.response_bytes_max())
     }
 
-    /// Charges memory that is already allocated, even beyond the limit.
+    /// Counts `bytes` of memory against the budget until the result is dropped. It succeeds even beyond the budget's limit,
+    /// because the memory is already allocated.
     pub fn charge_for(&self, purpose: Purpose, bytes: usize) -> Charge {
         let mut charge = Charge { budget: self.clone(), purpose, bytes: 0 };
         charge.set(bytes);
         charge
     }
 
-    /// [`Budget::charge_for`] a request.
+    /// Counts `bytes` against the budget as memory for requests, even if that exceeds the budget's limit.
     pub fn charge(&self, bytes: usize) -> Charge {
         self.charge_for(Purpose::Requests, bytes)
     }
 
-    /// Charges a request only if it fits.
+    /// Counts `bytes` against the budget as memory for requests. Returns `None` if requests have less than that left
+    /// ([`Budget::remaining`]).
     pub fn try_charge(&self, bytes: usize) -> Option<Charge> {
         (bytes <= self.remaining()).then(|| self.charge(bytes))
     }
@@ -211,7 +268,7 @@ impl Charge {
         self.bytes
     }
 
-    /// Resizes the charge, even beyond the limit.
+    /// Changes the number of bytes that this value counts against the budget, even if that exceeds the budget's limit.
     #[inline]
     pub fn set(&mut self, bytes: usize) {
         if bytes == self.bytes {
@@ -282,6 +339,27 @@ mod tests {
             let waiting: Vec<Work> = Work::ALL.into_iter().filter(|work| budget.room(*work) == 0).collect();
             assert_eq!(waiting, expected, "{purpose:?}");
         }
+    }
+
+    #[test]
+    fn clients_that_leak_streams_leave_room_for_others() {
+        let budget = Budget::new(32 << 20);
+        let leak = |_| {
+            let mut charge = budget.charge_for(Purpose::Streams, 0);
+            while budget.admits_stream(charge.bytes() + 1024) {
+                charge.set(charge.bytes() + 1024);
+            }
+            charge
+        };
+
+        let leaks = Vec::from_iter((0..20).map(leak));
+        assert_eq!(leaks[0].bytes(), 24 << 20);
+        assert!(budget.used() < budget.limit());
+        assert!(budget.admits_stream(128 << 10));
+
+        let _rest = budget.charge_for(Purpose::Streams, budget.limit());
+        assert!(budget.admits_stream(CLIENT_STREAM_BYTES_MIN));
+        assert!(!budget.admits_stream(CLIENT_STREAM_BYTES_MIN + 1));
     }
 
     #[test]

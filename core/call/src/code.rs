@@ -1,6 +1,6 @@
 //! The gRPC status codes, with their numbers on the wire and their names.
 
-/// The number of codes. They are numbered from 0 without gaps.
+/// The number of gRPC status codes. They are numbered from 0 without gaps.
 pub const COUNT: usize = 17;
 
 macro_rules! codes {

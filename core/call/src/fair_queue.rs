@@ -1,7 +1,7 @@
 //! A queue in which parties take turns, so that one with many items cannot starve another.
 //!
-//! The parties stand in a line. The first one gives up its oldest item, and goes to the end. A party that is *set aside*
-//! keeps its items, and has no turns.
+//! A party is the owner of items, such as a connection. Parties are served round-robin: the first in line yields its
+//! oldest item, and goes to the end. A party that is *set aside* keeps its items, but is skipped until it is resumed.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,13 @@ pub struct Place {
 #[derive(Debug)]
 pub struct FairQueue<T> {
     items: BTreeMap<Place, T>,
-    /// The parties that have items and are not set aside, by the number of their turn.
+    /// The round-robin order in which the owners of items (*parties*, such as connections) are served. Maps an increasing
+    /// turn number to a party. A party is absent if it has no items, or has been set aside by [`FairQueue::pop_unless`].
     line: BTreeMap<u64, u64>,
-    /// The inverse of `line`.
+    /// The inverse of `line`: maps each party (an owner of items) that is waiting to be served to its position in the
+    /// round-robin order.
     turns: BTreeMap<u64, u64>,
-    /// The source of the numbers of arrivals and turns.
+    /// A counter that numbers both the items, in order of arrival, and the positions in the round-robin order.
     counter: u64,
 }
 
@@ -30,7 +32,8 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T> FairQueue<T> {
-    /// Also resumes the party.
+    /// Queues an item behind the other items of its owner, `party`. If [`FairQueue::pop_unless`] had taken that party out
+    /// of the round-robin order, it rejoins.
     pub fn push(&mut self, party: u64, item: T) -> Place {
         self.counter += 1;
         let place = Place { party, arrival: self.counter };
@@ -39,7 +42,8 @@ impl<T> FairQueue<T> {
         place
     }
 
-    /// True if a party has items and is not set aside.
+    /// True if [`FairQueue::pop`] would return an item. The queue can hold items even if this is false, because
+    /// [`FairQueue::pop_unless`] suspends their owners.
     pub fn has_turns(&self) -> bool {
         !self.line.is_empty()
     }
@@ -48,7 +52,9 @@ impl<T> FairQueue<T> {
         self.pop_unless(|_| false)
     }
 
-    /// Like [`FairQueue::pop`], but sets aside the parties at the front that must wait, until [`FairQueue::resume`].
+    /// Goes through the owners of items (*parties*) in round-robin order, and takes the oldest item of the first party for
+    /// which `must_wait` is false. The skipped parties are set aside: they keep their items, but are not served until
+    /// [`FairQueue::resume`].
     pub fn pop_unless(&mut self, mut must_wait: impl FnMut(u64) -> bool) -> Option<T> {
         while let Some((_, party)) = self.line.pop_first() {
             self.turns.remove(&party);
@@ -62,7 +68,8 @@ impl<T> FairQueue<T> {
         None
     }
 
-    /// Puts a party at the end of the line, if it has items and is not in line.
+    /// Puts `party`, an owner of items, at the end of the round-robin order. Does nothing if it has no items or is already
+    /// in that order.
     pub fn resume(&mut self, party: u64) {
         if !self.turns.contains_key(&party) && self.oldest(party).is_some() {
             self.counter += 1;
@@ -81,7 +88,7 @@ impl<T> FairQueue<T> {
         Some(item)
     }
 
-    /// Visits all items, also those of the parties that are set aside.
+    /// Visits all items, including those whose owners [`FairQueue::pop_unless`] has suspended.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.items.values_mut()
     }

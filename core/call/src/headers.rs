@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// A name in lower case, and its raw value.
+/// A header's name in lower case, and its raw value.
 pub type Header = (Bytes, Bytes);
 
 /// Headers in the order received.
@@ -25,9 +25,9 @@ enum Storage {
 
 /// The interned header lists. Their number and size are bounded, because any client can add to them.
 static INTERNED: Mutex<Vec<&[Header]>> = Mutex::new(Vec::new());
-/// Maximum number of interned lists. They are never freed.
+/// Maximum number of distinct header lists that are interned (stored once and shared by all calls). They are never freed.
 const INTERNED_MAX: usize = 64;
-/// Maximum number of headers in an interned list: one for each name that [`is_common`] accepts.
+/// Maximum number of headers in an interned header list. Only two headers are interned: `client-api-version` and `hasleader`.
 const HEADERS_MAX: usize = 2;
 /// Maximum bytes of a header value in an interned list.
 const VALUE_BYTES_MAX: usize = 16;
@@ -38,6 +38,18 @@ fn is_common(headers: &[Header]) -> bool {
         matches!(&name[..], b"client-api-version" | b"hasleader") && value.len() <= VALUE_BYTES_MAX
     };
     headers.len() <= HEADERS_MAX && headers.iter().all(common)
+}
+
+impl Headers {
+    /// The memory that a call with these headers keeps alive, in bytes.
+    pub fn bytes(&self) -> usize {
+        match &self.0 {
+            Storage::Interned(_) => 0,
+            Storage::Shared(headers) => {
+                headers.iter().map(|(name, value)| size_of::<Header>() + name.len() + value.len()).sum()
+            }
+        }
+    }
 }
 
 impl Default for Headers {

@@ -15,13 +15,14 @@ pub struct HttpRequest {
     pub body: Bytes,
 }
 
-/// Says how much of its body a request holds.
+/// How much of an HTTP request's body is in [`HttpRequest::body`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyState {
     Whole,
-    /// More follows in [`crate::Event::HttpBody`].
+    /// The rest of the body follows in [`crate::Event::HttpBody`] events.
     Open,
-    /// The body had this many bytes, which is too large. It was still read to its end, since many clients take no response earlier.
+    /// The body had this many bytes, which is too large, so it was discarded. It was still read to its end, because
+    /// many clients read no response until they have sent the whole request.
     Dropped(usize),
 }
 
@@ -73,7 +74,7 @@ pub fn json_text(value: &impl Serialize) -> String {
     notation::json::escape_html(&serde_json::to_string(value).expect("plain structures are JSON"))
 }
 
-/// Redirects to the cleaned path, keeping the query.
+/// Redirects to `clean`, the normalized form of the request's path, and keeps the query.
 pub fn redirect(request: &HttpRequest, clean: &str) -> HttpResponse {
     let query = if request.query.is_empty() { String::new() } else { format!("?{}", request.query) };
     let location = format!("{clean}{query}");

@@ -1,8 +1,9 @@
-//! The types that the network and the API exchange: incoming events, outgoing responses, and their shared memory
-//! budget.
+//! The types that the network threads and the request handlers (the *API*) exchange: incoming events, outgoing responses,
+//! and the memory budget that both count against.
 //!
 //! The network produces [`Event`]s and the API responds into an [`Outbox`]. Both are handed over in batches, once per
-//! turn of the main loop. Messages are opaque bytes here. [`peer`] has the types for non-raft requests between members.
+//! iteration of the member's main loop. Messages are opaque bytes here. [`peer`] has the types for non-raft requests
+//! between members.
 
 mod budget;
 pub mod code;
@@ -25,36 +26,38 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 /// Identifies a call or an HTTP exchange. IDs are not reused, except by successive requests on one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CallId {
-    /// Identifies the connection. From low to high bits, it holds the connection's slot in its worker's table, a
-    /// generation number, and one byte for [`CallId::worker`]. The generation tells apart successive connections in one
-    /// slot.
+    /// Identifies the connection. From low to high bits, it holds the connection's slot in the connection table of its
+    /// network thread, a generation number, and one byte with the number of that thread ([`CallId::worker`]). The
+    /// generation tells apart successive connections in one slot.
     pub connection: u64,
     /// HTTP/2 stream; 0 for HTTP/1.1.
     pub stream: u32,
 }
 
 impl CallId {
-    /// Bit position of the worker number in [`CallId::connection`].
+    /// Bit position in [`CallId::connection`] at which the number of the connection's network thread is stored.
     pub const WORKER_SHIFT: u32 = 56;
 
-    /// The worker number of internal calls, which the API makes to itself. No network connection uses this number.
+    /// Takes the place of a network thread's number in the IDs of calls that the server makes to itself, such as the KV
+    /// requests of the lock service. No network connection uses this number.
     pub const INTERNAL_WORKER: u64 = 0xff;
 
-    /// The stream of all calls that the JSON gateway makes. HTTP/2's numbers end below it.
+    /// The [`CallId::stream`] of every call that the JSON gateway makes. No HTTP/2 stream ID is this high.
     pub const JSON_STREAM: u32 = u32::MAX;
 
-    /// True if a message that is sent in parts needs its `json_len`.
+    /// True if the call came through the JSON gateway. If a response message for such a call is sent in parts, the first
+    /// part must state how long the whole message is once it is converted to JSON (`json_len`).
     pub fn is_json(self) -> bool {
         self.stream == Self::JSON_STREAM
     }
 
-    /// The number of the worker that owns the connection.
+    /// The number of the network worker thread that owns the connection.
     pub fn worker(self) -> usize {
         (self.connection >> Self::WORKER_SHIFT) as usize
     }
 }
 
-/// A gRPC method. Events identify a method by its index in the server's table of these.
+/// A gRPC method. An [`Event`] names a method by its index in the server's table of methods.
 #[derive(Clone, Debug)]
 pub struct Method {
     /// For example `/etcdserverpb.KV/Put`.
@@ -64,20 +67,20 @@ pub struct Method {
     pub client_stream: bool,
 }
 
-/// The request metadata that the API can use. Header names are lower case.
+/// The metadata of a gRPC call that request handlers can use. Header names are lower case.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     /// Custom headers: `token`, `authorization`, `hasleader`, `client-api-version`, …
     pub headers: Headers,
-    /// From `grpc-timeout`.
+    /// The client's timeout, from the `grpc-timeout` header.
     pub timeout: Option<Duration>,
     pub peer: Option<SocketAddr>,
-    /// The client certificate's common name, if certificates identify users.
+    /// The common name of the client's TLS certificate, if client certificate authentication is enabled.
     pub common_name: Option<Arc<str>>,
 }
 
 impl Metadata {
-    /// Reads a plain HTTP request as if it were a gRPC call.
+    /// Builds the metadata of a plain HTTP request, so that the request can be checked like a gRPC call.
     pub fn of_http(origin: &Origin, request: &HttpRequest) -> Metadata {
         let headers =
             request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
@@ -90,26 +93,35 @@ impl Metadata {
 /// Describes the connection on which a plain HTTP request arrived.
 #[derive(Clone, Debug, Default)]
 pub struct Origin {
-    /// The tag with which the listener was created.
+    /// Tells which listener accepted the connection. The creator of the listener chooses the value.
     pub listener_tag: u8,
     /// The connection uses TLS.
     pub secure: bool,
     pub peer: Option<SocketAddr>,
-    /// The client certificate's common name, if certificates identify users.
+    /// The common name of the client's TLS certificate, if client certificate authentication is enabled.
     pub common_name: Option<Arc<str>>,
 }
 
-/// Bytes of a response that the network sends before it reports them in an [`Event::Sent`].
+/// A network thread reports progress on a response to the request handlers, with an [`Event::Sent`], each time it has sent
+/// this many bytes of it.
 pub const SENT_REPORT_BYTES: usize = 16 << 10;
 
-/// A connection is congested while more bytes than this wait for it, which is more than the backlog of one stream.
+/// A connection counts as congested while it has more than this many unsent bytes. The value is higher than the unsent
+/// bytes that a single stream may queue.
 pub const CONGESTED_BYTES: usize = 1 << 20;
+
+/// The bytes of memory that an open gRPC call takes in its network thread and its handler together, not counting its
+/// headers. Measured for a watch stream.
+pub const GRPC_STREAM_BYTES: usize = 1024;
+
+/// The memory of an open call through the JSON gateway, in bytes, without its headers. Compare [`GRPC_STREAM_BYTES`].
+pub const JSON_STREAM_BYTES: usize = 3072;
 
 /// A request fails if a part of a message has arrived, and then nothing more for this long. TCP has retransmitted
 /// several times by then.
 pub const INCOMPLETE_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Input from the network to the API.
+/// An event that a network thread passes to the request handlers on the main loop.
 #[derive(Debug)]
 pub enum Event {
     /// A complete request of a unary or server-streaming method. `method` is an index into the table of [`Method`]s.
@@ -133,21 +145,24 @@ pub enum Event {
     HalfClose {
         id: CallId,
     },
-    /// The network has sent another `bytes` bytes of a streaming or chunked response, which the API uses for
-    /// backpressure. Reported once [`SENT_REPORT_BYTES`] have accumulated, so a shorter response produces no event.
+    /// The network has sent another `bytes` bytes of a streaming or chunked response. The request handlers use this event
+    /// for backpressure. It is reported once [`SENT_REPORT_BYTES`] have accumulated, so a shorter response produces no
+    /// event.
     Sent {
         id: CallId,
         bytes: usize,
     },
-    /// The connection `id.connection` has crossed [`CONGESTED_BYTES`]. Shared bytes do not count, nor do those that wait
-    /// for their own stream's window. The last report of a connection is `false`.
+    /// The connection `id.connection` has become congested (its unsent bytes exceed [`CONGESTED_BYTES`]), or has stopped
+    /// being congested. Watch events that several streams share ([`SharedBytes`]) do not count as unsent bytes here, nor do
+    /// bytes that wait for their own stream's flow-control window. A connection's last such event has
+    /// `is_congested: false`.
     Congestion {
         id: CallId,
         is_congested: bool,
     },
-    /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not,
-    /// whose response was unfinished at the time. The API may already have finished the call while handling earlier
-    /// events of the same batch.
+    /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not, whose
+    /// response was unfinished at the time. The handler may still find that it has finished the call, while it processed
+    /// earlier events that were delivered together with this one.
     Closed {
         id: CallId,
     },
@@ -158,11 +173,21 @@ pub enum Event {
         request: HttpRequest,
         body: BodyState,
     },
-    /// More of a request body, or bytes received after [`ResponsePart::HttpUpgrade`].
+    /// More of an HTTP request's body, or raw bytes received on a connection that was upgraded with
+    /// [`ResponsePart::HttpUpgrade`].
     HttpBody {
         id: CallId,
         bytes: Bytes,
         end: bool,
+    },
+    /// A client has connected. `connection` is the [`CallId::connection`] of its calls, and `peer` is `None` on a Unix socket.
+    Connected {
+        connection: u64,
+        peer: Option<SocketAddr>,
+    },
+    /// A connection has ended. The [`Event::Closed`] of its calls may still follow.
+    Disconnected {
+        connection: u64,
     },
     /// Another thread woke the main loop.
     Woken,
@@ -190,7 +215,16 @@ pub struct Status {
 }
 
 impl Status {
-    /// The error after [`INCOMPLETE_MESSAGE_TIMEOUT`]. The message had no effect, so its client may send it again.
+    /// The error for a new stream that is refused because open streams take too much memory ([`Budget::admits_stream`]).
+    /// The call has had no effect.
+    pub fn too_many_streams() -> Status {
+        let remedy = "close some, or raise the member's memory or --quorate-client-memory-bytes";
+        let message = format!("etcdserver: too many open streams for the member's memory; {remedy}");
+        Status { code: code::RESOURCE_EXHAUSTED, message }
+    }
+
+    /// The error for a request message that arrived in part, with nothing more for [`INCOMPLETE_MESSAGE_TIMEOUT`]. The
+    /// message had no effect, so its client may send it again.
     pub fn incomplete_message() -> Status {
         Status {
             code: code::UNAVAILABLE,

@@ -1,41 +1,46 @@
-//! The API's responses, collected during a turn and handed to the network at its end.
+//! Collects the responses that the request handlers (the `api` crate) produce during one iteration (*turn*) of the member's
+//! main loop. They are handed to the network threads at the end of the turn.
 //!
-//! Each connection worker has its own [`Batch`], which preserves order. A batch stores its messages back to back in one
-//! buffer, so a response needs no allocation. Only the large messages of lists keep their own buffers, which saves copying them.
-//! The network does the framing and ignores responses to closed calls.
+//! Each network worker thread has its own [`Batch`], which preserves order. A batch stores its messages back to back in
+//! one buffer, so a response needs no allocation. Only the large messages of range responses keep their own buffers,
+//! which saves copying them. The network does the framing and ignores responses to closed calls.
 
 use crate::{CallId, HttpResponse, SharedBytes, Status, peer};
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 use std::{collections::VecDeque, ops::Deref, sync::Arc};
 
-/// The output of one turn: a batch per worker, and HTTP traffic for other members.
+/// The output of one iteration of the member's main loop: a batch of client responses for each network worker, and HTTP
+/// traffic for other members.
 #[derive(Debug)]
 pub struct Outbox {
     batches: Vec<Batch>,
-    /// Responses to the API's internal calls ([`CallId::INTERNAL_WORKER`]), which the API collects itself.
+    /// Responses to the calls that the server makes to itself, such as the KV requests of the lock service. They have the
+    /// worker number [`CallId::INTERNAL_WORKER`], and never reach the network.
     internal: Batch,
     /// Responses to requests on the peer port.
     pub responses: Vec<peer::Response>,
-    /// Requests to other members. Each response comes back with its request's token.
+    /// HTTP requests to other members. Each response comes back with the `token` (an ID) of its request.
     pub requests: Vec<peer::Request>,
 }
 
-/// One turn's responses for the calls of one worker.
+/// The responses that one iteration of the main loop has produced for the connections of one network thread.
 #[derive(Debug, Default)]
 pub struct Batch {
     entries: Vec<BatchEntry>,
-    /// The message bytes of all other entries, in order.
+    /// The encoded messages of this batch's responses, back to back and in order. Large messages that have buffers of their
+    /// own are in `owned` instead.
     bytes: BytesMut,
-    /// The messages that have their own buffers, each with the index of its entry.
+    /// The large messages that keep their own buffers, which saves copying them. Each is paired with its index in `entries`.
     owned: VecDeque<(usize, Bytes)>,
-    /// Their total size.
+    /// Total bytes of the messages in `owned`.
     owned_bytes: usize,
-    /// Total size of the entries' HTTP bodies.
+    /// Total bytes of the HTTP response bodies in this batch.
     body_bytes: usize,
 }
 
-/// The message of a response part.
+/// The encoded bytes of a response message. They are borrowed from the buffer that the messages of a [`Batch`] share, or,
+/// for a large message, have a buffer of their own.
 #[derive(Debug)]
 pub enum Payload<'a> {
     Borrowed(&'a [u8]),
@@ -65,16 +70,18 @@ pub struct BatchEntry {
 pub enum ResponsePart {
     /// The complete response of a unary call; `len` is its size in bytes.
     Reply { len: usize },
-    /// A chunk of a unary response: `len` bytes, with `remaining` bytes to follow. The last chunk ends the call.
-    /// Progress is reported by [`crate::Event::Sent`].
-    /// In the first chunk, `json_len` is as for [`ResponsePart::Head`].
+    /// A chunk of a unary response: `len` bytes, with `remaining` bytes to follow. The last chunk ends the call. The
+    /// network reports the sent bytes with [`crate::Event::Sent`]. For a call through the JSON gateway, the first chunk's
+    /// `json_len` is the length that the whole response has as JSON.
     Chunk { len: usize, remaining: usize, json_len: usize },
     /// A message of `len` bytes in a streaming response. The first one also sends the response headers.
     Message { len: usize },
-    /// The first `len` bytes of such a message. The `remaining` bytes follow as [`ResponsePart::Shared`], perhaps in later turns.
-    /// The whole message has `json_len` bytes as JSON, if [`CallId::is_json`].
+    /// The first `len` bytes of a message in a streaming response. The `remaining` bytes follow as
+    /// [`ResponsePart::Shared`], perhaps in later iterations of the main loop. For a call through the JSON gateway,
+    /// `json_len` is the length that the whole message has as JSON.
     Head { len: usize, remaining: usize, json_len: usize },
-    /// The next bytes of a message that a [`ResponsePart::Head`] has begun.
+    /// The next bytes of a streamed message that began with a [`ResponsePart::Head`]. They are encoded watch events, which
+    /// several streams can send from the same buffer.
     Shared(Arc<SharedBytes>),
     /// The end of a streaming response, with OK.
     Finish,
@@ -84,9 +91,10 @@ pub enum ResponsePart {
     Http(Box<HttpResponse>),
     /// Starts a streaming HTTP response. A non-empty body is its first chunk.
     HttpOpen(Box<HttpResponse>),
-    /// Announces that the next parts, with `len` bytes in all, form one chunk.
+    /// Starts a chunk of `len` bytes in a streaming HTTP response. Its bytes follow in one or more [`ResponsePart::HttpPart`]s.
     HttpChunk { len: usize },
-    /// The next bytes of a streaming HTTP response. Outside an announced chunk, they are a chunk of their own.
+    /// The next bytes of a streaming HTTP response. They are sent as one HTTP chunk, unless they belong to a longer chunk
+    /// that a [`ResponsePart::HttpChunk`] has started.
     HttpPart(Bytes),
     /// Ends a streaming HTTP response.
     HttpFinish,
@@ -97,7 +105,7 @@ pub enum ResponsePart {
 }
 
 impl ResponsePart {
-    /// The size of the HTTP body, or of the part of one, that this part owns.
+    /// The bytes of HTTP body that this part carries; 0 for the parts of a gRPC response.
     pub fn body_bytes(&self) -> usize {
         match self {
             ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => response.body.len(),
@@ -106,7 +114,7 @@ impl ResponsePart {
         }
     }
 
-    /// The size of the part's message.
+    /// The bytes of encoded gRPC message that the [`Batch`] stores for this part; 0 for a part that has none stored there.
     #[inline]
     fn len(&self) -> usize {
         match self {
@@ -119,11 +127,12 @@ impl ResponsePart {
     }
 }
 
-/// A batch's buffer is freed, instead of reused in the next turn, if its capacity exceeds this many bytes.
+/// The buffer for a batch of responses is reused in the next iteration of the main loop, unless its capacity exceeds this
+/// many bytes.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
 impl Outbox {
-    /// Creates one batch per worker, and at least one.
+    /// Creates an outbox with one batch of responses for each of `workers` network threads, and at least one batch.
     pub fn new(workers: usize) -> Outbox {
         Outbox {
             batches: (0..workers.max(1)).map(|_| Batch::default()).collect(),
@@ -133,8 +142,8 @@ impl Outbox {
         }
     }
 
-    /// Whether the call's response may be sent in chunks. False for the API's internal calls, which need a whole
-    /// response.
+    /// Whether the call's response may be sent in chunks. False for the calls that the server makes to itself, which need
+    /// the response in one piece.
     pub fn accepts_chunks(&self, id: CallId) -> bool {
         id.worker() < self.batches.len()
     }
@@ -153,17 +162,19 @@ impl Outbox {
         self.reply(id, |out| response.encode(out).expect("BytesMut grows"));
     }
 
-    /// Sends one message of a streaming response. Returns its size in bytes, counted as in [`crate::Event::Sent`].
+    /// Sends one message of a streaming response. Returns its size in bytes, which is the amount that
+    /// [`crate::Event::Sent`] events will report for it.
     pub fn send(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| ResponsePart::Message { len })
     }
 
-    /// Like [`Outbox::send`], for a message that may be large.
+    /// Like [`Outbox::send`], but takes over the message's buffer, so that a large message is not copied.
     pub fn send_owned(&mut self, id: CallId, message: Bytes) -> usize {
         self.batch(id).owned_message(id, ResponsePart::Message { len: message.len() }, message)
     }
 
-    /// Like [`Outbox::send`], for a message that continues with `remaining` shared bytes, if any.
+    /// Starts a message of a streaming response. `encode` appends the first bytes of the message, and their number is
+    /// returned. The caller must then push the `remaining` bytes, if any, as [`ResponsePart::Shared`].
     pub fn begin(
         &mut self,
         id: CallId,
@@ -207,11 +218,12 @@ impl Outbox {
     }
 
     fn batch(&mut self, id: CallId) -> &mut Batch {
-        // `CallId::INTERNAL_WORKER` is beyond the workers' batches.
+        // A call that the server makes to itself has the worker number `CallId::INTERNAL_WORKER`, which is beyond the end
+        // of `batches`. So its responses go to the `internal` batch.
         self.batches.get_mut(id.worker()).unwrap_or(&mut self.internal)
     }
 
-    /// Takes the pending responses to the API's internal calls.
+    /// Takes the pending responses to the calls that the server has made to itself, such as the KV requests of the lock service.
     pub fn take_internal(&mut self) -> Batch {
         std::mem::take(&mut self.internal)
     }
@@ -221,7 +233,7 @@ impl Outbox {
         self.batches.iter().map(Batch::bytes).sum()
     }
 
-    /// The batches, indexed by worker number.
+    /// The batches of responses, one for each network thread, indexed by [`CallId::worker`].
     pub fn batches_mut(&mut self) -> &mut [Batch] {
         &mut self.batches
     }
@@ -276,13 +288,14 @@ impl Batch {
         }
     }
 
-    /// Like [`Batch::each`], but empties the batch.
+    /// Visits every response part in order, with its message (empty if it has none), and empties the batch.
     #[inline]
     pub fn drain(&mut self, mut each: impl FnMut(CallId, ResponsePart, &[u8])) {
         self.drain_payloads(|id, part, message| each(id, part, &message));
     }
 
-    /// Like [`Batch::drain`], for a caller that can keep the buffer of a large message.
+    /// Like [`Batch::drain`], but passes ownership of a message that has a buffer of its own, so that the caller need not
+    /// copy it.
     #[inline]
     pub fn drain_payloads(&mut self, mut each: impl FnMut(CallId, ResponsePart, Payload<'_>)) {
         let mut rest = &self.bytes[..];

@@ -1,15 +1,19 @@
-//! Charges output that has not been sent: each connection's own bytes, and the bytes that connections share.
+//! Counts unsent responses against the memory budget: each connection's own bytes, and the bytes that connections share.
 
 use crate::{Budget, Charge, Purpose};
 use std::{ops::Deref, sync::Arc};
 
-/// The most bytes of [`Purpose::Responses`] that one connection holds: a stream's backlog and a large value.
+/// The most unsent bytes of one connection that the memory budget counts as about to be sent ([`Purpose::Responses`]). It
+/// is enough for one stream's backlog and a large value. Further bytes count as waiting for a slow client
+/// ([`Purpose::Overhang`]).
 const CONNECTION_BYTES: usize = 2 << 20;
 
-/// Charges are rounded down to a multiple of this many bytes, so that small calls do not touch the shared counters.
+/// A connection's unsent bytes are rounded down to a multiple of this before they count against the memory budget, so that
+/// small responses do not touch the counters that all threads share.
 pub const CHARGE_STEP_BYTES: usize = 16 << 10;
 
-/// Encoded watch events. They are charged once, until the last stream has sent them.
+/// Encoded watch events that several streams can send. They count against the memory budget once, until the last of
+/// those streams has sent them.
 #[derive(Debug)]
 pub struct SharedBytes {
     bytes: Vec<u8>,
@@ -31,18 +35,20 @@ impl Deref for SharedBytes {
     }
 }
 
-/// The charge for the output that one connection owns.
+/// Counts one connection's unsent responses against the memory budget.
 ///
-/// Other clients may wait for [`Purpose::Responses`], so that covers only what is likely to leave. The *standing queue*
-/// does not: it is the level below which the output has not fallen for a whole interval. Unlike a count of written
-/// bytes, that level also shows an unread stream among busy ones.
+/// Bytes that are likely to be sent soon count as [`Purpose::Responses`]; other clients may be made to wait until that
+/// memory is freed. Bytes that are stuck count as [`Purpose::Overhang`] instead. They are measured as the *standing queue*:
+/// the minimum of the unsent bytes over a whole interval (at most a second). Unlike a count of sent bytes, that minimum
+/// also reveals an unread stream on a connection whose other streams are busy.
 #[derive(Debug)]
 pub struct OutputCharge {
     responses: Charge,
     overhang: Charge,
-    /// The lowest level in the current interval.
+    /// The lowest number of unsent bytes since the last [`OutputCharge::begin_interval`].
     lowest: usize,
-    /// The lowest level since the interval before it began.
+    /// The connection's unsent bytes that count as stuck: their minimum over the current and the previous measuring
+    /// interval. [`OutputCharge::begin_interval`] starts each interval.
     standing: usize,
 }
 

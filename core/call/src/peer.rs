@@ -16,7 +16,7 @@ pub type Response = (RequestId, HttpResponse);
 /// An HTTP request to another member.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// Chosen by the caller and returned with the response.
+    /// An ID that the caller chooses. It comes back with the response, so that the caller can match the two.
     pub token: u64,
     /// Base URLs (`http://host:port`), tried in turn until one gives a response, whatever its status.
     pub urls: Vec<String>,
@@ -115,7 +115,8 @@ fn null_is_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Strin
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// The status of a response to a snapshot that the member will never install. The transport then deletes its database.
+/// The HTTP status with which a member refuses a raft snapshot that it will never install. The peer transport then
+/// deletes the received database file.
 pub const SNAPSHOT_UNWANTED: u16 = 409;
 
 #[cfg(test)]

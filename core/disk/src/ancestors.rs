@@ -1,8 +1,8 @@
 //! Makes the names of directories durable, by syncing the directories above them.
 //!
-//! The upper directories often belong to someone else. One may be closed to listing (mode 0711), or lie on a read-only file
-//! system that has no sync (squashfs). It is skipped, because it rarely holds a name that this process has made, and
-//! could not be synced if it did.
+//! The upper directories often belong to another user. Such a directory may forbid listing (mode 0711), or lie on a
+//! read-only file system that has no sync (squashfs). It is then skipped: it cannot be synced, and it rarely holds an
+//! entry that this process created.
 
 use crate::Disk;
 use std::{io, path::Path};

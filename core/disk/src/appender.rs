@@ -1,17 +1,18 @@
 //! Writes a large file from its start, at the pace of the device.
 //!
-//! The kernel would take gigabytes at once, and the final sync would then wait long. Meanwhile, no progress could be shown, and a member
-//! on the same volume would wait for its own syncs.
+//! Without pacing, the kernel would accept gigabytes at once, and the final sync would then wait long. Meanwhile, no
+//! progress could be shown, and a member on the same volume would wait for its own syncs.
 
 use crate::File;
 use std::io;
 
-/// The kernel is asked to start writing after this many bytes.
+/// The kernel is asked to start writeback each time this many bytes have been appended.
 const WRITEBACK_BYTES: u64 = 1 << 20;
-/// The most bytes that are not synced.
+/// The file is synced each time this many bytes have been appended since the last sync.
 const UNSYNCED_BYTES_MAX: u64 = 32 << 20;
 
-/// The caller must sync the file after the last byte.
+/// Appends to a file, and syncs it at intervals so that few unsynced bytes pile up. The caller must sync the file after
+/// the last byte.
 #[derive(Debug)]
 pub struct Appender<'a> {
     file: &'a dyn File,
@@ -21,12 +22,12 @@ pub struct Appender<'a> {
 }
 
 impl<'a> Appender<'a> {
-    /// `file` must be empty.
+    /// Starts writing at offset 0 of `file`, which must be empty.
     pub fn new(file: &'a dyn File) -> Appender<'a> {
         Appender { file, len: 0, written_back: 0, synced: 0 }
     }
 
-    /// Returns the new length of the file.
+    /// Appends `bytes`, starts writeback or syncs if either is due, and returns the new length of the file.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<u64> {
         self.file.write_at(bytes, self.len)?;
         self.len += bytes.len() as u64;
@@ -36,7 +37,7 @@ impl<'a> Appender<'a> {
             self.synced = self.len;
             self.written_back = self.len;
         } else if self.len - self.written_back >= WRITEBACK_BYTES {
-            // Linux writes changed pages before it can evict them, and keeps those that are still on their way.
+            // Asking Linux to evict dirty pages starts their writeback. They stay cached, because they are still being written.
             self.file.uncache_range(self.written_back, self.len - self.written_back);
             self.written_back = self.len;
         }

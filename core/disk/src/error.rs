@@ -11,7 +11,7 @@ use std::{
 /// `EUCLEAN`.
 const UNREADABLE_ERRORS: [i32; 3] = [5, 74, 117];
 
-/// The operation of a failed read, as Go names it.
+/// The operation name in the error of a failed read, as in Go. [`is_unreadable`] looks for it.
 pub const READ: &str = "read";
 
 #[derive(Debug)]
@@ -39,7 +39,8 @@ pub fn failed(operation: &'static str, path: &Path, source: io::Error) -> io::Er
     io::Error::new(kind, FileError { operation, path: path.to_owned(), source })
 }
 
-/// True if the device or the file system has failed a read. That may last, as with a bad sector, or pass.
+/// True if `error` is a read that the device or the file system has failed. The failure may be permanent, as with a bad
+/// sector, or transient.
 pub fn is_unreadable(error: &io::Error) -> bool {
     let context = error.get_ref().and_then(|inner| inner.downcast_ref::<FileError>());
     context.is_some_and(|FileError { operation, source, .. }| {

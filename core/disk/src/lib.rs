@@ -23,17 +23,19 @@ pub use appender::Appender;
 pub use lost::Lost;
 pub use real::RealDisk;
 
-/// Bytes that background work frees at a time. A sync of the log may have to wait for one such step.
+/// The space of a deleted file is freed in the background by truncating it this many bytes at a time. A sync of the WAL may
+/// have to wait for one such truncation.
 pub const BACKGROUND_STEP_BYTES: u64 = 4 << 20;
 
-/// The bytes that a cloud volume counts as one operation. Work on a whole file reads and writes in such pieces: smaller
-/// ones waste operations, and a sync of the log would wait behind larger ones.
+/// The largest read or write, in bytes, that a cloud volume counts as one I/O operation. Work on a whole file uses this
+/// size: smaller requests waste IOPS, and a sync of the WAL would wait behind larger ones.
 pub const PIECE_BYTES: u64 = 256 << 10;
 
-/// Bytes per call of [`rewrite`].
+/// Bytes that [`rewrite`] reads and writes at a time.
 const REWRITE_STEP_BYTES: u64 = 1 << 20;
 
-/// Writes a part of a file again with the bytes that it shows, so that the next sync makes them durable.
+/// Reads `range` of a file and writes it back, so that the next sync makes it durable. After a failed sync, Linux keeps
+/// the unwritten pages in its cache as clean, and a further sync alone would skip them.
 pub fn rewrite(file: &dyn File, range: std::ops::Range<u64>) -> io::Result<()> {
     for offset in range.clone().step_by(REWRITE_STEP_BYTES as usize) {
         let mut bytes = vec![0; (range.end - offset).min(REWRITE_STEP_BYTES) as usize];
@@ -74,6 +76,14 @@ pub enum LockKind {
 pub struct Space {
     pub free_bytes: u64,
     pub total_bytes: u64,
+}
+
+impl Space {
+    /// The free space below which the disk counts as nearly full: a tenth of its size, and at most 512 MiB. Even the
+    /// fastest writes take a few seconds to fill 512 MiB, and a member checks its free space every second.
+    pub fn margin_bytes(self) -> u64 {
+        (self.total_bytes / 10).min(512 << 20)
+    }
 }
 
 /// A directory tree. Paths are absolute or relative to the process's working directory, and taken as they are
@@ -133,24 +143,26 @@ pub trait File: Send + Sync + Debug {
     /// Reserves blocks up to `len` and extends the file to it (`fallocate` mode 0; `set_len` where unsupported). The
     /// real disk also returns `StorageFull` if that would take more than half of the free space.
     fn allocate(&self, len: u64) -> io::Result<()>;
-    /// The device and the inode, which tell whether two open files are one. `None` if they are unknown.
+    /// The device and inode numbers, which are equal for two handles of the same file. `None` if they are unknown.
     fn identity(&self) -> Option<(u64, u64)> {
         None
     }
-    /// For a file that was removed or replaced: true if a backup may still have it open, or have a hard link to it.
+    /// For a file that was removed or replaced: true if another program, such as a backup tool, may still have it open or
+    /// have a hard link to it.
     fn is_used_elsewhere(&self) -> bool {
         false
     }
-    /// True if a sync costs less for bytes that replace written zeroes than for bytes in space that is only allocated.
+    /// True if writing zeroes in advance makes later syncs cheaper than writing into space that is only preallocated.
     fn gains_from_zeroing(&self) -> bool {
         true
     }
-    /// Has the kernel start to load `len` bytes from `offset` into its page cache. It may load no more than one request to
-    /// the device holds.
+    /// Asks the kernel to start loading `len` bytes from `offset` into its page cache. The kernel may load less: only as
+    /// much as fits in one request to the device.
     fn prefetch(&self, _offset: u64, _len: u64) {}
     /// Advises the kernel to evict the file from its page cache. Unsynced pages stay.
     fn uncache(&self) -> io::Result<()>;
-    /// Like [`File::uncache`], for `len` bytes from `offset`. Bytes that were cached in one unit with others may stay.
+    /// Like [`File::uncache`], for `len` bytes from `offset`. Pages that the kernel caches in one unit with pages outside
+    /// the range may stay.
     fn uncache_range(&self, _offset: u64, _len: u64) {}
     /// Takes a lock without waiting; returns false if another open file description holds a conflicting one. The lock
     /// is released when the last `Arc` of this file is dropped.

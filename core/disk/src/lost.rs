@@ -1,4 +1,5 @@
-//! Notices that an open file has lost its path. Writes and syncs of such a file still succeed, but no start finds them.
+//! Detects that an open file was deleted, moved or replaced. Writes and syncs of such a file still succeed, but a restart
+//! would not find the data.
 
 use crate::{Disk, File, OpenMode};
 use std::{
@@ -25,11 +26,13 @@ impl From<Lost> for io::Error {
     }
 }
 
-/// Fails if `path` is known not to name `file`. Any other error, such as a lack of descriptors, proves nothing.
+/// Fails if `path` is missing, or names another file than `file`. Other errors, such as a lack of file descriptors, prove
+/// nothing and are ignored.
 ///
-/// Only the thread that replaces the file may call this, because it could otherwise see a replacement half done.
+/// If this process itself replaces the file at times, only the thread that does so may call this function. Another thread
+/// could see a replacement half done.
 pub fn check(disk: &dyn Disk, path: &Path, file: &dyn File) -> Result<(), Lost> {
-    // NFS may answer a `stat` from its cache for a minute, but asks its server at an `open`.
+    // Use `open` rather than `stat`: NFS may serve a `stat` from its cache for a minute, but asks its server at an `open`.
     let is_lost = match disk.open(path, OpenMode::Read) {
         Ok(found) => found.identity().zip(file.identity()).is_some_and(|(found, own)| found != own),
         Err(error) => {

@@ -1,6 +1,6 @@
 //! The operating system's files.
 //!
-//! It never retries a failed sync and never changes a name it is given. Reads and writes that the kernel cuts short or
+//! A failed sync is never retried, and a path is used exactly as given. Reads and writes that the kernel cuts short or
 //! interrupts are continued, so a caller sees a whole transfer or an error. Every error keeps its kind and names the
 //! operation and the path, as Go does: `write /var/lib/etcd/member/snap/db: no space left on device`.
 
@@ -39,7 +39,7 @@ const STAT_BLOCK_BYTES: u64 = 512;
 const DIRECT_ALIGN_BYTES: usize = 4096;
 
 const ZFS_MAGIC: FsType = FsType(0x2fc1_2fc1);
-/// These file systems never overwrite in place, or have no device.
+/// File systems on which writing zeroes in advance does not speed up syncs: they never overwrite in place, or have no device.
 const NO_GAIN_FROM_ZEROING: [FsType; 3] = [BTRFS_SUPER_MAGIC, ZFS_MAGIC, TMPFS_MAGIC];
 
 /// The operating system's file tree.
@@ -113,11 +113,12 @@ impl Disk for RealDisk {
 
     fn copy_access(&self, from: &Path, to: &Path) -> io::Result<()> {
         let model = fs::metadata(from).map_err(failed("stat", from))?;
-        // Root may be working in another user's directory, so it must not follow a link there.
+        // Do not follow a symbolic link. Root may be working in another user's directory, where a link could lead to any file.
         let file = fs::OpenOptions::new().read(true).custom_flags(libc::O_NOFOLLOW).open(to);
         let file = file.map_err(failed("open", to))?;
 
-        // With another user or group, the old mode could open the file to other readers.
+        // Copy the permission bits only if the owner and group could be copied. On a file with another owner or group, the
+        // same bits could give access to other users.
         match platform::filter::copy_owner(&model, &file) {
             Ok(()) => {
                 file.set_permissions(model.permissions()).or_else(ignore_refusal).map_err(failed("chmod", to))
@@ -127,8 +128,8 @@ impl Disk for RealDisk {
     }
 }
 
-/// Only root may give a file away, a filter may forbid it, a user namespace maps only some owners, and some file
-/// systems have none.
+/// Ignores the errors by which `chown` or `chmod` is refused. Only root may give a file away, a seccomp filter may forbid
+/// the call, a user namespace maps only some owners, and some file systems have no owners.
 fn ignore_refusal(error: io::Error) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) { Ok(()) } else { Err(error) }
@@ -189,7 +190,8 @@ impl File for RealFile {
                 Ok(Some(expected))
             }
             Err(error) if error.raw_os_error() == Some(libc::EIO) => Err(self.error(READ, error)),
-            // Only `EIO` says something about the device. Otherwise the caller can still read through the cache.
+            // Only `EIO` means that the device has failed. After any other error or a short read, report that direct I/O is
+            // unavailable, so that the caller reads through the page cache.
             _ => Ok(None),
         }
     }
@@ -272,8 +274,8 @@ impl File for RealFile {
 }
 
 impl RealFile {
-    /// Builds an error that names the operation and the file. The path comes from the kernel, because WAL segments and
-    /// defragmented databases are renamed while they are open.
+    /// Builds an error that names the operation and the file. It asks the kernel for the file's current path, because WAL
+    /// segments and defragmented databases are renamed while they are open.
     #[cold]
     fn error(&self, operation: &'static str, cause: impl Into<io::Error>) -> io::Error {
         let current = fs::read_link(self.link());
@@ -285,7 +287,7 @@ impl RealFile {
         format!("/proc/self/fd/{}", self.file.as_raw_fd())
     }
 
-    /// Ignores errors, because I/O without the advice is only slower.
+    /// Calls `posix_fadvise` for a byte range. Ignores errors, because I/O without the advice is only slower.
     fn advise(&self, offset: u64, len: u64, advice: PosixFadviseAdvice) {
         if let (Ok(offset), Ok(len)) = (offset.try_into(), len.try_into()) {
             _ = posix_fadvise(&self.file, offset, len, advice);
@@ -296,15 +298,16 @@ impl RealFile {
         self.file.metadata().map_err(|error| self.error("stat", error))
     }
 
-    /// Takes a write lease and gives it up again. The kernel grants one only if nobody else has the file open or mapped.
-    /// Returns false on a file system without leases.
+    /// True if no other descriptor or mapping of the file exists. The test takes a write lease (`F_SETLEASE`), which the
+    /// kernel grants only in that case, and releases it again. Returns false on a file system without leases.
     #[allow(unsafe_code, reason = "neither nix nor rustix offers leases")]
     fn is_open_only_here(&self) -> bool {
         const F_SETSIG: libc::c_int = 10;
         // SAFETY: the descriptor is open, and the commands below take an integer and access no memory.
         let set =
             |command, value: libc::c_int| unsafe { libc::fcntl(self.file.as_raw_fd(), command, value) == 0 };
-        // Opening a leased file sends a signal to its holder. SIGIO would end the process, but SIGURG is ignored.
+        // If another process opens the file while we hold the kernel's file lease, we get a signal. The default, SIGIO,
+        // would end this process, so select SIGURG, which is ignored.
         set(F_SETSIG, libc::SIGURG)
             && set(libc::F_SETLEASE, libc::F_WRLCK)
             && set(libc::F_SETLEASE, libc::F_UNLCK)

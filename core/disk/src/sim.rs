@@ -11,6 +11,7 @@
 mod content;
 mod crash;
 mod fault;
+mod intercept;
 mod tree;
 
 use super::*;
@@ -36,13 +37,13 @@ pub struct SimDisk {
     state: Arc<Mutex<State>>,
 }
 
-/// The result of [`File::is_cached`] for every byte.
+/// The simulated state of the kernel's page cache. It decides what [`File::is_cached`] returns, for all files and offsets.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum PageCache {
     #[default]
     Warm,
     Cold,
-    /// The file system does not tell.
+    /// Simulates a file system that cannot report whether data is cached.
     Opaque,
 }
 
@@ -55,13 +56,14 @@ struct State {
     next_handle: u64,
     /// Maximum bytes of blocks in all files together; `None` for no limit.
     capacity: Option<u64>,
-    /// See [`SimDisk::protect_open_files`].
+    /// Whether removing or replacing an open file fails, as on an SMB share. See [`SimDisk::protect_open_files`].
     protects_open_files: bool,
-    /// While recording: a copy of the tree from before each mutating call.
+    /// The states at which a test can simulate a crash: a copy of all files and directories from before each mutating call,
+    /// with the number of mutating calls until then. `None` unless [`SimDisk::record_crash_points`] has started recording.
     crash_points: Option<Vec<(u64, Tree)>>,
     crash_points_max: usize,
     page_cache: PageCache,
-    /// While recording: the offset and length of each read.
+    /// The offset and length of each read. `None` unless [`SimDisk::reads_of`] is recording.
     reads: Option<Vec<(u64, usize)>>,
 }
 
@@ -93,13 +95,13 @@ impl SimDisk {
         }
     }
 
-    /// Makes a later call fail; several may be pending.
+    /// Schedules `fault`, which makes a later disk call fail. Several faults may be pending at once.
     pub fn inject(&self, fault: Fault) {
         self.lock().calls.inject(fault);
     }
 
-    /// Makes reads of the sector that holds `offset` fail, until that sector is written or cut off. A crash does not
-    /// mend it.
+    /// Simulates a bad sector: reads of the sector that holds `offset` fail until it is overwritten or truncated away. It
+    /// stays bad after a crash.
     pub fn make_unreadable(&self, path: &Path, offset: u64) -> io::Result<()> {
         let mut state = self.lock();
         let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
@@ -107,7 +109,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Changes bytes on the device, while the page cache goes on showing the old ones.
+    /// Simulates bit rot: changes bytes on the device, while reads through the page cache still return the old ones.
     pub fn rot(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.lock();
         let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
@@ -115,7 +117,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// The offset and length of each [`File::prefetch`] of a file since the last call.
+    /// Returns the offset and length of each [`File::prefetch`] of the file at `path`, and clears that list.
     pub fn take_prefetched(&self, path: &Path) -> io::Result<Vec<(u64, u64)>> {
         let mut state = self.lock();
         let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
@@ -133,7 +135,8 @@ impl SimDisk {
         self.lock().reads.take().unwrap_or_default()
     }
 
-    /// Makes these calls of `read_at` fail with `EIO`, counted from the next one. No stored byte is lost.
+    /// Makes the `read_at` calls whose numbers are in `calls` fail with `EIO`; the next call has the number 0. No stored
+    /// byte is lost.
     pub fn fail_reads(&self, calls: std::ops::Range<u64>) {
         self.lock().calls.failing_reads = calls;
     }
@@ -160,8 +163,8 @@ impl SimDisk {
         self.lock().capacity = bytes;
     }
 
-    /// Refuses, as an SMB share may, to remove or replace an open file, and to remove or rename a directory with one.
-    /// A file that could not be replaced loses its name all the same.
+    /// Makes the disk refuse, as an SMB share may, to remove or replace an open file, and to remove or rename a directory
+    /// that contains one. A failed rename over an open file still unlinks that file.
     pub fn protect_open_files(&self) {
         self.lock().protects_open_files = true;
     }
@@ -178,7 +181,8 @@ impl SimDisk {
         state.crash_points_max = max;
     }
 
-    /// Ends recording and returns the copies, each with the number of mutating calls made before it was taken.
+    /// Stops [`SimDisk::record_crash_points`], and returns the copies of the disk that were taken before each mutating
+    /// call. Each comes with the number of mutating calls made before it was taken.
     pub fn take_crash_points(&self) -> Vec<(u64, SimDisk)> {
         let points = self.lock().crash_points.take().unwrap_or_default();
         points.into_iter().map(|(count, tree)| (count, SimDisk::from_tree(tree))).collect()
@@ -190,7 +194,8 @@ impl SimDisk {
 }
 
 impl State {
-    /// Counts a mutating call, records a crash point, and applies faults.
+    /// Runs before each mutating call. Counts the call, saves a copy of the disk if crash points are being recorded, and
+    /// fails if an injected fault is due.
     fn change(&mut self, on: FaultOn) -> io::Result<()> {
         if let Some(points) = &mut self.crash_points
             && points.len() < self.crash_points_max
@@ -211,7 +216,8 @@ impl State {
         }
     }
 
-    /// See [`SimDisk::protect_open_files`].
+    /// Fails if the disk simulates an SMB share ([`SimDisk::protect_open_files`]), and `inode` is an open file or a
+    /// directory that contains one.
     fn check_closed(&self, inode: u64) -> io::Result<()> {
         if self.protects_open_files && self.tree.has_open_file(inode) {
             return Err(io::ErrorKind::PermissionDenied.into());
@@ -219,7 +225,7 @@ impl State {
         Ok(())
     }
 
-    /// Fails if the handle was opened before a crash.
+    /// Returns the file behind `handle`. Fails if the handle was opened before a crash.
     fn file(&mut self, handle: &SimFile) -> io::Result<&mut FileNode> {
         if handle.epoch != self.epoch {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the disk crashed"));
@@ -227,7 +233,7 @@ impl State {
         Ok(self.tree.file(handle.inode))
     }
 
-    /// Applies a change, unless it needs more blocks than the capacity leaves.
+    /// Applies a change to the file of `handle`. Fails with `StorageFull` if the disk's capacity would be exceeded.
     fn alter(&mut self, handle: &SimFile, change: Change) -> io::Result<()> {
         if !handle.writable {
             return Err(io::ErrorKind::PermissionDenied.into());
@@ -330,7 +336,8 @@ impl Disk for SimDisk {
                 (true, true) if state.tree.names(replaced).next().is_some() => {
                     return Err(io::ErrorKind::DirectoryNotEmpty.into());
                 }
-                // Linux's SMB client unlinks an open file to make room, and then finds that its name is still taken.
+                // Simulate a rename over an open file on an SMB share. Linux's SMB client unlinks the target file, but the
+                // rename still fails, because the name stays taken while the file is open.
                 (false, false) if state.check_closed(replaced).is_err() => {
                     state.change(FaultOn::Name)?;
                     state.tree.remove(target);
@@ -426,7 +433,7 @@ impl File for SimFile {
     }
 
     fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
-        // This read meets the same faults as any other.
+        // Do an ordinary read first, so that injected faults and bad sectors also affect direct reads.
         self.read_at(buf, offset)?;
         Ok(Some(self.disk.lock().file(self)?.stored().read_at(buf, offset)))
     }
@@ -463,7 +470,8 @@ impl File for SimFile {
         let verdict = state.change(FaultOn::Sync);
         match verdict {
             Ok(()) => state.file(self)?.sync(),
-            // The power is lost, so the crash that follows decides which changes survive.
+            // The sync failed because of a simulated power loss. Leave the changes unsynced; the test's call of
+            // `SimDisk::crash` decides which of them survive.
             Err(_) if state.calls.halted() => {}
             Err(_) => state.file(self)?.fail_sync(),
         }
@@ -502,7 +510,7 @@ impl File for SimFile {
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         let mut state = self.disk.lock();
         let file = state.file(self)?;
-        // NFS has this rule for `flock` too.
+        // An exclusive lock needs a writable handle. Linux requires that for `fcntl` locks, and NFS for `flock` too.
         if kind != LockKind::SharedFlock && !self.writable {
             return Err(io::ErrorKind::PermissionDenied.into());
         }

@@ -1,4 +1,4 @@
-//! Small files that are read and replaced whole, such as marks and notes.
+//! Small files that are read and replaced whole, such as the marker files in a data directory.
 
 use crate::{Disk, OpenMode, ancestors::parent};
 use std::{io, path::Path};
@@ -19,6 +19,11 @@ pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
 /// Creates or replaces the file durably. A crash leaves the old content or the new.
 pub fn replace(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
+    // Remove a leftover temporary file instead of reusing it. It may belong to another user, whose process was killed.
+    if disk.exists(&temporary)? {
+        disk.remove_file(&temporary)?;
+    }
+
     let file = disk.open(&temporary, OpenMode::Truncate)?;
     file.write_at(content, 0)?;
     file.sync_data()?;

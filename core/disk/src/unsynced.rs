@@ -1,4 +1,5 @@
-//! A disk whose syncs do nothing, for `--unsafe-no-fsync`. Its files survive the end of a process, but not that of the host.
+//! A disk whose syncs do nothing, for `--unsafe-no-fsync`. Written data survives a crash of the process, but not a crash
+//! of the host.
 
 use crate::{Disk, File, LockKind, OpenMode, Space};
 use std::{io, path::Path, sync::Arc};

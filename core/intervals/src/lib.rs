@@ -31,7 +31,7 @@ pub struct Interval {
     pub end: End,
 }
 
-/// The indexes of [`Node::children`].
+/// `LEFT` and `RIGHT` are the indexes of a node's two subtrees in [`Node::children`].
 const LEFT: usize = 0;
 const RIGHT: usize = 1;
 
@@ -75,7 +75,7 @@ impl<T: Ord> Intervals<T> {
         self.rebalance();
     }
 
-    /// Returns true if the interval had the value.
+    /// Removes `value` from `interval`. Returns true if it was present.
     pub fn remove(&mut self, interval: &Interval, value: &T) -> bool {
         let Some(node) = &mut self.0 else { return false };
         let was_present = match interval.cmp(&node.interval) {
@@ -119,7 +119,8 @@ impl<T: Ord> Intervals<T> {
         }
     }
 
-    /// Calls `found` with every interval that starts before the end of `range` and ends after its start, and with its values.
+    /// Calls `found` for every stored interval that overlaps `range`, with the interval and its values. To overlap, it must
+    /// start before `range` ends, and end after `range` starts.
     pub fn overlapping(&self, range: &Interval, found: &mut impl FnMut(&Interval, &BTreeSet<T>)) {
         let Some(node) = self.0.as_deref().filter(|node| node.max_end.is_after(&range.start)) else { return };
         node.children[LEFT].overlapping(range, found);
@@ -157,7 +158,8 @@ impl<T: Ord> Intervals<T> {
 
         let (tall, short) = if left > right { (LEFT, RIGHT) } else { (RIGHT, LEFT) };
         let child = &mut node.children[tall];
-        // One rotation would only move a taller inner subtree to the other side, so that case takes two.
+        // If the taller child's inner subtree is its taller one, do an AVL double rotation. A single rotation would only
+        // move the imbalance to the other side.
         if let Some(top) = &child.0
             && top.children[short].height() > top.children[tall].height()
         {
@@ -166,7 +168,7 @@ impl<T: Ord> Intervals<T> {
         self.rotate_up(tall);
     }
 
-    /// Makes the root's child on this side the root.
+    /// An AVL rotation: makes the root's child on `side` (`LEFT` or `RIGHT`) the new root.
     fn rotate_up(&mut self, side: usize) {
         let mut old = self.0.take().expect("only a tall tree is rotated");
         let mut new = old.children[side].0.take().expect("the taller side has a node");
@@ -179,8 +181,8 @@ impl<T: Ord> Intervals<T> {
 }
 
 impl<T: Ord> Node<T> {
-    /// Recomputes `height` and `max_end` from the children. An equal `max_end` is replaced too, because it could keep
-    /// the buffer of a removed interval alive.
+    /// Recomputes `height` and `max_end` from the children. `max_end` is overwritten even if its value is unchanged,
+    /// because the old `Bytes` could keep the memory of a removed interval alive.
     fn update(&mut self) {
         self.height = 1 + self.children[LEFT].height().max(self.children[RIGHT].height());
         let children = self.children.iter().filter_map(|child| child.0.as_deref());

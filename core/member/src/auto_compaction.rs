@@ -68,7 +68,8 @@ impl AutoCompaction {
                 self.next_sample_at = now + step;
 
                 if self.samples.is_empty() {
-                    // The retention period starts at the first sample, so that a slow startup does not shorten it.
+                    // Count the retention period from the first sample of the revision, so that a slow startup does not
+                    // shorten that period.
                     self.last_success_at = now;
                 }
                 self.samples.push_back(current_revision);
@@ -92,7 +93,7 @@ impl AutoCompaction {
         self.first_done = true;
     }
 
-    /// When to poll next.
+    /// The time at which to call [`AutoCompaction::poll`] next.
     pub fn wake_at(&self) -> Time {
         self.next_sample_at
     }

@@ -1,8 +1,9 @@
 //! Picks the committed entries out of a log's records.
 //!
 //! The log also holds entries that a later leader has overwritten, and stale ones from before a received snapshot. So an
-//! entry counts only once a hard state *after it in the file* commits it, or once the caller knows it as committed with its
-//! term. The log's end needs the second rule: neither Go etcd nor Quorate logs a commit index until it has more entries to log.
+//! entry counts as committed only once a hard state *after it in the file* commits it, or once the caller confirms its
+//! index and term. The last entries of the log need that confirmation: neither Go etcd nor Quorate logs a commit index
+//! until it has more entries to log.
 
 use proto::{
     Message as _,
@@ -30,52 +31,54 @@ impl Position {
         Position { index: entry.raft_index(), term: entry.raft_term(), request: request.unwrap_or(0) }
     }
 
-    /// True unless the two are known to be different entries.
+    /// True unless the two positions are known to be different entries. An unknown request ID matches any other.
     pub fn agrees(self, other: Position) -> bool {
         (self.index, self.term) == (other.index, other.term)
             && (self.request == other.request || self.request == 0 || other.request == 0)
     }
 }
 
-/// Why the records do not continue the committed entry with this index.
+/// Why the WAL cannot supply the entries that follow the committed entry at the given index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gap {
-    /// A received snapshot stands for the entries after it.
+    /// The entries after this index are missing from the WAL, as when a snapshot from the leader has replaced them.
     Skipped(Index),
-    /// The log has another entry in its place, or none.
+    /// The WAL has a different entry at this index, or none.
     Diverged(Index),
 }
 
-/// Takes records in the order of the file, and yields the committed entries after a start, in order and once.
+/// Consumes WAL records in file order, and yields the committed entries after a start entry, in order and once each.
 #[derive(Clone, Debug)]
 pub struct CommittedEntries {
     start: Position,
     /// The last entry that is known to be committed.
     committed: Position,
-    /// Set until the log is known to hold `start` for good.
+    /// The search for the entry `start` in the WAL. It is `None` once that entry is found and known to be committed.
     search: Option<Search>,
     /// The entries after `committed`.
     uncommitted: VecDeque<Entry>,
-    /// The entries up to `committed` that have not been taken.
+    /// The committed entries that [`CommittedEntries::take`] has not returned yet.
     ready: VecDeque<Entry>,
     ready_bytes: usize,
-    /// See [`CommittedEntries::take_overwritten`].
+    /// The highest index of an uncommitted entry that a later WAL record has overwritten, since the caller last took this value.
     overwritten: Option<Index>,
 }
 
-/// Before its commit, an entry may have been written, overwritten and written again.
+/// The search in the WAL for the start entry, after which reading begins. The first match does not end the search: until an
+/// entry is committed, it may be overwritten and written again.
 #[derive(Clone, Debug)]
 struct Search {
     sought: Sought,
-    /// True if the log, as far as it was read, holds the start.
+    /// True if the records read so far contain the start entry, and have not overwritten it.
     is_present: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Sought {
-    /// The entry that the log has last written at the start's index.
+    /// Only the index of the start entry is known. The entry that the WAL wrote last at that index matches.
     Index,
-    /// `seen` is the first entry that agreed with the start. A forced start writes another with the same index and term.
+    /// The index and term of the start entry are known. `seen` is the first entry that matched them, and later matches
+    /// must equal it, because `--force-new-cluster` can write a different entry with the same index and term.
     Entry { seen: Option<Entry> },
 }
 
@@ -102,7 +105,8 @@ impl CommittedEntries {
         }
     }
 
-    /// The start with all that the log tells about it, once it is known to be committed.
+    /// The position of the start entry, with its term and request ID as found in the WAL. Returns `None` until that
+    /// entry is known to be committed.
     pub fn start(&self) -> Option<Position> {
         self.search.is_none().then_some(self.start)
     }
@@ -117,7 +121,7 @@ impl CommittedEntries {
         self.ready_bytes
     }
 
-    /// Returns the highest index of the entries that the log has replaced since the last call.
+    /// Returns the highest index of an entry that a later WAL record has overwritten since the last call.
     pub fn take_overwritten(&mut self) -> Option<Index> {
         self.overwritten.take()
     }
@@ -133,7 +137,7 @@ impl CommittedEntries {
         Some(entry)
     }
 
-    /// Takes the next record. After an error, no further entry may be taken as committed.
+    /// Processes the next WAL record. After an error, the caller must not treat any further entry as committed.
     pub fn on_record(&mut self, record: Record) -> Result<(), Gap> {
         match record {
             Record::Entry(entry) => self.on_entry(entry),
@@ -143,8 +147,8 @@ impl CommittedEntries {
         }
     }
 
-    /// Takes the caller's word that this entry is committed, if the log holds it. Call this only at the log's end, because
-    /// a later record could write the entry again.
+    /// Marks an entry as committed because the caller knows that it is, provided that the WAL contains it. Call this only
+    /// after reading to the end of the WAL, because a later record could overwrite the entry.
     pub fn confirm(&mut self, index: Index, term: Term) {
         if self.holds(index, term) {
             self.commit(index);
@@ -155,14 +159,14 @@ impl CommittedEntries {
         // The entry's place in `uncommitted`; `None` if it is at or before `committed`.
         let slot = entry.raft_index().checked_since(self.committed.index + 1);
         match (slot, &mut self.search) {
-            // Only a forced start overwrites a committed entry.
+            // Only `--force-new-cluster` overwrites a committed entry.
             (None, None) => return Err(Gap::Diverged(self.committed.index)),
             (None, Some(search)) => {
                 self.uncommitted.clear();
                 search.on_entry(entry, &mut self.start);
                 self.committed = self.start;
             }
-            // The log does not hold the start so far, but a later record may still write it.
+            // The start entry has not been found yet, so skip this entry. A later record may still write the start entry.
             (Some(_), Some(Search { is_present: false, .. })) => {}
             (Some(slot), _) if slot > self.uncommitted.len() as u64 => {
                 return Err(Gap::Skipped(self.committed.index));
@@ -191,13 +195,14 @@ impl CommittedEntries {
         }
     }
 
-    /// A snapshot from a leader commits an index whose entries in this log may be stale.
+    /// Processes a snapshot record. A snapshot from a leader commits an index at which this WAL may have a stale entry, or none.
     fn on_snapshot(&mut self, index: Index, term: Term) -> Result<(), Gap> {
         if index < self.committed.index || self.holds(index, term) {
             return Ok(());
         }
 
-        // The log can go on from the snapshot only if that is the start.
+        // The WAL lacks the snapshot's last entry. Reading can continue only if the caller has asked for the entries after
+        // exactly that one.
         let snapshot = Position { index, term, request: 0 };
         let Some(search) = &mut self.search else { return Err(Gap::Skipped(self.committed.index)) };
         let is_start = match search.sought {
@@ -215,7 +220,7 @@ impl CommittedEntries {
         Ok(())
     }
 
-    /// True if the log holds this entry, and it is `committed` or follows it.
+    /// True if the WAL contains the entry with this index and term, at or after the last entry known to be committed.
     fn holds(&self, index: Index, term: Term) -> bool {
         let found = match index.checked_since(self.committed.index) {
             None => None,
@@ -240,7 +245,7 @@ impl CommittedEntries {
 }
 
 impl Search {
-    /// Takes an entry at or before `start`, and completes `start` if it is that entry.
+    /// Processes an entry at or before the index of `start`. If it is the start entry, copies its term and request ID to `start`.
     fn on_entry(&mut self, entry: Entry, start: &mut Position) {
         self.is_present = false;
         if entry.raft_index() != start.index {

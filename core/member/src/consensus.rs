@@ -1,17 +1,19 @@
-//! The consensus stage: queues proposals and reads, and passes them to raft in batches, once per turn.
+//! The consensus stage: queues proposals and reads, and passes them to raft in batches, once per iteration (*turn*) of
+//! the main loop.
 //!
 //! Local and forwarded proposals wait while no leader is known, the leadership is being handed over, too many bytes are
 //! uncommitted, or the backend is behind. The caller's deadline ends the wait. A proposal that a change of leader has
-//! lost is made again if that is safe; `in_flight.rs` has the proof.
+//! lost is proposed again if that is safe; `in_flight.rs` has the proof.
 //!
 //! Linearizable reads share ReadIndex rounds. One round is in flight at a time, and each request has a unique ID, which
 //! raft calls its context.
 //!
 //! A leader has *stalled* if it has run no turn for a long time. After a stall it appends nothing until a read round
-//! confirms that it still leads. Another leader may have been elected meanwhile, which would overwrite those entries.
-//! If there is a new leader, the queued proposals are forwarded to it, except those that are tied to a term.
+//! confirms that it still leads. Another leader may have been elected meanwhile, and would overwrite any entries that
+//! the stalled one appended. If there is a new leader, the queued proposals are forwarded to it, except those that only
+//! the leader of the old term may make.
 //!
-//! `tests/models/proposals.pml` checks when a proposal is made again.
+//! `tests/models/proposals.pml` is a model that checks the rules for repeating a lost proposal.
 
 mod in_flight;
 mod proposals;
@@ -32,7 +34,7 @@ use units::{Index, MemberId, Term, Time};
 /// Maximum number of queued configuration changes. Only one at a time can take effect.
 pub const CHANGES_QUEUED_MAX: usize = 100;
 
-/// An unconfirmed read round is retried after this long.
+/// A ReadIndex request that has no response after this many milliseconds is sent again.
 pub const READ_RETRY_MS: u64 = 500;
 
 /// A batch of reads, identified by the caller's tokens, that may be served once `index` is applied.
@@ -42,7 +44,7 @@ pub struct ReadRound {
     pub tokens: Vec<u64>,
 }
 
-/// The output of one turn.
+/// The output of one call of [`Consensus::turn`]: work to persist, send and apply, and the outcomes of reads and proposals.
 #[derive(Debug, Default)]
 pub struct Turn {
     pub persist: Vec<Persist>,
@@ -53,7 +55,7 @@ pub struct Turn {
     pub cut_off: Vec<u64>,
     /// Request IDs of proposals raft dropped.
     pub dropped: Vec<u64>,
-    /// The context of the read round that timed out and was retried.
+    /// The ID (raft's request context) of a ReadIndex request that timed out and was retried.
     pub retried: Option<u64>,
     /// The status before and after each change of role, term or leader, oldest first.
     pub changed: Vec<(RaftStatus, RaftStatus)>,
@@ -81,10 +83,12 @@ pub(crate) fn append<T>(list: &mut Vec<T>, mut more: Vec<T>) {
 #[derive(Debug, Default)]
 struct Round {
     tokens: Vec<u64>,
-    /// The ID (raft's context) of each ReadIndex request sent for this round. A response to any of them completes it.
+    /// The ID (raft's request context) of each ReadIndex request sent for this batch of reads, including retries. A
+    /// response to any of them confirms the batch.
     contexts: Vec<u64>,
     retry_at: Time,
-    /// The round began after the last stall, so its answer confirms the leadership.
+    /// True if this ReadIndex round began after the leader's main loop last stalled (paused for a long time). The
+    /// round's success then confirms that this member still leads.
     ends_stall: bool,
 }
 
@@ -94,9 +98,10 @@ pub struct Consensus {
     proposals: Proposals,
     /// A limit in bytes that applies separately to a leader's uncommitted entries and to a follower's unapplied entries.
     bytes_max: u64,
-    /// A limit in bytes that applies separately to the queued proposals and to the copies of proposals in flight.
+    /// A limit in bytes that applies separately to the queued proposals, and to the copies of uncommitted proposals
+    /// that are kept for a retry after a leader change.
     queued_bytes_max: u64,
-    /// The backend is behind: proposals wait until it has caught up.
+    /// True while the backend's commits lag too far behind. Proposals stay queued until they have caught up.
     held: bool,
     changes: Vec<raftpb::ConfChange>,
     waiting_reads: Vec<u64>,
@@ -105,10 +110,12 @@ pub struct Consensus {
     status: RaftStatus,
     /// True once an entry of the term in `status` is committed.
     committed_in_term: bool,
-    /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
+    /// The latest time that the caller has passed in. If it jumps by at least `stall_ms`, the main loop has stalled for
+    /// so long that this member may have lost its leadership.
     now: Time,
     stall_ms: u64,
-    /// True if this member stalled as the leader, and has not yet confirmed that it is still the leader.
+    /// True if this member's main loop stalled while it was the leader, and no ReadIndex round has confirmed its
+    /// leadership since.
     stalled: bool,
 }
 
@@ -140,13 +147,14 @@ impl Consensus {
         self.queued_bytes_max = queued_bytes_max;
     }
 
-    /// Enables stall detection: a gap of at least `stall_ms` between two turns counts as a stall.
+    /// Enables stall detection. A leader whose main loop has paused for at least `stall_ms` must confirm its leadership
+    /// by a ReadIndex round before it appends more proposals.
     pub fn detect_stalls(&mut self, stall_ms: u64) {
         self.stall_ms = stall_ms;
     }
 
-    /// Advances the clock and detects a stall. Call this before [`Consensus::step`], because the messages may have
-    /// arrived during a stall.
+    /// Advances the clock, and detects a stall: a long pause in which this member may have lost its leadership. Call
+    /// this before [`Consensus::step`], because the messages may have arrived during a stall.
     pub fn set_time(&mut self, now: Time) {
         if now.since(self.now) >= self.stall_ms && self.is_leader() {
             self.stalled = true;
@@ -200,8 +208,9 @@ impl Consensus {
                 Ok(())
             }
             raftpb::MessageType::MsgApp if !message.entries.is_empty() && self.must_apply_before(message) => {
-                // Entries that do not extend the log stay in the message. Their first acknowledgement may have been lost, and
-                // the leader cannot commit them without another one.
+                // This follower has too many unapplied entries, so strip the new entries from the append. Keep those at
+                // indexes that its log already has: their first acknowledgement may have been lost, and the leader
+                // cannot commit them without another one.
                 let last_index = self.node.last_index();
                 let entries = message
                     .entries
@@ -217,9 +226,9 @@ impl Consensus {
 
     /// True if this follower should drop the entries of `append` because it already has too many unapplied bytes.
     ///
-    /// Entries are dropped only if the backlog can shrink without them. A backlog of uncommitted entries from earlier
-    /// terms cannot: only entries of the current term commit or overwrite it. Dropping those would block the member
-    /// forever.
+    /// Entries are dropped only if the unapplied backlog can shrink without them. A backlog of uncommitted entries from
+    /// earlier terms cannot, because only entries of the current term commit or overwrite it. Dropping the current
+    /// term's entries would then block the member forever.
     fn must_apply_before(&self, append: &raftpb::Message) -> bool {
         let can_apply = append.commit_index().min(append.raft_index()) > self.node.applied_index();
         self.node.unapplied_bytes() >= self.bytes_max
@@ -242,7 +251,8 @@ impl Consensus {
         self.proposals.queue.push(proposal, self.queued_bytes_max)
     }
 
-    /// Records whether a peer honors term tags. Only the proposals to such a leader are tagged and can be made again. The
+    /// Records whether a peer honors term tags. A forwarded proposal can be tagged with a term, and such a peer appends it only
+    /// as the leader of that term. Proposals are tagged, and so can be retried safely, only if the leader honors tags. This
     /// record may be outdated, so the transport must keep tagged proposals away from a process that ignores the tag.
     pub fn set_honors_tags(&mut self, peer: MemberId, honors: bool) {
         if honors {
@@ -252,7 +262,8 @@ impl Consensus {
         }
     }
 
-    /// True if the peer is known to honor term tags, which Go etcd does not.
+    /// True if the peer is known to honor term tags: given a forwarded proposal that is tagged with a term, it appends
+    /// the proposal only as the leader of that term. Go etcd ignores the tags.
     pub fn honors_tags(&self, peer: MemberId) -> bool {
         self.proposals.honoring.contains(&peer)
     }
@@ -262,7 +273,7 @@ impl Consensus {
         self.proposals.repeated
     }
 
-    /// The number of proposals that wait for the backend to catch up.
+    /// The number of proposals that are kept from raft because the backend's commits lag too far behind.
     pub fn held_back(&self) -> usize {
         if self.held { self.proposals.queue.len() } else { 0 }
     }
@@ -279,14 +290,15 @@ impl Consensus {
         !self.waiting_reads.is_empty() || self.stalled
     }
 
-    /// False also while this member hands over its leadership, because raft would drop proposals.
+    /// True if a leader is known and can accept proposals. It is false while this member transfers its leadership,
+    /// because raft would drop them.
     fn has_open_leader(&self) -> bool {
         self.knows_leader() && self.node.transferee().is_none()
     }
 
     fn may_propose(&self) -> bool {
         let has_room = !self.held && self.node.uncommitted_bytes() < self.bytes_max;
-        // A new proposal must not overtake one of an earlier term, which may have to be made again.
+        // A new proposal must not overtake one from an earlier term, which may be lost and have to be proposed again.
         has_room && self.has_open_leader() && !self.proposals.in_flight.has_earlier_than(self.status().term)
     }
 
@@ -299,7 +311,7 @@ impl Consensus {
         true
     }
 
-    /// Joins the next read round.
+    /// Queues a linearizable read, identified by `token`, for the next ReadIndex round.
     pub fn read(&mut self, token: u64) {
         self.waiting_reads.push(token);
     }
@@ -308,7 +320,7 @@ impl Consensus {
         self.node.persisted(number);
     }
 
-    /// True if another turn would make progress.
+    /// True if another call of [`Consensus::turn`] would make progress without new input.
     pub fn has_queued(&self) -> bool {
         let changes = !self.changes.is_empty() && self.has_open_leader();
         let reads = self.round.is_none() && self.needs_round();
@@ -337,9 +349,9 @@ impl Consensus {
             }
             self.track_status(&mut turn);
 
-            // Run raft again if a read round can start. That happens when reads were waiting for the previous round to
-            // end, or when the first entry of the term is committed. Before that commit, a leader ignores read
-            // requests.
+            // Run raft again if a ReadIndex request can be sent now. That is the case if reads were waiting for the
+            // previous request to end. It is also the case once the first entry of the term is committed, because a
+            // leader ignores ReadIndex requests before that.
             if !self.committed_in_term && self.node.committed_in_term() {
                 self.committed_in_term = true;
                 if let Some(round) = &mut self.round {
@@ -361,7 +373,8 @@ impl Consensus {
             self.proposals.submit(&mut self.node, self.queued_bytes_max, turn);
         }
 
-        // A lost change is not proposed again: the check that it keeps the quorum counted the leader that is now gone.
+        // Unlike a write, a configuration change is not proposed again if a leader change loses it. The change was
+        // checked to leave the cluster a quorum, but that check counted the old leader as available.
         for change in std::mem::take(&mut self.changes) {
             let is_accepted = if self.proposals.can_tag(&self.node) {
                 self.node.propose_conf_change_tagged(&change)
@@ -374,7 +387,7 @@ impl Consensus {
         }
     }
 
-    /// Starts a round for the waiting reads, or retries an overdue one. Returns true if it requested a read index.
+    /// Sends one ReadIndex request for all waiting reads, or repeats an overdue request. Returns true if it sent one.
     fn begin_round(&mut self, now: Time) -> bool {
         let needed = self.needs_round();
         match &mut self.round {
@@ -438,21 +451,23 @@ impl Consensus {
         }
     }
 
-    /// Drops the queued proposals, and the copies of those in flight, whose callers no longer wait.
+    /// Drops the proposals whose callers no longer wait: both the queued ones, and the copies of uncommitted ones that
+    /// are kept for a retry after a leader change.
     pub fn forget_proposals(&mut self, gone: impl Fn(u64) -> bool) {
         self.proposals.queue.forget(&gone);
         self.proposals.in_flight.forget(&gone);
         self.changes.retain(|change| !gone(change.id()));
     }
 
-    /// Drops the forwarded proposals, and the copies of proposals in flight, that are older than `timeout_ms`.
+    /// Drops what is older than `timeout_ms`: the queued proposals that peers have forwarded, and the copies of this
+    /// member's uncommitted proposals that are kept for a retry after a leader change.
     pub fn expire(&mut self, timeout_ms: u64) {
         let cutoff = self.now.saturating_sub(timeout_ms);
         self.proposals.queue.expire_forwarded(cutoff);
         self.proposals.in_flight.expire(cutoff);
     }
 
-    /// Request IDs of the proposals that raft has never had, and that are queued because there is no leader.
+    /// Request IDs of the proposals that are queued because there is no leader, and that were never passed to raft.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
         let (proposals, changes): (&[Proposal], &[raftpb::ConfChange]) =
             if self.status().leader == MemberId::NONE {

@@ -1,12 +1,12 @@
-//! Tells background work whether it has anyone to pause for.
+//! Detects whether clients are using the member, so that background work pauses only when that helps them.
 
 use units::Time;
 
-/// The member counts as busy for this long after a request, so that the pauses go on between a client's requests.
+/// The member counts as busy for this long after a request, so that background work keeps pausing between a client's requests.
 const BUSY_MS: u64 = 5000;
 
-/// Watches [`crate::Member::request_count`] during one job. The requests before the job do not count: they usually come from the
-/// operator who has started it.
+/// Tracks client activity during one background job, by watching [`crate::Member::request_count`]. Requests from before
+/// the job do not count: they usually come from the operator who has started it.
 #[derive(Debug, Default)]
 pub struct Demand {
     request_count: Option<u64>,
@@ -14,14 +14,14 @@ pub struct Demand {
 }
 
 impl Demand {
-    /// Call it at the start of the job, and at each step.
+    /// Records the member's current request count. Call this at the start of the background job, and at each of its steps.
     pub fn observe(&mut self, request_count: u64, now: Time) {
         if self.request_count.replace(request_count).is_some_and(|before| before != request_count) {
             self.busy_until = now + BUSY_MS;
         }
     }
 
-    /// Observes, and returns true if a request has come lately.
+    /// Records the member's current request count, and returns true if it has changed within the last `BUSY_MS`.
     pub fn is_busy(&mut self, request_count: u64, now: Time) -> bool {
         self.observe(request_count, now);
         now < self.busy_until

@@ -1,7 +1,7 @@
 //! Errors after which a member cannot go on, sorted by their cause.
 //!
-//! The cause decides what follows. Damage can be repaired from the other members. A failure of the environment or a
-//! bug ends the process, and must never make a member give up its files.
+//! The cause decides how the member reacts. Corruption can be repaired from the other members. A failure of the environment
+//! or a bug ends the process, and must never make a member discard its files.
 
 use crate::restart;
 use disk::error::is_unreadable;
@@ -11,9 +11,9 @@ use std::{fmt, io};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Part {
-    /// The write-ahead log. Its member may have forgotten entries, a term or a vote.
+    /// The write-ahead log. If it is corrupted, the member may have forgotten entries, a term or a vote.
     Log,
-    /// The database file. Its member has forgotten nothing that raft relies on.
+    /// The database file. If only this is corrupted, the member has forgotten nothing that raft relies on.
     Database,
 }
 
@@ -48,14 +48,14 @@ pub enum Fault {
     Start(#[from] restart::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Damage that no file shows by itself, such as entries that the leader counts on and the log lacks.
+    /// Data loss that the files alone do not reveal, such as entries that the member has acknowledged but its WAL lacks.
     #[error("{evidence}")]
     Damage { part: Part, evidence: String },
     #[error(
         "this member has committed another entry at index {} than the cluster of the leader {:x}, as when the members' \
          volumes were restored from different moments. It may hold writes that the cluster lacks, so its files are \
          unchanged. To keep the cluster's data, move this data directory aside, and start the member with \
-         --initial-cluster-state=existing; to keep this member's, see docs/recovery.md",
+         --initial-cluster-state=existing; to keep this member's, see docs/split-brain.md",
         .0.index, .0.leader
     )]
     OtherHistory(crate::raft::Conflict),
@@ -64,7 +64,7 @@ pub enum Fault {
          restored data is kept. To use the backup, stop all members, restore each from the same file, and only then \
          start them. To keep the data of {peers}, move this data directory aside, and start with \
          --initial-cluster-state=existing; if that is no majority, run `quorate restore` there first. See \
-         docs/recovery.md#a-restored-member-exits"
+         docs/split-brain.md#a-restored-member-exits"
     )]
     RestoredBesideOthers { peers: String },
     #[error(
@@ -138,10 +138,10 @@ pub(crate) fn of_start(error: &restart::Error) -> Cause {
         E::NoSnapshotDatabase | E::BackendMissing(_) | E::BackendMismatch { .. } => {
             Cause::Damage(Part::Database)
         }
-        E::LogEndsEarly { .. } | E::LogMissing { .. } | E::DataGone(_) | E::Raft(_) => {
+        E::LogEndsEarly { .. } | E::LogCut { .. } | E::LogMissing { .. } | E::DataGone(_) | E::Raft(_) => {
             Cause::Damage(Part::Log)
         }
-        // The entry has passed its CRC, so every member has the same bytes.
+        // The undecodable entry has passed its CRC check, so this is not local corruption: every member has the same bytes.
         E::ConfChange { .. } => Cause::Bug,
         _ => Cause::Environment,
     }

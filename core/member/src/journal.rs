@@ -1,15 +1,16 @@
-//! Tells an observer which proposal has made which revision. A response cannot: its header has the store's revision even
-//! if the request has changed nothing, and a request may be applied after its call has ended.
+//! Tells an observer which proposal has created which revision. A response cannot show that: its header has the store's
+//! revision even if the request has changed nothing, and a request may be applied after its client has stopped waiting.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record {
     /// This member has proposed to revoke a lease that has expired.
     Expiring { request_id: u64, lease: i64 },
-    /// A proposal of any member was applied. `revision` is `None` unless it has changed a key.
+    /// A proposal, made by any member, was applied. `revision` is the revision that it created, or `None` if it changed no key.
     Applied { request_id: u64, is_rejected: bool, revision: Option<i64> },
 }
 
-/// Keeps nothing until it is first drained, so a member without an observer pays one branch for each entry.
+/// A buffer of records for an observer. It keeps nothing until it is first drained, so a member without an observer
+/// pays only one branch for each entry.
 #[derive(Debug)]
 pub struct Journal<T>(Option<Vec<T>>);
 
@@ -27,7 +28,8 @@ impl<T> Journal<T> {
         }
     }
 
-    /// Once it has been called, it must be called in every turn.
+    /// Removes and returns the records. The first call turns recording on, so from then on call this in every turn of
+    /// the main loop.
     pub fn drain(&mut self) -> std::vec::Drain<'_, T> {
         self.0.get_or_insert_default().drain(..)
     }

@@ -1,16 +1,17 @@
 //! One member as a deterministic state machine: raft, the log, the applied state and the watchers.
 //!
-//! The crate uses no sockets, threads, clocks or unseeded randomness. The driver passes the time in, runs the stages
-//! and moves jobs between them. The stages are [`consensus`] and the applier (both inside [`Member`]), [`log_writer`],
-//! the backend's committer and [`reader`].
+//! The crate uses no sockets, threads, clocks or unseeded randomness. The caller, called the *driver*, passes the time
+//! in, runs the stages and moves jobs between them. The stages are [`consensus`] and applying entries (both inside
+//! [`Member`]), writing the WAL ([`log_writer`]), committing to the backend, and long reads ([`reader`]).
 //!
 //! An entry is applied only after it is committed, and its result is returned only after it is applied. A snapshot
-//! marker is logged only when the backend is durable up to its index.
+//! record (a *marker*) is written to the WAL only when the backend is durable up to its index.
 //!
 //! Start at [`Member`]. [`restart`] loads its parts from a data directory.
 
 pub mod auto_compaction;
 pub mod committed;
+pub mod comparison;
 pub mod consensus;
 mod demand;
 pub mod fault;

@@ -1,8 +1,9 @@
-//! Reads committed entries back from the WAL, for a follower that is behind the log in memory. It runs on reader threads.
+//! Reads committed entries back from the WAL, for a follower that needs entries older than the in-memory log. It runs
+//! on reader threads.
 //!
-//! A *dry run* comes first. It reads from the follower's position to the present, and sends nothing. So no entry leaves unless
-//! the log after it is intact, has no gap, and is short enough. No failure here harms this member, whose own start does
-//! not need old segments. The follower then gets a snapshot.
+//! A *dry run* comes first: it reads from the follower's position to the present, and sends nothing. So no entry is
+//! sent unless the WAL after it is intact, has no gap, and is short enough. If reading fails, the follower gets a
+//! snapshot. Such a failure does not harm this member, which needs no old segments to restart.
 
 use crate::committed::{CommittedEntries, Gap};
 use disk::Disk;
@@ -12,7 +13,8 @@ use std::{path::PathBuf, sync::Arc};
 use units::{Index, Term};
 use wal::{Followed, Follower};
 
-/// A job that finds nothing to send ends after this many chunks, so that other reads get their turn.
+/// The most WAL chunks that one read job scans without finding an entry to send. The job then ends, so that other reads can
+/// use the thread.
 const CHUNKS_PER_JOB: usize = 8;
 
 /// A member's WAL directory.
@@ -63,7 +65,8 @@ struct Cursor {
 #[derive(Debug)]
 struct DryRun {
     bytes_left: u64,
-    /// The cursor as it was when it had found the start. Sending begins there.
+    /// A copy of the cursor from when it found the first entry to send. Once the dry run has checked the rest of the WAL,
+    /// the reader rewinds to this cursor and begins to send.
     beginning: Option<Cursor>,
 }
 
@@ -77,7 +80,8 @@ pub struct LogReader {
     dry_run: Option<DryRun>,
 }
 
-/// A job that advances a reader, but not far beyond `through`. That entry must be committed, and durable here.
+/// A job that reads the next part of the WAL, but not far beyond the entry `through`. That entry must be committed, and
+/// durable in the local WAL.
 #[derive(Debug)]
 pub struct LogRead {
     /// Identifies the job in its result.
@@ -90,7 +94,8 @@ pub struct LogRead {
 pub struct LogChunk {
     pub number: u64,
     pub reader: LogReader,
-    /// The next entries. There are none while the reader still searches or makes its dry run.
+    /// The next entries to send. The list is empty while the reader still searches the WAL for the follower's position, or
+    /// checks the WAL in a first pass that sends nothing.
     pub entries: Result<Vec<Entry>, SnapshotCause>,
 }
 
@@ -102,8 +107,8 @@ impl LogRead {
 }
 
 impl LogReader {
-    /// The dry run fails if the entries after `start` exceed `dry_run_bytes_max`. `None` skips it, for a follower whose data
-    /// at `start` came from this member.
+    /// Creates a reader for the entries after `start`. It first checks them in a dry run, which fails if they exceed
+    /// `dry_run_bytes_max`. `None` skips the dry run, for a follower whose data at `start` came from this member.
     pub fn new(
         files: LogFiles,
         start: Index,
@@ -114,7 +119,7 @@ impl LogReader {
         LogReader { files, start, chunk_bytes, cursor: None, dry_run }
     }
 
-    /// The term of the entry at the start, once it is found.
+    /// The term of the entry at the start index; `None` until the reader has found that entry.
     pub fn start_term(&self) -> Option<Term> {
         Some(self.cursor.as_ref()?.entries.start()?.term)
     }
@@ -133,8 +138,8 @@ impl LogReader {
             let Some(start) = cursor.entries.start() else { continue };
             let Some(dry_run) = &mut self.dry_run else { return Ok(cursor.take_entries().collect()) };
 
-            // A bootstrap or a restore writes the entries of term 1 locally, with or without keys. So those entries do
-            // not show that the follower has the keys of a restore.
+            // Each member writes the entries of term 1 itself, at a bootstrap (without keys) or a restore (with keys). So a
+            // follower that matches only such an entry may lack the restored keys, and needs a snapshot.
             if start.term <= EntryId::FIRST.term {
                 return Err(SnapshotCause::Empty);
             }
@@ -143,7 +148,7 @@ impl LogReader {
             let bytes: usize = cursor.take_entries().map(|entry| entry.encoded_len()).sum();
             dry_run.bytes_left = dry_run.bytes_left.checked_sub(bytes as u64).ok_or(SnapshotCause::Larger)?;
             if cursor.has_reached(through) {
-                // The log has passed. Rewind, and read the entries again to send them.
+                // The first pass, which only checks the WAL, has succeeded. Rewind, and read the entries again to send them.
                 std::mem::swap(cursor, beginning);
                 self.dry_run = None;
             }
@@ -180,7 +185,8 @@ impl Cursor {
             Err(error) => error.into(),
         };
 
-        // A write in progress can look like damage. It lies beyond `through`, which is durable.
+        // A WAL write in progress can look like corruption to this reader. Such a write comes after the durable entry
+        // `through`, so an error counts only if the reader has not reached that entry.
         self.entries.confirm(through.index, through.term);
         if self.has_reached(through) { Ok(()) } else { Err(cause) }
     }

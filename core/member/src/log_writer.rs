@@ -1,4 +1,4 @@
-//! The log writer stage: makes entries, hard states and snapshot markers durable.
+//! The log writer stage: makes entries, hard states and snapshot records (*markers*) durable.
 //!
 //! Jobs run in order. All jobs that arrive during an fdatasync are written together and share the next fdatasync. Every
 //! error is fatal, because the content of the disk is unknown after a failed sync.
@@ -10,12 +10,10 @@ use std::{path::PathBuf, sync::Arc};
 use units::Index;
 use wal::Wal;
 
-/// Work for the stage, done in order.
+/// A job for the log writer. Jobs run in order.
 #[derive(Debug)]
 pub enum LogJob {
     Persist(Persist),
-    /// Records a commit index that no entries have carried into the log. Nothing waits for it.
-    Commit(raftpb::HardState),
     /// Records a snapshot and releases the log segments before it. The backend must already be durable up to the
     /// snapshot's index.
     Snapshot(raftpb::Snapshot),
@@ -23,7 +21,7 @@ pub enum LogJob {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum LogDone {
-    /// This job and all before it are durable.
+    /// The [`Persist`] job with this number, and all before it, are durable.
     Persisted(u64),
     SnapshotSaved {
         index: Index,
@@ -50,9 +48,10 @@ impl LogWriter {
         LogWriter { disk, wal, snap_dir }
     }
 
-    /// Syncs the log, and removes the spare segment.
+    /// Syncs and closes the WAL, and removes the file that was preallocated for its next segment.
     pub fn close(mut self) -> wal::Result<()> {
-        // Damage to the last write can then be told from a torn write.
+        // Append a record that marks all earlier writes as complete. A restart can then tell corruption of the last write
+        // from a torn write.
         self.wal.append_sync_point();
         self.wal.close()
     }
@@ -62,7 +61,8 @@ impl LogWriter {
         self.wal.check_file()
     }
 
-    /// See [`Wal::may_remain`].
+    /// Call this after [`LogWriter::check_file`] has failed. Returns true if the WAL directory may still hold segments of
+    /// this log, which a restart could mistake for the whole log. See [`Wal::may_remain`].
     pub fn may_remain(&self) -> bool {
         self.wal.may_remain()
     }
@@ -100,7 +100,6 @@ impl LogWriter {
                     persisted = Some(job.number);
                     self.append(job)?;
                 }
-                LogJob::Commit(state) => self.wal.append_state(&state),
                 LogJob::Snapshot(snapshot) => {
                     let index = self.append_snapshot(&snapshot, &encode(&snapshot))?;
                     saved = Some(index);
@@ -141,7 +140,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Saves the `.snap` file before its marker, because etcd 3.4 to 3.6 cannot open a marker without a file.
+    /// Saves the `.snap` file, and then appends its snapshot record to the WAL. The order matters, because etcd 3.4 to
+    /// 3.6 cannot open a WAL with a snapshot record whose file is missing.
     fn append_snapshot(&mut self, snapshot: &raftpb::Snapshot, file: &[u8]) -> wal::Result<Index> {
         wal::snap::save_encoded(&*self.disk, &self.snap_dir, snapshot, file)?;
         let metadata = snapshot.metadata.clone().unwrap_or_default();

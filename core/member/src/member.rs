@@ -1,8 +1,8 @@
 //! Combines consensus, the state machine and the watchers, without I/O.
 //!
-//! Inputs are method calls, and [`Member::turn`] produces the outputs. A write is logged, then applied, then
-//! acknowledged. Applying never blocks: it pauses when the committer is too far behind, and resumes after the next
-//! backend commit.
+//! Inputs are method calls, and one iteration of the main loop, [`Member::turn`], produces the outputs. A write is
+//! logged, then applied, then acknowledged. Applying never blocks: it pauses when the backend's commits lag too far
+//! behind, and resumes after the next backend commit.
 
 mod apply_queue;
 mod apply_rule;
@@ -14,6 +14,7 @@ mod expiry;
 mod internal;
 mod leader_entries;
 mod lease_clock;
+mod limits;
 mod long_entry;
 mod markers;
 mod returns;
@@ -57,11 +58,12 @@ use proto::raftpb;
 use state::{Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller};
 use units::{Index, MemberId, Term, Time};
 
-/// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
-/// as one, however much it reads. So a higher limit would let such entries delay the heartbeats.
+/// One iteration of the main loop stops applying entries after this many key changes, about half a millisecond of work.
+/// An entry that changes no key counts as one change, however much it reads. So with a higher limit, a series of such
+/// entries could delay the heartbeats.
 const APPLIED_PER_TURN: usize = 128;
 
-/// [`Consensus::propose`] or [`Consensus::propose_as_leader`].
+/// A function that queues a proposal for raft: [`Consensus::propose`] or [`Consensus::propose_as_leader`].
 type Enqueue = fn(&mut Consensus, u64, Bytes) -> bool;
 
 #[derive(Debug)]
@@ -79,6 +81,9 @@ pub struct Member {
     snapshots: Snapshots,
     compaction: Compaction,
     versions: Versions,
+    /// True while a reader thread scans the database to sum the bytes under the key prefixes that have size limits. A
+    /// snapshot may have replaced that database since the scan began.
+    is_counting: bool,
     now: Time,
     stats: Stats,
 }
@@ -94,8 +99,8 @@ impl Member {
         start_unix_ms: u64,
     ) -> Self {
         consensus.limit_bytes(settings.log_bytes_max, settings.queued_bytes_max);
-        // A stall of half an election timeout may be enough to lose the leadership. The followers' election timers
-        // start at the last heartbeat, which was sent before the stall began.
+        // A leader whose main loop pauses for half an election timeout may already have lost its leadership. The
+        // followers' election timers start at the last heartbeat, which was sent before the pause began.
         consensus.detect_stalls(settings.election_ms / 2);
         consensus.node_mut().set_election_timeout_ms(settings.election_ms);
 
@@ -116,11 +121,12 @@ impl Member {
             snapshots: Snapshots::default(),
             compaction: Compaction::new(auto_compaction),
             versions: Versions::default(),
+            is_counting: false,
             now: Time::ZERO,
             stats: Stats::default(),
         };
 
-        // A leader may ask before the first tick.
+        // Compute this member's remaining database quota now, because a leader may ask for it before the first tick does so.
         member.report_room();
         member
     }
@@ -140,6 +146,13 @@ impl Member {
     /// Returns the state for reads, which need mutable access because they pin revisions against compaction.
     pub fn state_mut(&mut self) -> &mut State {
         &mut self.state
+    }
+
+    /// Returns the reader-thread job that continues `walk`, a scan that sums the database's space by key prefix. The
+    /// job's result carries `tag`.
+    pub fn continue_walk(&mut self, tag: u64, mut walk: Box<mvcc::UsageWalk>) -> ReadJob {
+        walk.judge(self.state.mvcc());
+        ReadJob::Usage { tag, view: self.state.view(), walk }
     }
 
     pub fn hub_mut(&mut self) -> &mut Hub {
@@ -162,13 +175,14 @@ impl Member {
         self.queue.applied_index
     }
 
-    /// Sets the time for the following calls. [`Member::turn`] takes the time as an argument.
+    /// Sets the current time for the method calls that follow. [`Member::turn`] does not need this, since it takes the
+    /// time as an argument.
     pub fn set_time(&mut self, now: Time) {
         self.advance_clocks(now);
         self.consensus.set_time(now);
     }
 
-    /// One heartbeat interval has passed.
+    /// Advances all timers by one tick. Call this once per heartbeat interval.
     pub fn tick(&mut self) {
         self.consensus.tick();
         self.batches.tick();
@@ -252,12 +266,12 @@ impl Member {
         self.consensus.node_mut().transfer_leader(to);
     }
 
-    /// Gives a policy access to raft.
+    /// Returns the raft node, for code outside this crate that controls elections, leadership transfers and repairs.
     pub fn node_mut(&mut self) -> &mut crate::raft::Node {
         self.consensus.node_mut()
     }
 
-    /// A message to this peer was lost.
+    /// Tells raft that a message to this peer was lost.
     pub fn report_unreachable(&mut self, peer: MemberId) {
         self.consensus.node_mut().report_unreachable(peer);
     }
@@ -272,7 +286,8 @@ impl Member {
         self.proposer.ids.draw()
     }
 
-    /// Joins the next read round. The token is returned in [`Outputs::readable`] or [`Outputs::cut_off`].
+    /// Queues a linearizable read for the next ReadIndex round. `token` identifies the read. It appears in
+    /// [`Outputs::readable`] once the read may be served, or in [`Outputs::cut_off`] if a leader change aborts it.
     pub fn read(&mut self, token: u64) {
         self.consensus.read(token);
     }
@@ -280,7 +295,8 @@ impl Member {
     /// Drops queued work whose callers no longer wait. Proposals that raft already has may still be applied.
     pub fn forget(&mut self, gone_reads: impl Fn(u64) -> bool, gone_requests: impl Fn(u64) -> bool) {
         let confirmations = &self.expiry.confirmations;
-        // The round that confirms lease renewals, like the internal proposals below, has no caller that could be gone.
+        // Never drop the ReadIndex request with which lease renewals confirm the leadership, nor the proposals that the
+        // member makes itself. They have no client that could have gone.
         self.consensus.forget_reads(|token| !confirmations.owns(token) && gone_reads(token));
         self.queue.forget_reads(&gone_reads);
 
@@ -288,7 +304,7 @@ impl Member {
         self.consensus.forget_proposals(|id| !internal.contains_key(&id) && gone_requests(id));
     }
 
-    /// Handles a result of the log writer.
+    /// Handles the completion of a write to the WAL.
     pub fn log_done(&mut self, done: LogDone, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
@@ -303,7 +319,7 @@ impl Member {
         }
     }
 
-    /// Handles the result of a job from [`Outputs::reads`].
+    /// Handles the result of a job that the member has given to a reader thread through [`Outputs::reads`].
     pub fn read_done(&mut self, done: ReadDone, out: &mut Outputs) -> Result<(), state::Error> {
         match done {
             ReadDone::History(history) => {
@@ -319,6 +335,10 @@ impl Member {
                 self.consensus.node_mut().log_read(*chunk);
                 Ok(())
             }
+            ReadDone::Count(count) => {
+                self.counted_for_limits(*count);
+                Ok(())
+            }
             ReadDone::Rows => {
                 self.queue.rows_loaded();
                 Ok(())
@@ -327,14 +347,16 @@ impl Member {
         }
     }
 
-    /// Runs one turn. Call it after inputs, and at the time that [`Member::wake_at`] returns.
+    /// Runs one *turn* of the main loop: steps raft, applies committed entries, and starts the work that is due. Call
+    /// it after inputs, and at the time that [`Member::wake_at`] returns.
     pub fn turn(&mut self, now: Time, out: &mut Outputs) -> Result<(), state::Error> {
         self.advance_clocks(now);
         if self.lacks_database() {
             return self.turn_without_database(out);
         }
 
-        // The duties come before raft's turn, so that their proposals and read rounds go out with it.
+        // Periodic work runs before raft, so that its proposals and ReadIndex requests go out in the same iteration of
+        // the main loop.
         self.release_batches(out);
         self.leader_duties(out);
         self.begin_confirmation();
@@ -356,9 +378,9 @@ impl Member {
 
         self.queue.release_reads(&mut out.readable);
 
+        self.count_for_limits(out);
         self.compact(out);
         self.backend_duties(out);
-        self.log_commit_index(out);
         self.advance_space(out);
         self.prepare_snapshots(out);
         watches::catch_up(&mut self.hub, &mut self.state, out);
@@ -381,18 +403,19 @@ impl Member {
             || self.queue.may_read();
         let queued_at = queued.then_some(self.now);
 
-        // Batches and compaction wait while a snapshot is installed. Their overdue times would make the main loop spin.
+        // While a snapshot is being installed, backend commits and compaction steps do not run. Ignore their timers,
+        // which would stay overdue and make the main loop spin.
         let backend = if self.snapshots.installing() {
             [None, None]
         } else {
             [self.seal_due_at(), self.compaction.wake_at()]
         };
 
-        let others = [queued_at, self.expiry.wake_at(), self.batches.log_commit_at];
+        let others = [queued_at, self.expiry.wake_at()];
         backend.into_iter().chain(others).flatten().min()
     }
 
-    /// Passes raft's output on to the driver and the apply queue.
+    /// Distributes raft's output: WAL writes and messages go to `out`, and committed entries go to the apply queue.
     fn take_turn(&mut self, mut turn: Turn, out: &mut Outputs) {
         self.expiry.confirmations.observe(&mut turn);
 
@@ -403,12 +426,11 @@ impl Member {
             if let Some(last) = job.entries.last() {
                 self.stats.timeline.handed(job.number, last.raft_index(), self.now);
             }
-            // The job carries the commit index.
-            self.batches.log_commit_at = None;
             out.log.push(LogJob::Persist(job));
         }
 
-        // Raft's snapshot messages are not sent: the follower may be able to catch up from the WAL instead.
+        // Do not send the `MsgSnap` messages that raft produces. First find out whether the follower can catch up from
+        // this member's WAL instead.
         let is_snapshot = |message: &raftpb::Message| message.r#type() == raftpb::MessageType::MsgSnap;
         while let Some(index) = turn.messages.iter().position(is_snapshot) {
             self.begin_return(turn.messages.remove(index).receiver());
@@ -463,7 +485,8 @@ impl Member {
             let Some(entry) = self.queue.entries.pop_front() else { break };
             let context = self.context();
             let applied = match std::mem::take(&mut self.queue.rows) {
-                // After a snapshot, the rows may have been loaded for another entry.
+                // A reader thread has loaded the database rows that an entry needs. Check that it was this entry,
+                // because a snapshot may have replaced the apply queue meanwhile.
                 Rows::Ready if self.queue.rows_index == entry.raft_index() => {
                     self.state.apply(&entry, &context)?
                 }
@@ -529,7 +552,7 @@ impl Member {
         changes: usize,
         out: &mut Outputs,
     ) {
-        self.queue.applied_index = entry.raft_index();
+        self.queue.advance(entry);
         // A leader begins its term with an empty entry.
         if entry.data().is_empty() && entry.r#type() == raftpb::EntryType::EntryNormal {
             self.reached_term(entry.raft_term());
@@ -539,7 +562,8 @@ impl Member {
         self.stats.heaviest = self.stats.heaviest.max(cost);
         self.compaction.count_written(changes);
         if let Some(op) = applied.op {
-            // A member publishes its attributes at each start, so it may now run another release.
+            // A member publishes its attributes at each start, so it may have restarted with another etcd release.
+            // Count that as a change that may affect which release's permission checks to use at apply.
             if op == Op::ClusterMemberAttrSet {
                 self.queue.apply_rule.changes += 1;
             }
@@ -557,7 +581,8 @@ impl Member {
             Some(Effect::RaiseNoSpace) => self.raise_no_space(out),
             Some(Effect::ConfChange(change)) => self.changed_members(change, out),
             Some(Effect::ClusterVersion { from, to }) => {
-                // After a downgrade, a restart must not replay the entries that name the higher version.
+                // If the cluster version was lowered, force a raft snapshot, so that a restart does not replay the
+                // entries that name the higher version.
                 let version = |text: &String| Version::parse(text).ok();
                 if from.as_ref().and_then(version) > version(&to) {
                     self.markers.force();
@@ -606,11 +631,13 @@ impl Member {
         }
     }
 
-    /// Starts a new leader's lease and version duties when its state has reached its term, by the term's empty entry or
-    /// by a snapshot. Only then does the state include all entries of earlier terms.
+    /// On a new leader, starts lease expiry and the cluster version check. Call this when the state has reached `term`,
+    /// by applying the empty entry that begins the term or by installing a snapshot. Only then does the state include
+    /// all entries of earlier terms.
     fn reached_term(&mut self, term: Term) {
         let status = self.consensus.status();
-        // A later empty entry must not revive the leases whose revocation is under way.
+        // Take over the leases only once per term. Doing it again at a later empty entry would renew expired leases
+        // whose revocation is already proposed.
         if status.role == Role::Leader && status.term == term && !self.expiry.deadlines.is_primary() {
             self.take_over_leases();
             self.versions.check_now();

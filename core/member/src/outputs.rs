@@ -1,4 +1,4 @@
-//! The outputs of a member's turn.
+//! The outputs of one call of [`crate::Member::turn`].
 
 use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob, restart::InstallJob};
 use backend::{Batch, ReadTx};
@@ -6,23 +6,26 @@ use proto::raftpb;
 use state::{Reject, Reply};
 use units::Index;
 
-/// Jobs, peer messages and results from one turn. The driver drains them.
+/// The jobs, peer messages and results from one iteration of the member's main loop. The caller of
+/// [`crate::Member::turn`] drains them.
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub log: Vec<LogJob>,
-    /// Batches to commit in order. Report each with [`crate::Member::committed`].
+    /// Batches of changes to commit to the backend, in order. Call [`crate::Member::committed`] after each commit.
     pub commit: Vec<Batch>,
     /// Raft messages to send in order, excluding snapshots.
     pub messages: Vec<raftpb::Message>,
     /// Snapshots for lagging peers. Report each with [`crate::Member::snapshot_sent`].
     pub snapshots: Vec<SnapshotJob>,
-    /// Received snapshots to open in order, after all earlier batches. Report each with [`crate::Member::installed`].
+    /// Received snapshots whose databases the caller must open, in order, and only after it has committed all earlier
+    /// batches to the backend. Pass each result to [`crate::Member::installed`].
     pub installs: Vec<InstallJob>,
-    /// Requests a poll of the peers' versions. Report it with [`crate::Member::versions_known`].
+    /// If true, the caller must ask the peers for their etcd versions, and pass the answers to
+    /// [`crate::Member::versions_known`].
     pub ask_versions: bool,
     /// Jobs for the reader threads, which may finish in any order.
     pub reads: Vec<ReadJob>,
-    /// Requests a defragmentation. Report it with [`crate::Member::defragmentation_ended`].
+    /// A defragmentation for the caller to run. Pass its result to [`crate::Member::defragmentation_ended`].
     pub defragment: Option<crate::space::DefragJob>,
     /// Results of proposals, by request ID, in log order.
     pub replies: Vec<(u64, Result<Reply, Reject>)>,
@@ -30,11 +33,21 @@ pub struct Outputs {
     pub logins: Vec<state::auth::Event>,
     /// Request IDs of proposals raft dropped.
     pub dropped: Vec<u64>,
-    /// Tokens of reads that may be served now.
+    /// The linearizable reads that may be served now, by the tokens that were passed to [`crate::Member::read`].
     pub readable: Vec<u64>,
-    /// Tokens of reads that a leader change aborted.
+    /// The linearizable reads that a leader change aborted, by the tokens that were passed to [`crate::Member::read`].
     pub cut_off: Vec<u64>,
     pub notices: Vec<Notice>,
+}
+
+impl Outputs {
+    /// Removes the outcome of the linearizable read with this token, if it has ended: true if it is confirmed, false if
+    /// a leader change aborted it.
+    pub fn take_read(&mut self, token: u64) -> Option<bool> {
+        let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |it| *it == token).count() > 0;
+        let is_confirmed = take(&mut self.readable);
+        (take(&mut self.cut_off) || is_confirmed).then_some(is_confirmed)
+    }
 }
 
 /// A snapshot for a peer: the message, and the database image that goes with it.
@@ -45,7 +58,7 @@ pub struct SnapshotJob {
     pub read_tx: ReadTx,
 }
 
-/// An event that the driver logs or counts.
+/// An event in the member that the server logs or counts in its metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// Role, term or leader changed.
@@ -65,7 +78,7 @@ pub enum Notice {
     SnapshotTriggered {
         applied: Index,
         last: Index,
-        /// True if a lower cluster version required the snapshot.
+        /// True if the snapshot was taken before it was due, for example because the cluster version was lowered.
         forced: bool,
     },
     SnapshotSaved {
@@ -81,7 +94,7 @@ pub enum Notice {
     CompactionFinished {
         revision: i64,
         removed: u64,
-        /// `None` if the compaction has read only the rows that it removed.
+        /// The hash of the compacted revisions; `None` if the compaction has read only the rows that it removed.
         hash: Option<u32>,
         took_ms: u64,
     },
@@ -94,7 +107,7 @@ pub enum Notice {
     },
     /// The backend is over its quota; the alarm is being raised.
     QuotaExceeded,
-    /// A client has received a snapshot of the database, or has stopped asking for it.
+    /// A client's `Snapshot` call has ended: the client has received the whole database, or has canceled the call.
     BackupEnded {
         took_ms: u64,
     },
@@ -106,7 +119,8 @@ pub enum Notice {
 /// Counters since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Key-value operations counted by earlier states, which received snapshots have since replaced.
+    /// The key-value operations up to the last installation of a snapshot. Installing one replaces the store, whose own
+    /// counters then start from zero.
     pub(crate) operations: mvcc::Operations,
     pub leases_granted: u64,
     pub leases_revoked: u64,
@@ -115,7 +129,7 @@ pub struct Totals {
     pub lease_ttls: [u64; 25],
     /// The sum of all granted TTLs.
     pub lease_seconds: u64,
-    /// Read rounds that a leader change aborted.
+    /// The number of ReadIndex rounds that a leader change aborted.
     pub reads_cut_off: u64,
 }
 

@@ -33,7 +33,7 @@ pub enum Payload<'a> {
     MemberAttributes(&'a membershippb::ClusterMemberAttrSetRequest),
     Downgrade(&'a membershippb::DowngradeInfoSetRequest),
     Auth(&'a auth::Request),
-    /// A result of [`Payload::field`].
+    /// A field number of `InternalRaftRequest` and its encoded value, as returned by [`Payload::field`].
     Field(u32, &'a [u8]),
 }
 

@@ -1,17 +1,21 @@
-//! Long or uncached reads. They run on immutable views, so they do not block applying.
+//! Long or uncached reads. They run on immutable snapshots of the database, so they do not delay applying entries.
 //!
 //! The `etcd` program calls [`run_slice`] on reader threads, and the simulation calls [`run`]. A job's `tag` is copied
 //! into its result, so that the main loop can find the call that waits for it.
 
-use crate::log_reader::{LogChunk, LogRead};
+use crate::{
+    comparison::Writes,
+    log_reader::{LogChunk, LogRead},
+    restart::Checked,
+};
 use aws_lc_rs::digest;
 use backend::{FileHash, HashScope, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
-    Census, CompactionRead, HashKv, HashWork, UsageWalk,
+    CompactionRead, HashKv, HashWork, UsageWalk,
     watch::{Allowance, CatchUp, History, Part, REVISIONS_PER_PASS_MAX, StoredEvents},
 };
-use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
+use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch, limits::Count};
 use std::{
     fmt,
     ops::ControlFlow,
@@ -21,10 +25,10 @@ use std::{
 /// Bytes of one chunk of a database image, as etcd sends them.
 pub const IMAGE_CHUNK_BYTES: usize = 32 * 1024;
 
-/// Chunks read in one job.
+/// The number of chunks of a `Snapshot` response that one reader-thread job reads.
 const IMAGE_CHUNKS_PER_JOB: usize = 8;
 
-/// Bytes of rows in one slice of a hash.
+/// A job that hashes the database reads about this many bytes of rows at a time, so that other jobs can run in between.
 const HASH_SLICE_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
@@ -35,10 +39,17 @@ pub enum ReadJob {
         pass: CatchUp,
     },
     Compaction(CompactionRead),
-    /// Loads the rows that the next entry needs.
+    /// Sums the bytes that are stored under the key prefixes that have size limits.
+    Count(Box<Count>),
+    /// Loads the database rows that the next log entry needs into memory, so that applying it does not wait for the disk.
     Rows(ColdRows),
     /// Reads entries from the WAL for a follower.
     Log(Box<LogRead>),
+    /// Checks whether a database that a peer has sent as a snapshot contains the writes in this member's own database.
+    Compare {
+        received: Box<ReceivedSnapshot>,
+        own: Box<Writes>,
+    },
     /// Loads about `bytes` of a watch stream's next events.
     Events {
         tag: u64,
@@ -69,25 +80,19 @@ pub enum ReadJob {
         work: FileHash,
         pace: Pace,
     },
-    /// The next chunks of a database image.
+    /// Reads the next chunks of a database snapshot that is streamed to a client.
     Image {
         tag: u64,
         connection: u64,
         image: Box<ImageReader>,
     },
-    /// Verifies about `bytes` on the device from the page `from` on, for the background pass.
+    /// Verifies the checksums of about `bytes` of database pages on disk, starting at the page `from`, for the background scrub.
     Scrub {
         read_tx: ReadTx,
         from: u64,
         bytes: u64,
     },
-    /// Advances a census by about `bytes` of rows.
-    Census {
-        read_tx: ReadTx,
-        census: Box<Census>,
-        bytes: u64,
-    },
-    /// Reads the next slice of a walk.
+    /// Reads the next rows for a scan that sums the database's space by key prefix.
     Usage {
         tag: u64,
         view: View,
@@ -95,27 +100,39 @@ pub enum ReadJob {
     },
 }
 
-/// A call holds this while it waits for a job. An overloaded reader thread then spends no time on calls that have ended.
+/// A received snapshot that is being compared with the member's data, while its sender waits for the response.
+#[derive(Debug)]
+pub struct ReceivedSnapshot {
+    pub tag: u64,
+    pub message: Box<proto::raftpb::Message>,
+    pub checked: Box<Checked>,
+    /// The consistent index of the member's own data, with which the snapshot is compared.
+    pub own_index: units::Index,
+}
+
+/// A request holds this while it waits for a read job, and dropping it cancels the job. An overloaded reader thread
+/// then spends no time on requests that have ended.
 #[derive(Debug)]
 pub struct Interest {
     _held: Arc<()>,
 }
 
-/// The job's side of an [`Interest`].
+/// A read job's weak handle to the [`Interest`] that its request holds. It tells the job whether the request still
+/// waits for the result.
 #[derive(Debug)]
 pub struct Wanted {
     held: Weak<()>,
     connection: u64,
 }
 
-/// How a hash goes on after a slice.
+/// How a job that hashes the database piece by piece continues after each piece.
 #[derive(Debug)]
 pub enum Pace {
     Prompt,
-    /// At once, unless its client has gone.
+    /// The job hashes the next piece without a pause, but is canceled if its client has gone.
     WhileWanted(Wanted),
-    /// After a rest that is as long as the slice. Longer rests would make the file grow, because the hash keeps the
-    /// pages of its view from being reused.
+    /// After hashing each piece of the database, the job pauses for as long as that piece took. Longer pauses would
+    /// make the file grow, because the job's read transaction keeps freed pages from being reused.
     Resting,
 }
 
@@ -127,13 +144,17 @@ impl Interest {
     }
 }
 
-/// The party of the reads for watchers. No connection has this number.
+/// The pseudo connection ID under which reads for watchers are scheduled. No real connection has this number.
 const WATCHERS: u64 = u64::MAX;
-/// The party of the reads for followers. A quorum may wait for them, so they are no bulk work.
+/// The pseudo connection ID under which reads for followers, such as of WAL entries, are scheduled. A quorum may wait
+/// for these reads, so they are scheduled with the short reads.
 const FOLLOWERS: u64 = u64::MAX - 1;
+/// The pseudo connection ID for the jobs that sum the bytes under key prefixes with size limits. After a restart,
+/// writes may wait for those sums, so these jobs must not queue behind background work.
+const LIMITS: u64 = u64::MAX - 2;
 
-/// The scheduling class of a job, named after what waits for the result. Jobs of different classes never wait for each
-/// other. Within a class, the parties take turns: each connection is one.
+/// The scheduling class of a job for the reader threads, named after what waits for the result. Jobs of different classes never
+/// wait for each other. Within a class, the connections take turns, and `party` identifies the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiter {
     /// The next entry to apply waits for the job, so all writes wait too.
@@ -142,7 +163,7 @@ pub enum Waiter {
     Few { party: u64 },
     /// A client that reads many values.
     Many { party: u64 },
-    /// Work that goes through the database.
+    /// Background work that scans the database, such as a compaction, a hash or a scrub.
     Background,
 }
 
@@ -154,7 +175,7 @@ impl ReadJob {
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
-            ReadJob::Log(_) => Waiter::Few { party: FOLLOWERS },
+            ReadJob::Log(_) | ReadJob::Compare { .. } => Waiter::Few { party: FOLLOWERS },
             ReadJob::Events { deliveries, wanted, .. } if deliveries.iter().all(StoredEvents::is_short) => {
                 Waiter::Few { party: wanted.connection }
             }
@@ -166,16 +187,16 @@ impl ReadJob {
             | ReadJob::Events { wanted, .. } => Waiter::Many { party: wanted.connection },
             ReadJob::Image { connection, .. } => Waiter::Many { party: *connection },
             ReadJob::History { .. } => Waiter::Many { party: WATCHERS },
+            ReadJob::Count(_) => Waiter::Many { party: LIMITS },
             ReadJob::Compaction(_)
             | ReadJob::HashKv { .. }
             | ReadJob::Hash { .. }
             | ReadJob::Scrub { .. }
-            | ReadJob::Census { .. }
             | ReadJob::Usage { .. } => Waiter::Background,
         }
     }
 
-    /// True for [`Pace::Resting`].
+    /// True for a hash job that should pause after each piece of the database that it reads; see [`Pace::Resting`].
     pub fn rests(&self) -> bool {
         matches!(self, ReadJob::HashKv { pace: Pace::Resting, .. })
     }
@@ -185,10 +206,13 @@ impl ReadJob {
 pub enum ReadDone {
     History(Box<History>),
     Compaction(CompactionRead),
+    Count(Box<Count>),
     /// The rows for the next entry are in memory.
     Rows,
     Log(Box<LogChunk>),
-    /// The new parts and the remainder of each of the job's deliveries.
+    Compared(Box<ReceivedSnapshot>),
+    /// For each group of watch events that the job was asked to load: the parts that it has read, and the events that
+    /// remain to be read.
     Events {
         tag: u64,
         deliveries: Vec<(Vec<Part>, StoredEvents)>,
@@ -197,11 +221,11 @@ pub enum ReadDone {
         tag: u64,
         fetched: Fetched,
     },
-    /// The job's [`Interest`] was dropped.
+    /// The job was canceled before its end, because the request that waited for it has ended and dropped its [`Interest`].
     Skipped {
         tag: u64,
     },
-    /// A chunk, and the remainder of the response.
+    /// The next encoded chunk of a long response, and the remainder of that response.
     Chunk {
         tag: u64,
         rest: Box<ChunkedResponse>,
@@ -221,14 +245,13 @@ pub enum ReadDone {
         chunks: Vec<Chunk>,
     },
     Scrub(Slice),
-    Census(Box<Census>),
     Usage {
         tag: u64,
         walk: Box<UsageWalk>,
     },
 }
 
-/// A chunk of an image, and the number of image bytes after it.
+/// A chunk of the database file for a `Snapshot` response, and the number of bytes of the file that follow it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Chunk {
     pub remaining: u64,
@@ -238,7 +261,8 @@ pub struct Chunk {
 /// Streams a database image followed by its SHA-256.
 pub struct ImageReader {
     image: bolt::Image,
-    /// `None` once the checksum is returned. Without the processor's SHA extensions, aws-lc is twice as fast as the crate `sha2`.
+    /// The running SHA-256; `None` once the checksum is returned. It uses aws-lc, which is twice as fast as the crate
+    /// `sha2` on processors without SHA extensions.
     hash: Option<digest::Context>,
 }
 
@@ -285,7 +309,7 @@ impl ImageReader {
     }
 }
 
-/// Runs all slices of a job.
+/// Runs a read job to its end, including a job that works piece by piece.
 pub fn run(mut job: ReadJob) -> Result<ReadDone, state::Error> {
     loop {
         match run_slice(job)? {
@@ -295,7 +319,8 @@ pub fn run(mut job: ReadJob) -> Result<ReadDone, state::Error> {
     }
 }
 
-/// Runs one slice of a hash, or the whole of another job. An error means that the disk or the file is faulty, and is fatal.
+/// Runs a read job. A job that hashes the database or sums the sizes of limited prefixes does only one piece of its work, and
+/// is returned as `Continue` if more remains. An error means that the disk or the file is faulty, and is fatal.
 pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::Error> {
     let fault = state::Error::from_mvcc;
     Ok(ControlFlow::Break(match job {
@@ -303,7 +328,15 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
             ReadDone::History(Box::new(pass.read(view, REVISIONS_PER_PASS_MAX).map_err(fault)?))
         }
         ReadJob::Compaction(read) => ReadDone::Compaction(read.run().map_err(fault)?),
+        ReadJob::Count(mut count) => match count.read_slice()? {
+            true => ReadDone::Count(count),
+            false => return Ok(ControlFlow::Continue(ReadJob::Count(count))),
+        },
         ReadJob::Log(read) => ReadDone::Log(Box::new(read.run())),
+        ReadJob::Compare { mut received, own } => {
+            received.checked.compare(&own);
+            ReadDone::Compared(received)
+        }
         ReadJob::Rows(rows) => {
             rows.warm()?;
             ReadDone::Rows
@@ -345,10 +378,6 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
             ReadDone::Image { tag, image, chunks }
         }
         ReadJob::Scrub { read_tx, from, bytes } => ReadDone::Scrub(read_tx.scrub(from, bytes)?),
-        ReadJob::Census { read_tx, mut census, bytes } => {
-            census.read_slice(&read_tx, bytes).map_err(fault)?;
-            ReadDone::Census(census)
-        }
         ReadJob::Usage { tag, view, mut walk } => {
             walk.read(&view).map_err(fault)?;
             ReadDone::Usage { tag, walk }

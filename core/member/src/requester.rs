@@ -1,18 +1,25 @@
 //! The parts of the server that start linearizable reads and jobs for themselves, and the tokens that identify those.
 
-/// The API never gives a waiting call one of the tokens that follow this number.
+/// Tokens above this number are reserved for internal requesters. The API never assigns one to a client's request.
 const TOKEN_BASE: u64 = 1 << 63;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InternalRequester {
-    /// The regular comparison of this member's hash with its peers'.
+    /// The periodic comparison of this member's key-value hash with its peers'.
     SelfCheck = 1,
-    /// The comparison of restored data with the cluster's.
+    /// The check that compares this member's data with the cluster's after the member was restored from a backup.
     RestoreCheck,
     /// etcd's corruption checks.
     CorruptionCheck,
-    /// The setting of the first root password.
+    /// The request that sets the root user's initial password.
     RootPassword,
+    /// The linearizable read that tells, after a snapshot restore, whether a watch starts at a future revision and must be
+    /// cancelled.
+    StaleWatches,
+    /// The scan that finds out what fills a nearly full database.
+    Usage,
+    /// The check that old writes under the limit of a prefix can no longer be applied.
+    Reservations,
 }
 
 impl InternalRequester {
@@ -21,10 +28,12 @@ impl InternalRequester {
         TOKEN_BASE + self as u64
     }
 
-    /// Returns `None` for the token of a client's call.
+    /// Returns the internal requester that owns `token`, or `None` if it belongs to a client's request.
     #[inline]
     pub fn from_token(token: u64) -> Option<InternalRequester> {
         use InternalRequester::*;
-        [SelfCheck, RestoreCheck, CorruptionCheck, RootPassword].into_iter().find(|it| it.token() == token)
+        [SelfCheck, RestoreCheck, CorruptionCheck, RootPassword, StaleWatches, Usage, Reservations]
+            .into_iter()
+            .find(|it| it.token() == token)
     }
 }

@@ -5,11 +5,12 @@
 //! Finally the log and the state are loaded. Entries up to the consistent index are later replayed without changing
 //! keys.
 //!
-//! `tests/models/reads.pml` checks the commit index that a restart infers.
+//! `tests/models/reads.pml` checks the rule by which a restart infers the commit index from the log.
 
 mod ahead;
 pub mod checks_note;
 pub mod damaged;
+pub mod earlier_cluster;
 mod force_new_cluster;
 pub mod markers;
 mod newer;
@@ -24,7 +25,7 @@ mod strays;
 pub use force_new_cluster::Forced;
 pub use newer::check_release;
 pub(crate) use received::of_snapshot;
-pub use received::{Checked, InstallJob, check_received, install, lacks_newest_write};
+pub use received::{Checked, InstallJob, check_received, install};
 
 use crate::{log_reader::LogFiles, raft::NodeLog};
 use backend::{Committer, ReadTx, meta};
@@ -32,7 +33,10 @@ use disk::{Disk, ancestors::parent};
 use mvcc::{Indexer, SpawnThread};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use units::{Index, MemberId, Term};
 use wal::Wal;
 
@@ -50,9 +54,20 @@ impl Layout {
         self.snap_dir.join("db")
     }
 
-    /// The parent of all directories with old data.
+    /// The directory that holds `member`.
+    pub fn data_dir(&self) -> &Path {
+        parent(parent(&self.snap_dir))
+    }
+
+    /// The directory to which old data is moved instead of being deleted, for example by a restore.
     pub fn aside(&self) -> PathBuf {
-        parent(parent(&self.snap_dir)).join("aside")
+        self.data_dir().join("aside")
+    }
+
+    /// The path at which the old database is kept when a received snapshot replaces it, unless the snapshot is proven to
+    /// contain all of the old database's writes.
+    pub fn kept_database(&self) -> PathBuf {
+        self.snap_dir.join("db.before-snapshot")
     }
 
     /// The database that has arrived with the snapshot of this index.
@@ -64,7 +79,7 @@ impl Layout {
         format!("{index:016x}.snap.db")
     }
 
-    /// The file that marks a member whose repair is not finished. Go etcd ignores it.
+    /// The path of the marker file that exists while a repair of this member's corrupted data is unfinished. Go etcd ignores it.
     pub fn damage_marker(&self) -> PathBuf {
         self.snap_dir.with_file_name(markers::DAMAGED)
     }
@@ -87,7 +102,8 @@ pub struct InitialMember {
 pub enum Bootstrap {
     /// Starts a new cluster. All initial members write the same log.
     NewCluster(NewCluster),
-    /// Like `NewCluster`, but marks all members as started with `auto`. A founder that never starts can then be replaced.
+    /// Like `NewCluster`, but marks all members as started with `--initial-cluster-state=auto`. An initial member that
+    /// never starts can then be replaced.
     NewAutoCluster(NewCluster),
     /// Joins a cluster that has added this member. The configuration is empty until entries or a snapshot arrive.
     Join { member_id: MemberId, cluster_id: u64 },
@@ -138,7 +154,7 @@ pub enum Error {
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Raft(#[from] crate::raft::Refused),
-    /// The driver has found no cluster to found or to join. The error is the driver's own.
+    /// The caller could not determine which cluster to bootstrap or join. This wraps the caller's own error.
     #[error(transparent)]
     Bootstrap(Box<dyn std::error::Error + Send + Sync>),
     #[error(
@@ -146,7 +162,7 @@ pub enum Error {
          changed. Use another member, or `quorate restore` (docs/restore.md)"
     )]
     NotMember,
-    /// `None` if the file with the list is missing.
+    /// The membership of a restore by `etcdctl` 3.4 cannot be read. The reason is `None` if no intact `.snap` file exists.
     #[error(
         "this data was restored by etcdctl 3.4, and its list of members cannot be read ({}); restore the \
          backup again with `quorate restore`",
@@ -180,16 +196,36 @@ pub enum Error {
          docs/recovery.md#one-members-data-is-lost"
     )]
     VolumeMissing { empty: String, other: String },
-    /// The driver has found this member among the started members of a running cluster.
+    #[error("the last segment of the log has {bytes} bytes, but once had {former_bytes} ({end})")]
+    LogCut { bytes: u64, former_bytes: u64, end: wal::Place },
+    /// This member was about to bootstrap a new cluster, but a running cluster lists it as already started.
+    #[error("member {0:x} has already been bootstrapped")]
+    Bootstrapped(MemberId),
+    /// This member was about to bootstrap a new cluster together with a peer that already serves a cluster without it.
+    #[error(
+        "this member has no data, and does not bootstrap an empty cluster, because its peer {0} serves a cluster that does \
+         not list this member. To join that cluster, add this member to it, and start with \
+         --initial-cluster-state=existing; see docs/recovery.md#if-the-member-refuses-to-bootstrap"
+    )]
+    PeerServes(String),
+    #[error(
+        "this member has no data, and does not bootstrap an empty cluster, because {evidence}. To rejoin its cluster, \
+         start it with --initial-cluster-state=existing. If that cluster is lost, restore a backup. To bootstrap a new, \
+         empty cluster on purpose, delete {marker}; see docs/recovery.md#one-members-data-is-lost"
+    )]
+    EarlierCluster { evidence: String, marker: String },
+    /// This member was about to join without data, but the cluster lists it as already started. It has lost its log, and
+    /// must be repaired from the other members.
     #[error("member {0:x} has been started before, and its data is gone")]
     DataGone(MemberId),
     #[error(
         "this data is of etcd {0}, and this program reads data up to {release}; nothing was changed. Start the newer \
-         release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/upgrade.md",
+         release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/migrate.md",
         release = state::version::SERVER.short()
     )]
     NewerData(String),
-    /// The last check before files are given up has failed.
+    /// A repair was about to discard the member's files, because the file `mark` says that the cluster has permitted that.
+    /// But a final check of that permission has failed, for `reason`.
     #[error(
         "{mark} would give up this member's files, but {reason}; nothing was changed. If you have put these files here, \
          delete that mark; see docs/errors.md"
@@ -202,7 +238,7 @@ pub enum Error {
 pub struct Opened {
     pub member_id: MemberId,
     pub cluster_id: u64,
-    /// True when there was a log already.
+    /// True if the data directory already had a WAL.
     pub restarted: bool,
     pub log: NodeLog,
     pub wal: Wal,
@@ -224,7 +260,7 @@ const PEEK_CACHE_BYTES: usize = 1 << 20;
 /// its parent.
 const DIRECTORIES_SYNCED: usize = 3;
 
-/// Opens the data directory. Without a log, bootstraps as `beginning` specifies.
+/// Opens the data directory. If it has no WAL, calls `beginning` to learn whether to bootstrap a new cluster or to join one.
 pub fn open(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -240,8 +276,7 @@ pub fn open(
     })
 }
 
-/// Like [`open`], with `--force-new-cluster`: drops the uncommitted entries of an existing log and commits the removal
-/// of all other members.
+/// Like [`open`], with `--force-new-cluster`: commits all writes of an existing log, and the removal of all other members.
 pub fn open_as_new_cluster(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -263,7 +298,7 @@ fn open_with(
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
     resumed: impl FnOnce(&mut Opened, wal::Place) -> Result<(), Error>,
 ) -> Result<Opened, Error> {
-    // An interrupted recovery leaves a mix of old and new files, so it must be finished before any is read.
+    // An interrupted restore leaves a mix of old and new files, so it must be finished before any file is read.
     recover::finish(&**disk, layout)?;
     check_release(&**disk, layout)?;
 
@@ -279,8 +314,8 @@ fn open_with(
     let data = layout.snap_dir.display().to_string();
     let log = layout.wal_dir.display().to_string();
     let is_split = layout.wal_dir != layout.snap_dir.with_file_name("wal");
-    // With `--wal-dir`, an empty directory may be a volume that is not mounted. But a log without a snapshot has all
-    // entries, and can fill a new database.
+    // With `--wal-dir`, an empty snapshot directory may be a volume that is not mounted, so refuse to start. The exception
+    // is a WAL without a snapshot: it has all entries, so the database can be rebuilt from it.
     if is_split
         && had_wal
         && disk.list(&layout.snap_dir)?.is_empty()
@@ -298,14 +333,14 @@ fn open_with(
     }
 
     // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
-    let beginning = if had_wal { None } else { Some(beginning()?) };
+    let beginning = if had_wal { None } else { Some(earlier_cluster::admit(&**disk, layout, beginning())?) };
     let had_backend = disk.exists(&layout.backend())?;
     let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
     if !had_wal && consistent_index(&committer.reader())? > Index::ZERO {
         return Err(log_missing());
     }
 
-    match beginning {
+    let opened = match beginning {
         Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster, false),
         Some(Bootstrap::NewAutoCluster(cluster)) => {
             bootstrap(disk, layout, committer, options, &cluster, true)
@@ -320,11 +355,14 @@ fn open_with(
             resumed(&mut opened, end)?;
             Ok(opened)
         }
-    }
+    }?;
+
+    earlier_cluster::forget(&**disk, layout)?;
+    Ok(opened)
 }
 
-/// Opens the database for reading a few rows. Returns `None` if it is missing, locked or damaged, which shows when it is
-/// opened for writing. A failed read may not show again, so it is an error.
+/// Opens the database read-only, to read a few rows. Returns `None` if it is missing, locked or corrupted, because
+/// opening it for writing reports that later. An I/O error on reading is returned, since it may not occur again.
 fn peek(disk: &dyn Disk, layout: &Layout) -> Result<Option<ReadTx>, Error> {
     match bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES) {
         Err(backend::Error::Io(error)) if disk::error::is_unreadable(&error) => {
@@ -466,7 +504,7 @@ struct FoundBackend {
     committer: Committer,
     rows: Indexer,
     existed: bool,
-    /// True if Go etcd or an earlier build made the last commit.
+    /// True if the database's last commit has no page checksums, as when Go etcd has made it.
     is_foreign: bool,
 }
 
@@ -486,7 +524,7 @@ fn resume(
     if snapshot.raft_index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
-        received::take(disk, layout, committer, snapshot.raft_index(), false)?;
+        received::take(disk, layout, committer, snapshot.raft_index(), received::Old::Uncompared)?;
         (committer, rows) = open_backend(disk, layout, bolt, options.spawn_thread)?;
     }
 
@@ -552,22 +590,21 @@ fn implied_commit(entries: &[raftpb::Entry]) -> Index {
 }
 
 /// Refuses a truncated log. The log must always contain all committed entries.
-///
-/// If the cluster has other voters, applied entries may be missing: Go etcd may apply an entry just before logging it,
-/// and the other voters can resend it. A sole voter must have all applied entries. Without them it would lead, but skip
-/// new entries until its log reached the old length.
 fn check_end(opened: &Opened, end: wal::Place, has_other_voters: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
     let committed = opened.log.hard_state.commit_index();
     let applied = opened.state.consistent_index();
 
+    // The apply loop asserts that terms never decrease, so refuse a WAL in which they do. Peers' messages get the same check.
+    if let Some([_, entry]) =
+        opened.log.entries.windows(2).find(|pair| pair[1].raft_term() < pair[0].raft_term())
+    {
+        return Err(wal::Error::Corrupt(format!("the term falls at entry {}", entry.raft_index())).into());
+    }
     if committed > last {
         return Err(Error::LogEndsEarly { last, needed: committed, what: "committed", end });
     }
-    if applied > last && !has_other_voters {
-        return Err(Error::LogEndsEarly { last, needed: applied, what: "applied", end });
-    }
-    Ok(())
+    ahead::check_applied(last, applied, has_other_voters, &end)
 }
 
 /// Returns the log's newest snapshot marker. For data of etcd 3.5 or older, only markers with a readable `.snap` file
@@ -602,7 +639,8 @@ fn consistent_index(read_tx: &ReadTx) -> Result<Index, Error> {
 mod tests {
     use super::*;
 
-    /// Each founder writes the first entries itself, and tools compare the members' logs byte by byte.
+    /// Each initial member writes the first entries itself, and tools compare the members' logs byte by byte. So the
+    /// encoding must match Go etcd's.
     #[test]
     fn local_changes_have_no_id_field_as_in_go() {
         let member = state::member::Member { id: MemberId(7), ..Default::default() };

@@ -1,42 +1,45 @@
 //! Purges old files, except the WAL segments that other members may need.
 //!
-//! An absent member only gains time from them, so its segments yield to a defragmentation or a snapshot. The receiver of a
-//! snapshot would need the next one without its segments, so those stay until the disk is short, or until that snapshot is far smaller.
+//! Segments kept for an absent member only speed up its catch-up, so they are deleted if a defragmentation or a snapshot
+//! may need the space. A follower that has just received a snapshot depends on the segments after that snapshot: without
+//! them it would need another one. So those segments stay until the disk is short of space, or until they are far larger
+//! than a new snapshot.
 
 use crate::restart::Layout;
 use disk::{Disk, Space};
 use units::Index;
 use wal::SegmentSize;
 
-/// A disk is short if less than this fraction of it is free, and also less than [`MARGIN_BYTES_MAX`]. That lasts for a few
-/// seconds of the fastest writes, and the disk is measured every second.
-const MARGIN_FRACTION: u64 = 10;
-const MARGIN_BYTES_MAX: u64 = 512 << 20;
-/// An absent member must not bring the disk that far.
+/// WAL segments are kept for an absent member only while the disk's free space is at least this multiple of its safety
+/// margin, [`Space::margin_bytes`].
 const MARGINS_FOR_ABSENT: u64 = 2;
-/// An automatic defragmentation starts only if this many copies of the database would fit.
+/// WAL segments are kept for an absent member only while the disk still has room for this many copies of the database. An
+/// automatic defragmentation needs that much free space to start.
 const DATABASE_COPIES: u64 = 2;
-/// A receiver may lag by this many times the database, or by [`BACKLOG_BYTES_MIN`] if that is more.
+/// A follower that has received a snapshot needs the WAL written since. That WAL is kept up to this multiple of the
+/// database's size, or up to [`BACKLOG_BYTES_MIN`] if that is more.
 const BACKLOG_DATABASES: u64 = 2;
 const BACKLOG_BYTES_MIN: u64 = 256 << 20;
 
-/// The files that a purge spares beyond its counts.
+/// Says which files a purge keeps in addition to the configured numbers of WAL segments and snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// The index of the received database that is being installed.
     pub installing: Option<Index>,
-    /// Received databases below this index were refused or overtaken, and go whatever their number.
+    /// Database files received with a snapshot below this index were refused or superseded. A purge deletes them regardless
+    /// of the configured number of snapshots to keep.
     pub obsolete_below: Index,
-    /// The first entry that the receiver of a snapshot may still need.
+    /// The oldest entry that a follower may still need to catch up after its snapshot.
     pub for_receiver: Option<Index>,
-    /// True if as much log as `database_bytes` should stay. A snapshot would be smaller than any more.
+    /// True if about `database_bytes` of WAL should be kept for an absent member. Beyond that size, a snapshot is
+    /// cheaper to send.
     pub for_absent: bool,
     pub database_bytes: u64,
 }
 
 impl Retention {
-    /// Deletes released segments and snapshot files beyond these counts, and returns their names. Freeing a segment is
-    /// slow, so do not call this on the log writer's thread.
+    /// Deletes the WAL segments that are not needed and exceed `wals_max`, and the snapshot files that exceed
+    /// `snapshots_max`. Returns their names. Deleting a segment is slow, so do not call this on the log writer's thread.
     pub fn purge(
         &self,
         disk: &dyn Disk,
@@ -47,7 +50,7 @@ impl Retention {
         let first_spared = self.first_spared(disk, layout);
         let mut gone = wal::purge_before(disk, &layout.wal_dir, "wal", wals_max, first_spared.as_deref())?;
 
-        // Each torn write leaves a copy of its segment, which only serves a diagnosis.
+        // Each repair of a torn write leaves a `.wal.broken` copy of the segment, which is only useful for diagnosis. Keep one.
         gone.extend(wal::purge(disk, &layout.wal_dir, "wal.broken", 1)?);
 
         gone.extend(wal::purge(disk, &layout.snap_dir, "snap", snapshots_max)?);
@@ -59,13 +62,14 @@ impl Retention {
         Ok(gone)
     }
 
-    /// True if segments are spared that this disk may have no room for. They should not wait for the next regular purge.
+    /// True if WAL segments are kept for other members although the disk is short of space. The caller should then purge at once.
     pub fn is_pressed(&self, log: Option<Space>, database: Option<Space>) -> bool {
         let lacks = Lacks::new(log, database, self.database_bytes);
         (self.for_absent && lacks.for_absent > 0) || (self.for_receiver.is_some() && lacks.for_receiver > 0)
     }
 
-    /// The name of the oldest segment that should stay. A count would not do, because the log may grow meanwhile.
+    /// The name of the oldest WAL segment to keep for other members. It is a name and not a count, because the WAL may
+    /// grow meanwhile.
     fn first_spared(&self, disk: &dyn Disk, layout: &Layout) -> Option<String> {
         if !self.for_absent && self.for_receiver.is_none() {
             return None;
@@ -82,7 +86,7 @@ impl Retention {
             self.for_receiver.and_then(|index| segments.iter().rposition(|segment| segment.index <= index));
         let backlog_bytes_max = BACKLOG_BYTES_MIN.max(BACKLOG_DATABASES * self.database_bytes);
 
-        // The open segment may be nearly empty, whatever its size.
+        // Leave out the open segment: it is preallocated, so it may be nearly empty whatever its size.
         let (_, closed) = segments.split_last()?;
         let mut later_bytes: u64 = closed.iter().map(|segment| segment.bytes).sum();
         let mut freed_bytes = 0;
@@ -104,7 +108,8 @@ impl Retention {
     }
 }
 
-/// The bytes that a purge must free before it spares a segment.
+/// The bytes of disk space that a purge must free before it may keep a WAL segment for an absent member, or for the
+/// receiver of a snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 struct Lacks {
     for_absent: u64,
@@ -114,9 +119,10 @@ struct Lacks {
 impl Lacks {
     fn new(log: Option<Space>, database: Option<Space>, database_bytes: u64) -> Lacks {
         let Some(log) = log else { return Lacks::default() };
-        let margin = (log.total_bytes / MARGIN_FRACTION).min(MARGIN_BYTES_MAX);
+        let margin = log.margin_bytes();
 
-        // Two volumes of one size are taken for one, which errs on the safe side.
+        // If the WAL's and the database's volumes have the same size, assume that they are one volume. That errs on the
+        // safe side.
         let is_shared = database.is_none_or(|database| database.total_bytes == log.total_bytes);
         let copies = if is_shared { DATABASE_COPIES * database_bytes } else { 0 };
         Lacks {

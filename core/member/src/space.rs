@@ -5,7 +5,7 @@
 //!
 //! | role | counts | ends |
 //! |---|---|---|
-//! | `Follower` | the bytes in use that a check has confirmed | when it leads, and has applied the entries of earlier terms |
+//! | `Follower` | the bytes in use that `Checking` has confirmed | when it leads, and has applied the entries of earlier terms |
 //! | `NewLeader` | the bytes in use | when it has compacted; as a `DefragmentingLeader` if its file then needs that urgently |
 //! | `DefragmentingLeader` | the bytes in use | with that defragmentation, whatever its outcome |
 //! | `SettledLeader` | the file's size | with its leadership, as the two above |
@@ -39,16 +39,17 @@ use defrag::{DefragPolicy, FreeSample};
 use state::space::{NEARLY_FULL_PERCENT, Views, available, reaches};
 use units::Time;
 
-/// The pages in use take up to about this percentage of their rows' bytes. Rows that are just larger than a page take 133.
+/// The database's used pages take at most about this percentage of the bytes of the rows in them. Rows that are just larger
+/// than a page take 133 %.
 const PAGES_PERCENT_MAX: u64 = 135;
 
 /// The sizes of a database, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sizes {
     pub file: u64,
-    /// The file's free pages.
+    /// The bytes in the file's free pages.
     pub free: u64,
-    /// The rows that are applied, and not yet in the file.
+    /// The bytes of the rows that are applied, but not yet committed to the file.
     pub uncommitted: u64,
 }
 
@@ -59,33 +60,35 @@ impl Sizes {
         Sizes { file, free: file - buffer.read_tx().size_in_use(), uncommitted: buffer.uncommitted_bytes() }
     }
 
-    /// The bytes of all rows, and the unused ends of their pages.
+    /// The bytes of the file's used pages, including their unfilled ends, plus those of the rows that are not committed yet.
     #[inline]
     fn in_use(self) -> u64 {
         self.file - self.free + self.uncommitted
     }
 
-    /// The file's size once it has all rows, if they reuse its free pages.
+    /// The size that the file will have once the uncommitted rows are written, assuming that they reuse its free pages.
     #[inline]
     pub fn total(self) -> u64 {
         self.file.max(self.in_use())
     }
 }
 
-/// The facts that [`Space::advance`] acts on.
+/// The member's current time, database sizes and compaction progress, from which [`Space::advance`] decides on the quota
+/// and on defragmentation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Observation {
     pub now: Time,
     pub sizes: Sizes,
-    /// See [`Buffer::written_bytes`].
+    /// The total bytes of the rows ever written to the `key` bucket through the write buffer; see [`Buffer::written_bytes`].
     pub written_bytes: u64,
     /// The revision of the last compaction that was applied.
     pub compact_revision: i64,
     /// The revision of the last compaction whose rows are removed.
     pub finished_revision: i64,
-    /// The read round that would show that this member has caught up with the present.
+    /// The next ReadIndex round, by which a follower can check that it has applied all entries committed so far.
     pub next_round: Confirmation,
-    /// True if [`Space::awaited_round`] has shown that.
+    /// True if the member has applied all entries that were committed when its awaited ReadIndex round began; see
+    /// [`Space::awaited_round`].
     pub has_caught_up: bool,
     /// True while any member has a NOSPACE alarm.
     pub has_alarm: bool,
@@ -105,7 +108,8 @@ const UNCONFIRMED: Role = Role::Follower { confirmed_bytes: 0 };
 enum Phase {
     Idle,
     CatchingUp(Confirmation),
-    /// The fields are those of the [`Observation`] with which the phase began, here and below.
+    /// A follower waits for its compactions to finish, and then measures the bytes in use. In every phase, the fields
+    /// are copied from the [`Observation`] with which the phase began.
     Checking {
         compact_revision: i64,
         written_bytes: u64,
@@ -122,7 +126,7 @@ enum Phase {
     },
 }
 
-/// One member's decisions about space. They are not replicated.
+/// One member's decisions about its quota and defragmentation. They are not replicated.
 #[derive(Debug)]
 pub struct Space {
     quota_bytes: Option<u64>,
@@ -149,7 +153,7 @@ impl Space {
         }
     }
 
-    /// True if a request of this cost may be proposed.
+    /// True if a request that adds `cost` bytes to the database fits under the quota.
     #[inline]
     pub fn has_room(&self, cost: u64, sizes: Sizes) -> bool {
         available(cost, self.counted_bytes(sizes), self.quota_bytes)
@@ -159,7 +163,8 @@ impl Space {
         if let Phase::CatchingUp(round) = self.phase { Some(round) } else { None }
     }
 
-    /// Call this while the member leads, and has applied the entries of earlier terms.
+    /// Switches the quota accounting to that of a leader. Call this while the member leads, and has applied the entries
+    /// of earlier terms.
     #[inline]
     pub fn lead(&mut self) {
         if matches!(self.role, Role::Follower { .. }) {
@@ -167,7 +172,8 @@ impl Space {
         }
     }
 
-    /// Call this when a leadership has ended, or a snapshot has replaced the database.
+    /// Resets the quota accounting to that of a follower. Call this when a leadership has ended, or a snapshot has
+    /// replaced the database.
     pub fn follow(&mut self) {
         self.restart_as(UNCONFIRMED);
     }
@@ -179,26 +185,27 @@ impl Space {
         }
     }
 
-    /// Call this when a compaction is applied. It may free the bytes that a follower has confirmed.
+    /// Call this when a compaction is applied. It may free space, so a follower must measure again what counts against its quota.
     pub fn begin_compaction(&mut self) {
         if let Role::Follower { confirmed_bytes } = &mut self.role {
             *confirmed_bytes = 0;
         }
     }
 
-    /// Makes one defragmentation due after the usual pause, however little of the file is free.
+    /// Requests one defragmentation, however little of the file is free. It still waits for the pause after the previous one.
     pub fn request_defrag(&mut self) {
         self.policy.request();
     }
 
-    /// Begins a client's defragmentation, which replaces a running one.
+    /// Begins a defragmentation that a client has requested. It replaces any that is running.
     pub fn begin_client_defrag(&mut self, finished_revision: i64) -> DefragJob {
         self.phase = Phase::Defragmenting { finished_revision };
         DefragJob::FOR_CLIENT
     }
 
     pub fn end_defrag(&mut self, outcome: DefragOutcome, compact_revision: i64) {
-        // A client's request can cross the result of an automatic defragmentation. Two results then follow one beginning.
+        // A client's request can arrive just as an automatic defragmentation ends. Both then report an outcome, and the
+        // second is ignored because the phase has already left `Defragmenting`.
         let Phase::Defragmenting { finished_revision } = self.phase else { return };
 
         self.policy.end(outcome, compact_revision > finished_revision);
@@ -208,8 +215,8 @@ impl Space {
         }
     }
 
-    /// Takes the transitions that are due, and returns a defragmentation to run. Call this in each turn, except while a snapshot
-    /// is installed.
+    /// Advances the quota and defragmentation state machine, and returns a defragmentation to run, if one is due. Call this
+    /// in each turn of the main loop, except while a snapshot is being installed.
     #[inline]
     pub fn advance(&mut self, seen: &Observation) -> Option<DefragJob> {
         let was_defragmenting = matches!(self.phase, Phase::Defragmenting { .. });
@@ -262,18 +269,21 @@ impl Space {
         }
     }
 
-    /// The bytes that were certainly in use when [`Observation::written_bytes`] was `written_bytes`.
+    /// Returns the bytes that a follower counts against its quota: a lower bound on the bytes that were in use when it had
+    /// caught up with the leader. `written_bytes` is the value of [`Observation::written_bytes`] at that moment.
     fn confirm(&self, seen: &Observation, written_bytes: u64) -> u64 {
-        // A compaction leaves gaps in the pages in use, which the coming defragmentation closes.
+        // A compaction leaves pages partly empty. If an urgent defragmentation is about to pack them, discount that space.
         let is_packed = !self.policy.is_urgent(seen, false);
         let used_bytes =
             if is_packed { seen.sizes.in_use() } else { seen.sizes.in_use() * 100 / PAGES_PERCENT_MAX };
 
-        // The rows that were written since may be another backlog.
+        // Subtract the rows written since the follower caught up with the leader, because the compactions that will remove
+        // them may not have run yet.
         used_bytes.saturating_sub((seen.written_bytes - written_bytes) * PAGES_PERCENT_MAX / 100)
     }
 
-    /// The phase that follows `Compacting`. A new leader settles here, unless its file needs a defragmentation first.
+    /// Returns the phase that follows `Compacting`. A new leader starts to count its file's size against the quota
+    /// here, unless the file urgently needs a defragmentation first.
     fn after_compactions(&mut self, seen: &Observation) -> Phase {
         if self.role == Role::NewLeader && !self.policy.is_urgent(seen, false) {
             self.role = Role::SettledLeader;

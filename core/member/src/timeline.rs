@@ -8,7 +8,7 @@ use units::{Index, Time};
 
 const RECORDS_MAX: usize = 4096;
 
-/// A job for the log writer.
+/// The times at which a write was handed to the log writer, and at which it became durable.
 #[derive(Clone, Copy, Debug)]
 struct Logged {
     job: u64,
@@ -30,7 +30,7 @@ pub struct Timeline {
     committed: VecDeque<Committed>,
 }
 
-/// The duration of each step. Their sum is the request's latency.
+/// The duration of each step of a write request. Their sum is the request's latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Steps {
     /// Time until raft appended the entry to the local log.
@@ -70,8 +70,8 @@ impl Timeline {
         let committed_at = find(&self.committed, |committed| committed.last_index >= index)?.at;
 
         let handed = logged.handed_at.clamp(since, now);
-        // A quorum of other members may commit the entry before it is durable here. The sync step then ends at the
-        // commit.
+        // A quorum of other members may commit the entry before it is durable here. In that case, count the time for the
+        // local sync only up to the commit.
         let durable = logged.durable_at.unwrap_or(now).min(committed_at).clamp(handed, now);
         let committed = committed_at.clamp(durable, now);
 

@@ -54,7 +54,7 @@ struct AppliedCount {
     entries: u64,
 }
 
-/// Client work since the last call of [`Times::serving_took`].
+/// Counts of the range requests and watch responses served since their time was last recorded by [`Times::serving_took`].
 #[derive(Clone, Copy, Debug, Default)]
 struct Served {
     /// Counts of failed and of successful ranges.
@@ -84,7 +84,7 @@ pub struct Times {
     requests: ByOp<Wait>,
     ranges: [Work; 2],
     watches: WatchTimes,
-    /// The applied entries that are not timed yet.
+    /// Counts of the entries that were applied since their time was last recorded in the histograms.
     applied: Vec<AppliedCount>,
     served: Served,
     compacted: bool,
@@ -122,13 +122,13 @@ impl Times {
         count
     }
 
-    /// Counts a range that completed within the turn.
+    /// Counts a range request that completed within one turn of the main loop. `good` is true if it succeeded.
     #[inline]
     pub fn ranged(&mut self, good: bool) {
         self.served.ranges[usize::from(good)] += 1;
     }
 
-    /// Records a long range that took `ms`.
+    /// Records a successful range request that did not complete within one turn of the main loop, and took `ms`.
     pub fn ranged_in(&mut self, ms: u64) {
         self.ranges[1].observe(ms * 1000, 1);
     }

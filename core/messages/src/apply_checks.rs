@@ -1,15 +1,17 @@
-//! The checks that a request meets when its entry is applied. Go etcd has changed some in patch releases.
+//! The permission checks that a member makes when it applies an entry. Go etcd has changed some of them in patch releases.
 //!
-//! Members that apply one entry with different checks get different keys. So below the cluster version 3.7, Quorate uses
-//! the checks of its Go peers.
+//! Members that apply one entry with different checks end up with different data. So while the cluster version is below
+//! 3.7, Quorate uses the checks of its Go peers.
 
 use serde::{Deserialize, Serialize};
 use units::Index;
 
-/// The patch releases in which a minor release of etcd 3 has changed its checks.
+/// For one minor release of Go etcd (3.`minor`), the patch releases that changed the permission checks made when applying
+/// an entry.
 struct MinorRelease {
     minor: u64,
-    /// The first patch release of each variant after [`ApplyChecks::AnyGrant`].
+    /// The patch release that introduced each set of permission checks, in the order of the [`ApplyChecks`] variants. The
+    /// oldest variant, [`ApplyChecks::AnyGrant`], has no element.
     first_patches: [u64; 4],
 }
 
@@ -20,38 +22,42 @@ const MINOR_RELEASES: [MinorRelease; 3] = [
 ];
 
 impl MinorRelease {
-    /// The oldest listed release from `minor` on. Returns `None` from 3.7 on, where every patch has all checks.
+    /// Returns the oldest entry of `MINOR_RELEASES` whose minor version is at least `minor`. Returns `None` from etcd 3.7
+    /// on, where every patch release makes all permission checks.
     fn at_least(minor: u64) -> Option<&'static MinorRelease> {
         MINOR_RELEASES.iter().find(|release| release.minor >= minor)
     }
 }
 
-/// Each variant differs from the one before as its comment says.
+/// The sets of permission checks that releases of Go etcd make when they apply an entry, oldest first. Each variant's
+/// comment says how it differs from the one before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ApplyChecks {
-    /// A role can be granted a range that holds no key.
+    /// The oldest behavior: a role can be granted a permission on an empty key range.
     AnyGrant,
-    /// Such a grant is refused. Even root needs the current auth revision to revoke a lease with keys.
+    /// Granting a permission on an empty key range is refused. A request to revoke a lease that has keys must carry the
+    /// current auth revision, even if it comes from root.
     CurrentRoot,
-    /// Root may always revoke a lease. Only the keys of the outermost transaction are checked so far.
+    /// Root may always revoke a lease. In a transaction, permissions are checked only for the keys at the outermost level.
     Outer,
-    /// The keys of nested transactions are checked too.
+    /// Permissions are also checked for the keys of nested transactions, not only for those of the outermost one.
     Nested,
-    /// So are the lease and the `prev_kv` of each put, as in etcd 3.7.
+    /// Each put in a transaction also needs the permissions for its lease and its `prev_kv` option, as in etcd 3.7.
     #[default]
     All,
 }
 
 impl ApplyChecks {
-    /// The checks of a version of Go etcd, such as `3.5.16`.
+    /// Returns the permission checks that a Go etcd version, such as `3.5.16`, makes when it applies an entry.
     pub fn of_go(version: &str) -> Option<ApplyChecks> {
         use ApplyChecks::{All, AnyGrant, CurrentRoot, Nested, Outer};
 
         let (minor, patch) = minor_and_patch(version)?;
         let Some(release) = MinorRelease::at_least(minor) else { return Some(All) };
 
-        // The minor numbers differ for a version before 3.4, which has none of the changes.
+        // Count the changes of the checks that this version includes. For a version before 3.4, `release` is 3.4, so
+        // compare the minor number too: the count is then 0.
         let changes =
             release.first_patches.partition_point(|first| (release.minor, *first) <= (minor, patch));
         Some([AnyGrant, CurrentRoot, Outer, Nested, All][changes])
@@ -73,13 +79,14 @@ struct GoMember<'a> {
     checks: ApplyChecks,
 }
 
-/// Takes the names and versions of the Go members. If their checks of transactions differ, says which release to install
-/// where. Only root can meet the other differences.
+/// Takes the name and version of each member that runs Go etcd. If these versions check the permissions of transactions
+/// differently, returns a message that says which release to install on which member. Differences in other permission
+/// checks are ignored, because they affect only root's requests.
 pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
     let members: Vec<_> = members
         .into_iter()
         .filter_map(|(name, version)| {
-            // The variants up to `Outer` check transactions alike.
+            // `Outer` and all older variants check transactions in the same way, so treat them as equal.
             let checks = ApplyChecks::of_go(version)?.max(ApplyChecks::Outer);
             Some(GoMember { name, version, checks })
         })
@@ -103,10 +110,12 @@ pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Op
     ))
 }
 
-/// The checks that a member has chosen. The greater of two choices rests on the later evidence.
+/// The permission checks that a member has chosen to make when it applies entries, to match its Go etcd peers. Values are
+/// ordered by `seen_at`, so the greater of two is based on the more recent observation of those peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Choice {
-    /// About the log index at which Go members were first seen to have these checks; 0 if none was ever seen.
+    /// The approximate log index at which Go etcd members were first seen to use the permission checks in `checks`; 0 if
+    /// no Go member was ever seen.
     pub seen_at: Index,
     pub checks: ApplyChecks,
 }

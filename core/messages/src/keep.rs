@@ -1,12 +1,13 @@
-//! The choice of the cluster that stays, among those that continue the same data.
+//! The HTTP route that resolves a split brain. When several clusters descend from the same data, the operator chooses one
+//! to keep.
 
 use serde::{Deserialize, Serialize};
 
-/// `POST` with the query `cluster=ID` returns [`Kept`]. The ID is hexadecimal.
+/// `POST` with the query `cluster=ID` keeps the cluster with that hexadecimal ID, and returns [`Kept`].
 pub const PATH: &str = "/quorate/keep";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
-    /// The IDs of the clusters that give up their data.
+    /// The IDs of the other clusters of the split brain, which discard their data.
     pub defeated: Vec<u64>,
 }

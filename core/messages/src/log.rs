@@ -1,4 +1,5 @@
-//! The facts by which the survivors of a cluster are compared. Running and stopped members give the same report.
+//! A member's report on its raft log. `quorate restore` uses it to compare the surviving members of a cluster. The report
+//! has the same format for running and stopped members.
 
 use crate::apply_checks::ApplyChecks;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ impl EntryId {
     pub const FIRST: EntryId = EntryId { term: Term(1), index: Index(1) };
 }
 
-/// A member of the cluster, as a survivor knows it.
+/// One entry in the member list that a member includes in its report on its raft log ([`Survivor`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     pub id: MemberId,
@@ -39,7 +40,7 @@ pub struct Survivor {
     pub last: EntryId,
     /// The highest index that the member knows to be committed.
     pub commit: Index,
-    /// The revision without the entries after `commit`.
+    /// The member's revision as of `commit`, not counting later entries.
     pub revision: i64,
     /// The leader that a running member follows, or 0.
     pub leader: MemberId,
@@ -47,14 +48,16 @@ pub struct Survivor {
     /// True if the log holds a membership change that has not been applied.
     pub has_pending_change: bool,
     pub has_alarm: bool,
-    /// The members that the alarm CORRUPT names, where 0 means all, and this member if it is outvoted.
+    /// The members whose data may be corrupt: those that a CORRUPT alarm names (ID 0 means all members), and the
+    /// reporting member if its data differs from the majority's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspects: Vec<MemberId>,
-    /// The member's `--data-dir`, if known.
+    /// The member's `--data-dir`, if known. A running member reveals its directories only to `root`.
     pub data_dir: Option<String>,
     /// The member's `--wal-dir`, if it has one.
     pub wal_dir: Option<String>,
-    /// The checks with which a running member applies its log below the cluster version 3.7.
+    /// Which Go etcd release's permission checks a running member makes when it applies entries. This matters only while
+    /// the cluster version is below 3.7.
     #[serde(default, skip_serializing_if = "ApplyChecks::is_all")]
     pub apply_checks: ApplyChecks,
 }

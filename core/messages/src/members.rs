@@ -1,20 +1,20 @@
-//! The notes on the members and newcomers that are being repaired, replaced, admitted or stopped.
+//! The status notes that `etcdctl member list` shows for members that are being repaired, replaced or stopped, and for
+//! hosts that are joining the cluster.
 
 use serde::{Deserialize, Serialize};
 use units::MemberId;
 
-/// `GET` returns a list of [`MemberNote`]. A member on which there is nothing to note is not listed.
+/// `GET` returns a list of [`MemberNote`]. Members that have no status note are left out.
 pub const PATH: &str = "/quorate/members";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberNote {
-    /// `None` for a newcomer that is not a member yet.
+    /// The member's ID; `None` for a host without data that has not joined the cluster yet.
     pub id: Option<MemberId>,
     pub name: String,
     pub peer_urls: Vec<String>,
     pub note: String,
-    /// True if the cluster replaces the member by itself, once the member stays unreachable and an empty host waits.
-    /// False during the member's repair, and from an earlier build.
-    #[serde(default)]
+    /// True if the cluster will replace this member automatically when it stays unreachable and a host without data is
+    /// available to take its place. False while the member is repairing its data.
     pub is_replaceable: bool,
 }

@@ -1,4 +1,4 @@
-//! The description of a member's process and data, for its peers and for a member that joins.
+//! The HTTP routes through which a member describes its process and its data to its peers and to joining members.
 
 use crate::apply_checks::Choice;
 use serde::{Deserialize, Serialize};
@@ -6,8 +6,9 @@ use units::{Index, MemberId};
 
 /// `GET` on the peer port returns a [`Status`].
 pub const PATH: &str = "/quorate/process";
-/// `GET` on the peer port, with a [`Sighting`] as its body, returns the [`Status`] that the receiver gets at that
-/// member's registered peer URLs.
+/// `GET` on the peer port, with a member ID ([`Sighting`]) as its body. The receiver requests the process [`Status`] from
+/// that member's registered peer URLs, and returns it. A member sends its own ID, to learn whether its peers reach this
+/// process or another one that runs with the same ID.
 pub const SIGHTING_PATH: &str = "/quorate/sighting";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,43 +16,41 @@ pub struct Sighting {
     pub member_id: MemberId,
 }
 
-/// Many fields: a plain report.
+/// The identity of a member's process, and a summary of its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Status {
     pub cluster_id: u64,
     pub member_id: MemberId,
     pub process: u64,
     pub build: String,
-    /// A digest of `--initial-cluster-token`, under `auto`.
+    /// A digest of `--initial-cluster-token`. It is present only with automatic membership (`auto`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_digest: Option<u64>,
     pub has_corruption_checks: bool,
-    /// The last entry that `revision` and `counts` include.
+    /// The applied index at which `revision` and `counts` were read.
     pub index: Index,
     pub revision: i64,
-    /// `None` in the status of an earlier build.
-    pub compact_revision: Option<i64>,
+    pub compact_revision: i64,
     pub counts: Counts,
-    /// Always 0, for a source that is unknown. Earlier builds replace their database if a majority of originals has
-    /// another hash, and this keeps them from counting the member as one.
-    pub copied_from: Option<MemberId>,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
-    /// True while the member repairs itself. Its numbers may then be those of a scratch database.
+    /// True while the member repairs its data. The other fields may then describe a temporary database instead of the real one.
     pub is_repairing: bool,
-    /// True if the member ends its NOSPACE alarm by itself.
+    /// True if the member disarms its NOSPACE alarm automatically.
     pub disarms: bool,
-    /// The size of the database file; 0 if the member does not say.
+    /// The size of the database file.
     pub database_bytes: u64,
     pub quota_bytes: Option<u64>,
-    /// `None` in the status of an earlier build, which always applies all checks.
-    pub apply_checks: Option<Choice>,
+    pub apply_checks: Choice,
+    /// For how many more milliseconds the member cancels watches that start at a future revision. It does so for a while after an
+    /// `etcdutl snapshot restore`, because the restore has turned the revision back and such watches would miss writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checks_watches_ms: Option<u64>,
 }
 
-/// Describes the leases and users, which the hash of the keys does not cover. It is equal on all members at one index.
+/// A summary of the leases and the auth state, for corruption checks, because `HashKV` covers neither. All members must
+/// have equal values at the same applied index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Counts {
     pub leases: usize,
     pub auth_revision: u64,

@@ -2,19 +2,19 @@
 
 use std::fmt;
 
-/// Why a member's data stays behind until an operator acts.
+/// Why a member's data cannot be served until an operator acts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientRefusal {
-    /// The member needs a snapshot, which would replace data that the operator may want to keep.
+    /// The member's data differs from that of a majority of the members.
     Outvoted,
-    /// The member has no leader, and a restored cluster continues its data.
+    /// The member has no leader, and a new cluster has been restored from the data of this member's cluster.
     Superseded,
 }
 
 impl ClientRefusal {
     pub const ALL: [ClientRefusal; 2] = [ClientRefusal::Outvoted, ClientRefusal::Superseded];
 
-    /// The label `reason` of `quorate_refusing_clients`.
+    /// The value of the label `reason` in the metric `quorate_refusing_clients`.
     pub fn label(self) -> &'static str {
         match self {
             ClientRefusal::Outvoted => "data-differs",
@@ -26,9 +26,7 @@ impl ClientRefusal {
 impl fmt::Display for ClientRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            ClientRefusal::Outvoted => {
-                "its data differs from a majority's, and it can catch up only by losing that data"
-            }
+            ClientRefusal::Outvoted => "its data differs from a majority's",
             ClientRefusal::Superseded => "it has no leader, and a restored cluster continues its data",
         })
     }

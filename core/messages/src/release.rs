@@ -1,4 +1,5 @@
-//! The end of a member's wait until it is safe to stop.
+//! The HTTP route that lets a member stop at once, if it has been told to shut down and is still waiting until that is
+//! safe for the cluster (`--quorate-stop-wait`).
 
 use serde::{Deserialize, Serialize};
 
@@ -7,6 +8,6 @@ pub const PATH: &str = "/quorate/release";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Released {
-    /// The member that now stops.
+    /// The name of the member that stops.
     pub name: String,
 }

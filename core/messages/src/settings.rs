@@ -7,7 +7,7 @@ use units::MemberId;
 /// `GET` returns [`Settings`].
 pub const PATH: &str = "/quorate/settings";
 
-/// A member tells no other flags. None of these holds a secret.
+/// The only flags whose values a member reports. None of them holds a secret.
 pub const FLAGS: [&str; 14] = [
     "auto-compaction-retention",
     "cert-file",
@@ -28,20 +28,21 @@ pub const FLAGS: [&str; 14] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     pub member_id: MemberId,
-    /// The values of the [`FLAGS`], as on a command line. Empty ones are left out.
+    /// The values of the reportable flags ([`FLAGS`]) by name, written as on a command line. Flags with an empty value
+    /// are left out.
     pub flags: BTreeMap<String, String>,
     pub peer_tls: PeerTls,
 }
 
-/// The peer URLs with which a member can work.
+/// Whether a member can use TLS with its peers, and whether it insists on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PeerTls {
-    /// It has no TLS settings for peers, so it trusts only the system's CAs.
+    /// The member has no TLS settings for peers, so it trusts only the system's CAs.
     Unset,
     #[default]
     Optional,
-    /// A secret guards its peer port, and it refuses a member at an `http` URL.
+    /// The cluster's shared secret protects the member's peer port, so it refuses a peer with an `http` URL.
     Required,
 }
 

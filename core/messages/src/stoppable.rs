@@ -1,4 +1,5 @@
-//! The question whether a member is safe to stop, which also reserves it.
+//! The HTTP route that asks whether a member is safe to stop. If it is, the leader grants that member a *reservation*: no
+//! other member gets permission to stop while it lasts.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,20 +9,22 @@ pub const PATH: &str = "/quorate/stoppable";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StopAction {
-    /// Reserves the member until it restarts, or the reservation expires.
+    /// Asks for permission to stop the member. Once it is granted, no other member may stop until this one restarts or
+    /// the reservation expires.
     #[default]
     Reserve,
-    /// Reserves the member until it is removed, or the reservation is cancelled.
+    /// Asks for permission to stop a member that is leaving the cluster for good. Once it is granted, no other member may
+    /// stop until this one is removed or the reservation is cancelled.
     Leave,
-    /// Answers like `Reserve`, but reserves nothing.
+    /// Only asks whether the member is safe to stop. Unlike `Reserve`, it does not keep other members from stopping.
     DryRun,
     Cancel,
-    /// Cancels only a reservation that `Leave` has made.
+    /// Gives back a member's permission to stop, but only if it was granted for leaving the cluster (`Leave`).
     CancelLeaving,
 }
 
 impl StopAction {
-    /// The value of the parameter `action`.
+    /// The name of this action in the query parameter `action`.
     pub fn name(self) -> &'static str {
         match self {
             StopAction::Reserve => "reserve",
@@ -33,7 +36,8 @@ impl StopAction {
     }
 }
 
-/// The leader's answer. It has `cancelled` if the action is a cancellation, and otherwise `stoppable`.
+/// The leader's response to a request for permission to stop a member, or to cancel that permission. The JSON has the
+/// field `cancelled` for a cancellation, and otherwise `stoppable`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -52,7 +56,7 @@ impl Answer {
         }
     }
 
-    /// True if the member is safe to stop, or its reservation is cancelled.
+    /// True if the leader has agreed: the member is safe to stop, or its permission to stop was cancelled as requested.
     pub fn is_yes(&self) -> bool {
         self.stoppable == Some(true) || self.cancelled == Some(true)
     }

@@ -20,6 +20,7 @@ fn paths() {
     assert_eq!(
         [
             keep::PATH,
+            limits::PATH,
             log::PATH,
             members::PATH,
             process::PATH,
@@ -28,7 +29,7 @@ fn paths() {
             top::PATH,
             usage::PATH
         ],
-        ["keep", "log", "members", "process", "rivals", "stoppable", "top", "usage"]
+        ["keep", "limits", "log", "members", "process", "rivals", "stoppable", "top", "usage"]
             .map(|name| format!("/quorate/{name}"))
     );
 }
@@ -52,8 +53,6 @@ fn notes() {
     pin::<members::MemberNote>(
         r#"{"id":null, "name":"a", "peer_urls":["u"], "note":"n", "is_replaceable":true}"#,
     );
-    let earlier = r#"{"id":1, "name":"a", "peer_urls":[], "note":"n"}"#;
-    assert!(!serde_json::from_str::<members::MemberNote>(earlier).unwrap().is_replaceable);
 }
 
 #[test]
@@ -81,10 +80,17 @@ fn stopping() {
 fn load() {
     pin::<top::Report>(
         r#"{"member_id":1, "span_ms":2,
-            "clients":[{"name":{"user":"a","address":"10.0.0.1"}, "calls":3, "bytes_in":4, "bytes_out":5}],
-            "prefixes":[{"name":null, "calls":3, "bytes_in":4, "bytes_out":5}], "methods":[],
+            "clients":[{"name":{"user":"a","address":"10.0.0.1"}, "calls":3, "bytes_in":4, "bytes_out":5, "refused":1}],
+            "prefixes":[{"name":null, "calls":3, "bytes_in":4, "bytes_out":5, "refused":1}], "methods":[],
             "watchers":6, "watch_streams":7, "leases":8,
-            "slowest":[{"method":"m", "client":{"user":null,"address":null}, "key":"k", "took_ms":9, "age_ms":10}]}"#,
+            "slowest":[{"method":"m", "client":{"user":null,"address":null}, "key":"k", "took_ms":9, "age_ms":10}],
+            "holders":[{"client":{"user":"a","address":null}, "watchers":1, "connections":2}],
+            "refused_compaction":{"client":{"user":"a","address":null}, "age_ms":3}}"#,
+    );
+    pin::<limits::Report>(
+        r#"{"member_id":1, "revision":2, "rules":[{"prefix":"p", "limit_bytes":null, "is_counted":true}],
+            "uses":[{"prefix":"p", "rule":"r", "limit_bytes":3, "used_bytes":4, "refusals":5}], "omitted":6,
+            "ignored":[{"prefix":"p", "reason":"r"}], "refuses_new_folders":false, "quota_bytes":7, "compacts":true}"#,
     );
     pin::<usage::Running>(r#"{"bytes_in_use":1, "read_bytes":2, "walk":"f"}"#);
     let sums = r#"{"history_bytes":1, "history_versions":2, "keys":3, "live_bytes":4}"#;
@@ -98,11 +104,11 @@ fn process() {
     pin::<process::Status>(
         r#"{"cluster_id":1, "member_id":2, "process":3, "build":"b", "has_corruption_checks":true, "index":4,
             "revision":5, "compact_revision":4, "counts":{"leases":6, "auth_revision":7, "is_auth_enabled":true},
-            "copied_from":9, "is_compacting":false, "is_repairing":false, "disarms":true, "database_bytes":8,
+            "is_compacting":false, "is_repairing":false, "disarms":true, "database_bytes":8,
             "quota_bytes":null, "apply_checks":{"seen_at":3, "checks":"any_grant"}}"#,
     );
-    let earlier: process::Status = serde_json::from_str(r#"{"cluster_id":1}"#).unwrap();
-    assert_eq!(earlier, process::Status { cluster_id: 1, ..Default::default() });
+    // A default would read as the revision 0.
+    assert!(serde_json::from_str::<process::Status>(r#"{"cluster_id":1}"#).is_err());
 }
 
 #[test]
@@ -117,8 +123,9 @@ fn optional_keys() {
             "names":["a"], "client_urls":["u"], "own_revisions":2}"#,
     );
 
-    let status: process::Status = serde_json::from_str(r#"{"token_digest":1}"#).unwrap();
-    assert_eq!(status.token_digest, Some(1));
+    let status = process::Status { token_digest: Some(1), checks_watches_ms: Some(2), ..Default::default() };
+    let json = serde_json::to_value(status).unwrap();
+    assert_eq!([&json["token_digest"], &json["checks_watches_ms"]], [1, 2]);
 }
 
 #[test]

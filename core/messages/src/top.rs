@@ -1,4 +1,5 @@
-//! A member's counters of calls. Keys and prefixes are Go's string literals.
+//! A member's request counts by client, key prefix and method, for `quorate top`. Keys and prefixes are quoted as Go
+//! string literals.
 
 use serde::{Deserialize, Serialize};
 use std::{net::IpAddr, ops::AddAssign};
@@ -10,7 +11,7 @@ pub const PATH: &str = "/quorate/top";
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
     pub member_id: MemberId,
-    /// The time that the counts cover.
+    /// The length of the recent period over which the requests in this report were counted.
     pub span_ms: u64,
     pub clients: Vec<Row<ClientName>>,
     pub prefixes: Vec<Row<String>>,
@@ -18,13 +19,40 @@ pub struct Report {
     pub watchers: usize,
     pub watch_streams: usize,
     pub leases: usize,
-    /// The slowest calls of the last minute or two, slowest first.
+    /// The slowest requests of the last minute or two, slowest first.
     pub slowest: Vec<SlowEntry>,
+    /// The clients that have the most watchers and connections.
+    #[serde(default)]
+    pub holders: Vec<Holder>,
+    /// The most recent compaction request that the member refused because the client lacked permission.
+    #[serde(default)]
+    pub refused_compaction: Option<RefusedCompaction>,
+}
+
+/// The watchers and connections that one client has open on a member. A connection counts for the user who made the most
+/// recent request on it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    pub client: ClientName,
+    pub watchers: usize,
+    pub connections: usize,
+}
+
+impl Holder {
+    /// A connection takes about as much memory as this many watchers.
+    pub const WATCHERS_PER_CONNECTION: usize = 20;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedCompaction {
+    pub client: ClientName,
+    pub age_ms: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row<N> {
-    /// `None` for the sum of all that have no row of their own.
+    /// The client, prefix or method whose requests this row counts. `None` in the catch-all row, which sums up those that
+    /// have no row of their own.
     pub name: Option<N>,
     #[serde(flatten)]
     pub counts: Counts,
@@ -34,7 +62,7 @@ pub struct Row<N> {
 pub struct ClientName {
     /// `None` for an anonymous client.
     pub user: Option<String>,
-    /// `None` on a Unix socket.
+    /// The client's IP address; `None` on a Unix socket.
     pub address: Option<IpAddr>,
 }
 
@@ -42,22 +70,27 @@ pub struct ClientName {
 pub struct SlowEntry {
     pub method: String,
     pub client: ClientName,
-    /// The start of the request's first key.
+    /// The first key in the request, truncated if it is long.
     pub key: String,
     pub took_ms: u64,
     pub age_ms: u64,
 }
 
-/// Bytes are those of the messages, without framing and TLS.
+/// A number of requests, and the bytes received and sent for them. Only the messages count, without framing and TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     pub calls: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
+    /// The number of requests that were refused for lack of storage space or memory, or because the client was not logged
+    /// in or lacked a permission.
+    #[serde(default)]
+    pub refused: u64,
 }
 
 impl Counts {
-    /// Rows are ranked as if a call cost a member as much as this many bytes.
+    /// One request weighs as much as this many bytes of traffic when clients, prefixes and methods are ranked by
+    /// [`Counts::load`].
     pub const BYTES_PER_CALL: u64 = 1000;
 
     pub fn load(&self) -> u64 {
@@ -69,6 +102,7 @@ impl Counts {
             calls: self.calls * weight,
             bytes_in: self.bytes_in * weight,
             bytes_out: self.bytes_out * weight,
+            refused: self.refused * weight,
         }
     }
 }
@@ -78,5 +112,6 @@ impl AddAssign for Counts {
         self.calls += other.calls;
         self.bytes_in += other.bytes_in;
         self.bytes_out += other.bytes_out;
+        self.refused += other.refused;
     }
 }

@@ -1,45 +1,47 @@
-//! The sums of a member's keys and bytes by prefix. Prefixes are Go's string literals.
+//! How many keys and bytes a member stores under each key prefix, for `quorate usage`. Prefixes are quoted as Go string literals.
 
 use serde::{Deserialize, Serialize};
 use std::ops::AddAssign;
 
-/// `GET` with `prefix`, `depth` and `limit` begins a walk, and `GET` with `walk` polls it. Both return [`Running`] with the
-/// status 202, or [`Done`] with 200.
+/// `GET` with the parameters `prefix`, `depth` and `limit` starts a scan of the keys, and `GET` with `walk=ID` polls that
+/// scan. Both return [`Running`] with the status 202, or [`Done`] with 200.
 pub const PATH: &str = "/quorate/usage";
 
-/// Limits the prefix, which each group of a response repeats. A member refuses a longer one with the status 400.
+/// Maximum length of the query parameter `prefix`. It is limited because every row of the response repeats the prefix. A
+/// member refuses a longer one with the status 400.
 pub const PREFIX_BYTES_MAX: usize = 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Running {
     pub bytes_in_use: u64,
     pub read_bytes: u64,
-    /// The value of the parameter `walk` for the next poll.
+    /// The ID of the running scan. The client passes it as the query parameter `walk` to poll for the result.
     pub walk: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
-    /// False if groups may be missing, and their sums too small.
+    /// False if the scan found more distinct prefixes than it could track. `groups` may then lack some prefixes, and show
+    /// sums that are too small for others.
     pub exact: bool,
-    /// The largest groups, each with its prefix or key.
+    /// The prefixes (or single keys) that take the most space, each with its counts of keys and bytes.
     pub groups: Vec<(String, Sums)>,
     pub revision: i64,
     pub total: Sums,
 }
 
-/// Bytes are those of keys and values, as a client would count them.
+/// The live keys and their history under one prefix. The byte counts cover only keys and values, without storage overhead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sums {
     pub history_bytes: u64,
-    /// Earlier versions and deletions, which a compaction removes.
+    /// The number of superseded key versions and tombstones, which a compaction would remove.
     pub history_versions: u64,
     pub keys: u64,
     pub live_bytes: u64,
 }
 
 impl Sums {
-    /// The sums of one version of a key.
+    /// Returns the counts for a single version of a key that takes `bytes`: a live key if `is_live`, otherwise history.
     pub fn of(bytes: usize, is_live: bool) -> Sums {
         let bytes = bytes as u64;
         let none = Sums::default();

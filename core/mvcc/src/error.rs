@@ -1,6 +1,6 @@
 //! Rejections, which are returned to the client, and faults, which stop the process.
 
-/// Why a read or a compaction is refused. Deterministic.
+/// Why a read or a compaction is refused. The refusal is deterministic: it depends only on the replicated state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reject {
     #[error("mvcc: required revision has been compacted")]

@@ -34,8 +34,8 @@ pub(crate) struct Index {
     earlier: EarlierVersions,
     /// Number of keys that exist at the current revision.
     live: usize,
-    /// Stored rows that are no version of a key, ascending: tombstones of already deleted keys, and rows of
-    /// revision 0.
+    /// Stored rows that are not a version of any key, in ascending order: tombstones of keys that were already deleted,
+    /// and rows of revision 0. They are listed so that a compaction can delete them.
     ignored: Vec<RowKey>,
 }
 
@@ -59,6 +59,16 @@ impl Index {
         self.earlier.find(self.keys.get(key)?, change)
     }
 
+    /// The rows of a key's puts and deletions from the main revision `from` on, oldest first.
+    pub fn rows_from(&self, key: &[u8], from: i64) -> impl Iterator<Item = RowKey> {
+        self.keys.get(key).copied().into_iter().flat_map(move |now| self.earlier.rows_from(now, from))
+    }
+
+    /// True if every stored row from the main revision `from` on is a version of a key, which [`Index::rows_from`] finds.
+    pub fn has_all_rows_from(&self, from: i64) -> bool {
+        self.ignored.last().is_none_or(|row| row.main < from)
+    }
+
     /// Records a put at a new revision and returns the key's new state.
     pub fn put(&mut self, key: &[u8], at: Revision) -> KeyState {
         let mut latest = KeyState::first(at);
@@ -72,8 +82,8 @@ impl Index {
         latest
     }
 
-    /// Adds rows that were read at a restart, in the order of their keys. The rows of each key must arrive in ascending order. `added` gets
-    /// each row, and whether it is the first version of its key.
+    /// Adds rows that were read from the database at startup. `rows` must be sorted by user key, and the rows of one
+    /// key by revision. `added` is called with each row, and with whether that row is the first version of its key.
     pub fn restore<'a, T>(
         &mut self,
         rows: impl Iterator<Item = (&'a [u8], (KeyState, T))>,
@@ -95,6 +105,7 @@ impl Index {
         });
     }
 
+    /// Sorts `ignored`, the stored rows that are not a version of any key, so that compaction can search them by revision.
     /// Call it after the last [`Index::restore`].
     pub fn finish_restoring(&mut self) {
         self.ignored.sort_unstable();
@@ -148,9 +159,9 @@ impl Index {
             dropped.add(row);
         }
 
-        // Allocate the full capacity although little may be needed: an allocation this large makes glibc's allocator
-        // consolidate the small chunks freed so far. Consolidating at every step avoids one pause of 0.1 s or more for
-        // the whole index.
+        // Allocate the full capacity although little may be needed: an allocation this large makes glibc's allocator merge
+        // the small chunks that have been freed so far. Doing that in every compaction step avoids a single pause of 0.1 s
+        // or more after the whole index is compacted.
         let mut empty = Vec::with_capacity(budget);
         let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, latest| {
@@ -184,7 +195,8 @@ impl StepBudget {
         StepBudget { left: budget, last: resume.cloned(), more: false }
     }
 
-    /// Counts `key`, or breaks if the budget is used up.
+    /// Counts `key` as visited, or returns `Break` if this step of the index walk has already visited its maximum number of
+    /// keys.
     fn step(&mut self, key: &Key) -> ControlFlow<()> {
         if self.left == 0 {
             self.more = true;
@@ -198,7 +210,7 @@ impl StepBudget {
         ControlFlow::Continue(())
     }
 
-    /// The last key visited, if more remain.
+    /// The key after which the next step resumes, or `None` if the walk has reached its end.
     fn resume(self) -> Option<Key> {
         if self.more { self.last } else { None }
     }

@@ -1,14 +1,15 @@
-//! Computes the length that rows and the fields around them have in the gateway's JSON.
+//! Computes the length that a `KeyValue` or another response field has in the JSON of the HTTP gateway, without printing it.
 //!
-//! An HTTP chunk and a WebSocket frame begin with their length. The gateway cannot measure a large message without holding it
-//! whole for each slow client, so the walk that measures its protobuf measures its JSON too. The result must equal what
-//! `net/gateway` prints; the tests of the program `etcd` compare the two.
+//! An HTTP chunk and a WebSocket frame begin with their length. If the gateway measured a large message by printing it, it
+//! would have to hold the whole message in memory for each slow client. So the code that measures a message's protobuf
+//! length measures its JSON length too. The result must equal what `net/gateway` prints; the tests of the `etcd` binary
+//! compare the two.
 //!
 //! Each field and each element of a list counts with the comma, brace or bracket that follows it. Zero values are omitted.
 
 use crate::row::KeyValueRef;
 
-/// A stored `KeyValue`, as an [`object`].
+/// The JSON length of a stored `KeyValue`, including the comma, brace or bracket that follows it.
 pub fn row(row: &[u8]) -> usize {
     let kv = KeyValueRef::decode(row).unwrap_or_default();
     object(
@@ -21,7 +22,7 @@ pub fn row(row: &[u8]) -> usize {
     )
 }
 
-/// The outermost object, which nothing follows.
+/// The JSON length of a top-level object whose fields take `fields` bytes. Unlike a nested object, it has no delimiter after it.
 pub fn message(fields: usize) -> usize {
     "{".len() + fields.max("}".len())
 }
@@ -30,7 +31,7 @@ pub fn object(fields: usize) -> usize {
     message(fields) + ",".len()
 }
 
-/// A `value` of 0 stands for an absent field.
+/// The JSON length of `"name":` followed by `value` bytes. If `value` is 0, the field is omitted and the length is 0.
 pub fn field(name: &str, value: usize) -> usize {
     if value == 0 { 0 } else { name.len() + r#""":"#.len() + value }
 }

@@ -1,13 +1,14 @@
 //! The ordered map of the key index: a B+tree designed for more keys than fit in the CPU caches.
 //!
-//! A node has up to 64 keys and an array of their *heads*: the four bytes after the prefix that all its keys share. A
-//! lookup scans the heads, and usually compares only one full key. The map grows by small nodes and is never copied as
-//! a whole, so no single change stalls a turn, however large the map is.
+//! A node has up to 64 keys and an array of their *heads*: the four bytes after the prefix that all its keys share. A lookup
+//! scans the heads, and usually compares only one full key. The map grows by small nodes and is never copied as a whole, so
+//! no single change stalls the main loop, however large the map is.
 //!
 //! It needs half the memory of the standard library's map, and a restart builds it directly from the rows.
 
-use crate::{CACHE_LINE_BYTES, key::Key, key_range::Bounds};
+use crate::{CACHE_LINE_BYTES, key::Key};
 use prefetch_index::prefetch_index;
+use proto::keys::Bounds;
 use std::{
     iter::Peekable,
     ops::{
@@ -21,7 +22,8 @@ use std::{
 const NODE_MAX: usize = 64;
 /// Two neighbouring nodes are merged when they hold at most this many entries in total.
 const MERGED_MAX: usize = NODE_MAX / 2;
-/// A node's capacity grows by this many entries. Allocating [`NODE_MAX`] at once would waste a third of the memory.
+/// A tree node's vectors grow by this many entries at a time. Allocating every node at its maximum size would waste a third
+/// of the memory.
 const GROWTH: usize = 8;
 
 /// An ordered map from byte-string keys to values.
@@ -48,7 +50,7 @@ enum Entries<V> {
 #[derive(Debug, Default)]
 struct Keys {
     all: Vec<Key>,
-    /// For each key, the four bytes after the shared prefix, zero-padded.
+    /// The *head* of each key: its four bytes after the shared prefix, zero-padded. A search compares these before whole keys.
     heads: Vec<u32>,
     /// Length of a prefix that all keys share.
     shared: usize,
@@ -86,7 +88,8 @@ impl<V> KeyMap<V> {
         }
     }
 
-    /// Like [`KeyMap::update`] for each item, but descends once for all keys of a node. The keys must not descend.
+    /// Like [`KeyMap::update`] for each item, but walks down the tree only once for all keys of a leaf. `items` must be
+    /// sorted by key; a key may repeat.
     pub fn update_sorted<'a, T>(
         &mut self,
         items: impl Iterator<Item = (&'a [u8], T)>,
@@ -106,7 +109,7 @@ impl<V> KeyMap<V> {
         self.len += added;
     }
 
-    /// Puts a new root above the old one and its new sibling.
+    /// Grows the tree by one level after the root has split: the old root and its sibling `right` become children of a new root.
     fn add_level(&mut self, right: Node<V>) {
         let above = Node { keys: Keys::default(), entries: Entries::Nodes(Vec::new()) };
         let left = std::mem::replace(&mut self.root, above);
@@ -174,8 +177,9 @@ impl<V> Node<V> {
         }
     }
 
-    /// Passes each item whose key is below `end` to `visit`, with the leaf for that key. Stops early if this node splits, and returns the
-    /// new right sibling, as `visit` does for a leaf.
+    /// Consumes the sorted `items` whose key is below `end`, and calls `visit` with each one and the leaf in which its key
+    /// belongs. `visit` returns the leaf's new right sibling if the leaf splits. If this node splits, the walk stops early
+    /// and returns this node's new right sibling.
     fn visit_leaves<'a, T>(
         &mut self,
         items: &mut Peekable<impl Iterator<Item = (&'a [u8], T)>>,
@@ -220,8 +224,8 @@ impl<V> Node<V> {
     fn insert_child(&mut self, at: usize, child: Node<V>) -> Option<Node<V>> {
         if let Entries::Nodes(nodes) = &mut self.entries {
             if at == 1 && nodes[0].keys.all[0] < self.keys.all[0] {
-                // The first child has gained keys below its separator. Lower that separator, so that it sorts before
-                // the new child's separator.
+                // The first child holds keys that sort below its separator key in this node. Lower the separator to the
+                // child's smallest key, so that it sorts before the separator of the child that is being inserted.
                 self.keys.remove(0);
                 self.keys.insert(0, nodes[0].keys.all[0].clone());
             }
@@ -280,7 +284,9 @@ impl<V> Node<V> {
         match (&mut self.entries, &mut right.entries) {
             (Entries::Values(values), Entries::Values(others)) => values.append(others),
             (Entries::Nodes(nodes), Entries::Nodes(others)) => {
-                // A first child may hold keys below its separator, but not below the parent's.
+                // A node's first child may hold keys below its separator key, but no other child may. The first child of
+                // `right` stops being a first child here, so give it `first`, the separator of `right` in the parent, which
+                // is a lower bound for all its keys.
                 right.keys.all[0] = first;
                 nodes.append(others);
             }
@@ -355,8 +361,8 @@ impl Keys {
         }
     }
 
-    /// The positions of the keys with the same head as `key`, which is assumed to have the shared prefix. An empty
-    /// range marks the insertion point.
+    /// The positions of the keys that equal `key` in their head, the four bytes after the node's shared prefix. `key`
+    /// is assumed to have that prefix. If no head matches, the range is empty and starts at the insertion point.
     fn same_head(&self, key: &[u8]) -> Range<usize> {
         let head = head(key, self.shared);
         // Fast path for ascending inserts.
@@ -364,20 +370,21 @@ impl Keys {
             return self.heads.len()..self.heads.len();
         }
 
-        // Branch-free, so that the compiler can vectorize it.
+        // Count the keys whose four-byte head is smaller. The loop has no branches, so that the compiler can vectorize it.
         let before = self.heads.iter().map(|other| u32::from(*other < head)).sum::<u32>() as usize;
         let same = self.heads[before..].iter().take_while(|other| **other == head).count();
         before..before + same
     }
 
-    /// Like [`Keys::search`], restricted to `candidates`.
+    /// Binary-searches the positions `candidates` for `key`. Returns its position, or `Err` with the position at which
+    /// to insert it.
     fn compare(&self, key: &[u8], candidates: Range<usize>) -> Result<usize, usize> {
         let before = candidates.start;
         let found = self.all[candidates].binary_search_by(|other| other.as_slice().cmp(key));
         found.map(|at| before + at).map_err(|at| before + at)
     }
 
-    /// The child that has the key, or would have it.
+    /// The position of the child whose subtree holds `key`, or would hold it after an insert.
     fn child(&self, key: &[u8]) -> usize {
         match self.search(key) {
             Ok(at) => at,
@@ -439,7 +446,7 @@ impl Keys {
         right
     }
 
-    /// Recomputes the shared prefix and the heads.
+    /// Recomputes the prefix that all keys share, and each key's four bytes after that prefix (`heads`).
     fn rebuild_heads(&mut self) {
         // The keys are sorted, so all share the prefix that the first and the last share.
         if let [first, .., last] = &self.all[..] {
@@ -472,7 +479,8 @@ fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
 
 /// Finds a neighbour with which the node at `at` can merge. Returns the position of the left one of the two.
 fn mergeable_pair<V>(nodes: &[Node<V>], at: usize) -> Option<usize> {
-    // For the first node, the subtraction wraps to a position that does not exist.
+    // Try the left neighbour, then the right one. If `at` is 0, the subtraction wraps to an invalid position, which
+    // `can_merge` rejects.
     [at.wrapping_sub(1), at].into_iter().find(|left| can_merge(nodes, *left))
 }
 
@@ -619,7 +627,8 @@ mod tests {
     fn sorted_batches_have_the_effect_of_single_updates() {
         let mut tree = KeyMap::default();
         let mut map = BTreeMap::new();
-        // The first batch alone makes three levels. Each begins below all earlier keys, and has some keys twice.
+        // The first batch alone grows the tree to three levels. Each batch starts below all earlier keys, and contains some
+        // keys twice.
         for (first, step, count) in [(900, 30, 9000), (500, 7, 20_000), (3, 1, 30_000), (0, 100_003, 9)] {
             let keys: Vec<[u8; 4]> =
                 (0..count).map(|n: u32| (first + (n - n / 9) * step).to_be_bytes()).collect();

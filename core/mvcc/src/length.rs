@@ -1,11 +1,11 @@
-//! The length of a part of a response, in both encodings that clients get.
+//! The encoded length of a part of a response, both as protobuf (gRPC) and as JSON (the HTTP gateway).
 
 use std::ops::Add;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Length {
     pub protobuf: usize,
-    /// See [`crate::json_len`]. It may be left at 0 for a client of gRPC.
+    /// The length as JSON, computed by [`crate::json_len`]. It may be left at 0 if the response goes to a gRPC client.
     pub json: usize,
 }
 

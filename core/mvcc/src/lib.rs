@@ -1,20 +1,19 @@
 //! The multi-version key space: the key index, reads at a revision, writes, compaction and hashes. Start at [`Mvcc`].
 //!
-//! Rows have etcd's format: the key is a revision, and the value an encoded `mvccpb.KeyValue` that is never re-encoded.
-//! Long work is done in steps ([`Scan`], [`CompactionStep`]), and jobs that read many rows run on reader threads
-//! ([`HashWork`], [`CompactionRead`], [`history()`]).
+//! A *row* is a key-value pair of the backend's `key` bucket, in etcd's format: the key is a revision, and the value an
+//! encoded `mvccpb.KeyValue` that is never re-encoded. Long work is done in steps ([`Scan`], [`CompactionStep`]), one
+//! in each *turn* (iteration) of the member's main loop. Jobs that read many rows run on reader threads ([`HashWork`],
+//! [`CompactionRead`], [`history()`]), from a *view*: an immutable snapshot of the database.
 //!
 //! Invariants: all changes of one [`Write`] share one main revision; only compaction removes rows; the index never
 //! refers to a removed row.
 
-mod census;
 mod error;
 mod history;
 mod index;
 pub mod json_len;
 mod key;
 mod key_map;
-mod key_range;
 mod length;
 mod lists;
 mod revision;
@@ -25,12 +24,11 @@ mod usage;
 mod versions;
 pub mod watch;
 
-pub use census::Census;
 pub use error::{Error, Reject};
 pub use history::history;
 pub use index::KeyInfo;
-pub use key_range::{KeyRange, RangeEnd};
 pub use length::Length;
+pub use proto::keys::{KeyRange, RangeEnd};
 pub use revision::Revision;
 pub use row::KeyValueRef;
 pub use store::{
@@ -43,5 +41,5 @@ pub use store::{
 };
 pub use usage::{Largest, Tally, UsageWalk, group_of};
 
-/// The step from one prefetch to the next.
+/// Bytes of a CPU cache line. Code that prefetches a memory range issues one prefetch per line.
 const CACHE_LINE_BYTES: usize = 64;

@@ -57,7 +57,7 @@ impl<T: Default> Lists<T> {
 
         let list = chunk.remove(number % CHUNK);
         if chunk.is_empty() {
-            // An empty slab would keep its memory.
+            // Replace the empty slab, which would otherwise keep its allocation.
             *chunk = Slab::new();
         }
         list

@@ -78,7 +78,7 @@ impl RowWriter {
         self.0.write(row.len(), |buffer| buffer.put_slice(row))
     }
 
-    /// A tombstone holds only the key.
+    /// Encodes the row that records the deletion of `key`: a `KeyValue` with only the key set.
     pub fn tombstone(&mut self, key: &[u8]) -> Bytes {
         self.0.write(bytes_len(key), |buffer| put_bytes(buffer, KEY_TAG, key))
     }

@@ -4,33 +4,35 @@
 //! set-associative hash table. Invariant: only the current version of a key is cached. A put replaces a small row,
 //! so that a key which is both read and written stays cached; every other write evicts its key.
 //!
-//! The replaced row also supplies the put's `prev_kv`. A large row is found through the database's cached branch pages. A
-//! table of file offsets would save only that walk, a fifth of such a read.
+//! When a put replaces a cached row, the old row serves as that put's `prev_kv`. Large rows are rarely cached, and are read
+//! from the database instead. Caching their file offsets would save only the walk through the B+tree's cached branch pages,
+//! which is a fifth of the cost of such a read.
 
 use crate::{CACHE_LINE_BYTES, row::user_key};
 use prefetch_index::prefetch_index;
 use rustc_hash::FxHasher;
 use std::{hash::Hasher, ops::Range};
 
-/// The hash table has a set for this many bytes of the ring, so its slots last for rows of 512 bytes.
+/// The hash table has one set of [`WAYS`] slots per this many bytes of the ring buffer. That is enough slots for a ring
+/// full of 512-byte rows.
 const RING_BYTES_PER_SET: usize = 2 << 10;
-/// Number of slots per set.
+/// Number of slots in each set (bucket) of the row cache's set-associative hash table.
 const WAYS: usize = 4;
 /// Bytes of a row to prefetch; the hardware prefetcher handles the rest.
 const PREFETCH_BYTES: usize = 320;
-/// Maximum number of rows that are prefetched together. They must fit in the CPU cache.
+/// Maximum number of rows that are prefetched in one batch. The whole batch must fit in the CPU cache.
 const EXPECTED_MAX: usize = 512;
 /// A row of more bytes than this is not cached, because it would evict too many others.
 const ROW_BYTES_MAX: usize = 64 << 10;
-/// Only one in [`LARGE_ROW_ODDS`] rows above this many bytes is cached. A large row that is read often still enters
-/// soon, but reads of many different large rows do not evict the small ones.
+/// A row above this many bytes counts as large, and is cached on only one in [`LARGE_ROW_ODDS`] attempts. A large row that
+/// is read often still enters soon, but reads of many different large rows do not evict the small ones.
 const LARGE_ROW_BYTES: usize = 4 << 10;
 const LARGE_ROW_ODDS: u64 = 16;
 
-/// An entry of the hash table. For an array, unlike a struct, `vec!` takes zeroed memory from the allocator instead of
-/// writing to the whole table.
+/// An entry of the hash table: a row's position and the hash of its key. It is an array, not a struct, so that `vec!` gets
+/// zeroed memory from the allocator instead of writing to the whole table.
 type Slot = [u64; 2];
-/// The field of a [`Slot`] with the value of `RowCache::written` when the row was added.
+/// The index in a [`Slot`] of the row's position: the total bytes that had been written to the ring buffer before the row.
 const POSITION: usize = 0;
 /// The field of a [`Slot`] with the hash of the user key, or 0 in an empty slot.
 const HASH: usize = 1;
@@ -39,15 +41,16 @@ const EMPTY_SLOT: Slot = [0; 2];
 #[derive(Debug)]
 pub(crate) struct RowCache {
     sets: Vec<[Slot; WAYS]>,
-    /// Length-prefixed rows. No row wraps around the end. The pages become resident only as they are written.
+    /// The ring buffer of length-prefixed rows. No row wraps around the end. Its memory pages become resident only as
+    /// they are written.
     ring: Vec<u8>,
     /// Total bytes ever written to the ring, including the unused ends that were skipped when it wrapped.
     written: u64,
-    /// Where in the ring the next row begins, if there is room for it.
+    /// The offset in `ring` at which the next row is written, unless that row does not fit before the end of the ring.
     end: usize,
-    /// The number of large rows that were offered.
+    /// The number of large rows passed to [`RowCache::put`], which caches only one in [`LARGE_ROW_ODDS`] of them.
     large_rows: u64,
-    /// The hashes of keys that are about to be read.
+    /// The hashes of keys that are about to be read, and whose rows [`RowCache::prefetch_expected`] will prefetch.
     expected: Vec<u64>,
 }
 
@@ -71,14 +74,15 @@ impl RowCache {
         }
     }
 
-    /// Adds a key to the next [`RowCache::prefetch_expected`].
+    /// Notes that `key` is about to be read, so that the next [`RowCache::prefetch_expected`] prefetches its row.
     pub fn expect(&mut self, key: &[u8]) {
         if self.expected.len() < EXPECTED_MAX {
             self.expected.push(hash(key));
         }
     }
 
-    /// Prefetches the rows of the expected keys into the CPU cache, in a batch, so that their cache misses overlap.
+    /// Prefetches the rows of the keys passed to [`RowCache::expect`] into the CPU cache, in a batch, so that their cache
+    /// misses overlap.
     pub fn prefetch_expected(&mut self) {
         if self.expected.is_empty() {
             return;
@@ -105,7 +109,7 @@ impl RowCache {
         self.find(key).map(|row| &self.ring[row])
     }
 
-    /// Returns the place of the key's row in the ring.
+    /// The byte range of the key's row in the ring buffer; `None` if the key is not cached.
     #[inline]
     fn find(&self, key: &[u8]) -> Option<Range<usize>> {
         let at = self.offset(self.slot(hash(key))?[POSITION])?;
@@ -115,7 +119,9 @@ impl RowCache {
         (user_key(&self.ring[row.clone()]) == key).then_some(row)
     }
 
-    /// Takes the new row of a key. If a small row of that key was cached, returns what `keep` makes of it.
+    /// Updates the cache after a put has written `row` for `key`. If the key is cached and both its old and its new row
+    /// are small, replaces the old row and returns `keep(old_row)`. Otherwise the key is not cached afterwards, and the
+    /// result is `None`.
     #[inline]
     pub fn replace<T>(&mut self, key: &[u8], row: &[u8], keep: impl FnOnce(&[u8]) -> T) -> Option<T> {
         // If nothing was ever cached, as in a write-only workload, skip hashing the key.
@@ -160,7 +166,7 @@ impl RowCache {
 
         let hash = hash(user_key(row));
         let set = self.set(hash);
-        // Reuse the key's slot if it has one, otherwise evict the oldest.
+        // Reuse the key's slot in this hash set if it has one. Otherwise take the slot with the oldest row.
         let slot = self.sets[set].iter_mut().min_by_key(|slot| (slot[HASH] != hash, slot[POSITION]));
         *slot.expect("a set has slots") = [self.written, hash];
 
@@ -183,7 +189,8 @@ impl RowCache {
         }
     }
 
-    /// The ring offset of the row that was added when `written` was `begin`; `None` if the row has been overwritten.
+    /// Converts a row's position, `begin`, to its offset in the ring buffer. The position is the total bytes written to the
+    /// ring before the row. Returns `None` if the row has since been overwritten.
     fn offset(&self, begin: u64) -> Option<usize> {
         let back = usize::try_from(self.written - begin).ok().filter(|back| *back <= self.ring.len())?;
         Some(if back <= self.end { self.end - back } else { self.end + self.ring.len() - back })

@@ -17,7 +17,7 @@ use crate::{Reject, Revision, index::Index, row::RowWriter, row_cache::RowCache}
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// The key space.
+/// The multi-version key-value store: the key index, the current revision, and the state of compaction.
 #[derive(Debug)]
 pub struct Mvcc {
     index: Index,
@@ -26,13 +26,15 @@ pub struct Mvcc {
     row_cache: RowCache,
     /// The changes of the last write.
     changes: Vec<Change>,
-    /// The rows that the last write has replaced in the row cache, each with the revision of its change, ascending.
+    /// The old rows that the last write's puts displaced from the row cache, kept as `prev_kv` for watchers. Each is
+    /// paired with the revision of its put, in ascending order.
     replaced: Vec<(Revision, Bytes)>,
     /// Revision of the last write; 1 in a fresh store.
     current: i64,
     /// The last compacted revision, whether or not its rows are removed yet; -1 before the first compaction.
     compacted: i64,
-    /// No two committed rows below this revision have the same key.
+    /// Among the committed rows below this revision, no user key occurs twice. So when HashKV looks for rows that
+    /// supersede an older version of their key, it starts at this revision.
     distinct_below: i64,
     /// The number of open scans at each revision. A compaction removes nothing while a scan of a lower revision is
     /// open.
@@ -54,6 +56,10 @@ impl Mvcc {
         self.compacted
     }
 
+    pub(crate) fn index(&self) -> &Index {
+        &self.index
+    }
+
     /// Number of keys in the index, including deleted ones that are not compacted yet.
     pub fn index_len(&self) -> usize {
         self.index.len()
@@ -64,7 +70,8 @@ impl Mvcc {
         self.index.live()
     }
 
-    /// The keys that a client can read. As in Go, the row of a restore's bump counts as a live key without a name.
+    /// The number of live keys that a client can read. It excludes the empty key: `snapshot restore --bump-revision`
+    /// writes a row without a key, which the index counts as live, as Go etcd does.
     pub fn keys_of_clients(&self) -> usize {
         self.keys_live() - usize::from(self.index.find(b"", self.revision()).is_some())
     }

@@ -1,9 +1,9 @@
-//! Sums keys and bytes by prefix, in bounded memory.
+//! Sums the number of keys and their bytes by key prefix, in bounded memory.
 //!
-//! Bytes are those of keys and values, as a client would count them. The file needs more.
+//! The bytes are those of keys and values, as a client would count them. The database file needs more.
 //!
-//! A walk reads the rows in their stored order, and asks the index which are live. So it needs no memory for each key, and
-//! pins no revision.
+//! [`UsageWalk`] reads the rows in revision order, and asks the index which of them are live. So it needs no memory per
+//! key, and does not hold up compaction.
 
 use crate::{Error, KeyValueRef, Mvcc, Revision};
 use backend::View;
@@ -11,13 +11,16 @@ use bytes::Bytes;
 use messages::usage::Sums;
 use std::{cmp::Reverse, collections::BTreeMap};
 
-/// A group's name has at most this many bytes after the prefix.
+/// Space usage is summed by groups of keys that share a sub-prefix. This is the maximum length of such a sub-prefix in
+/// bytes, not counting the prefix that the report covers. Longer keys are cut before grouping.
 const NAME_BYTES_MAX: usize = 512;
-/// The memory of a group besides its name.
+/// Estimated bytes of memory that a [`Tally`] needs for the sums of one sub-prefix, excluding the sub-prefix itself.
 const GROUP_BYTES: usize = 112;
-/// A slice of a [`UsageWalk`] has at most this many keys, whose lookups take under a millisecond.
+/// Maximum number of keys that one step of a space usage scan ([`UsageWalk::read`]) collects. The main loop then looks
+/// them up in the index, which takes under a millisecond.
 const SLICE_KEYS_MAX: usize = 1024;
-/// A slice ends after this many bytes of rows, so that other jobs get the reader thread.
+/// One step of a space usage scan ([`UsageWalk::read`]) stops after this many bytes of rows, so that other jobs get the
+/// reader thread.
 const SLICE_BYTES_MAX: usize = 2 << 20;
 
 /// Returns `key` up to and including its `depth`th slash, or all of it if it has fewer. A slash at the start
@@ -28,13 +31,13 @@ pub fn group_of(key: &[u8], depth: usize) -> &[u8] {
     slashes.nth(depth.saturating_sub(1)).map_or(key, |at| &key[..=at])
 }
 
-/// The sums of the groups under one prefix. If they outgrow their memory, the smaller half is forgotten, and single keys
-/// before folders. The total is always exact.
+/// Key counts and bytes under one prefix, grouped by the next `depth` path segments of each key. If the groups exceed
+/// the memory limit, the smaller half is dropped, single keys before sub-prefixes. The total is always exact.
 #[derive(Debug, Default)]
 pub struct Tally {
     prefix: Vec<u8>,
     depth: usize,
-    /// By the name after the prefix.
+    /// The key counts and bytes of each group of keys, by the group's sub-prefix (the part that follows `prefix`).
     groups: BTreeMap<Box<[u8]>, Sums>,
     bytes: usize,
     bytes_max: usize,
@@ -43,7 +46,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Enough for over 100,000 groups.
+    /// The usual memory limit for summing space usage by sub-prefix, in bytes. It is enough for over 100,000 sub-prefixes.
     pub const USUAL_BYTES: usize = 24 << 20;
 
     pub fn new(prefix: &[u8], depth: usize, bytes_max: usize) -> Tally {
@@ -54,7 +57,7 @@ impl Tally {
         key.starts_with(&self.prefix)
     }
 
-    /// Ignores a key that lacks the prefix.
+    /// Adds a key's counts and bytes to the total, and to the sums of its sub-prefix. Ignores a key outside `self.prefix`.
     pub fn add(&mut self, key: &[u8], sums: Sums) {
         let Some(rest) = key.strip_prefix(&self.prefix[..]) else { return };
         self.total += sums;
@@ -79,8 +82,8 @@ impl Tally {
         let (lower, median, _) = all.select_nth_unstable(half);
         let median = *median;
 
-        // Many groups may equal the median. Forget only as many of them as lie in the lower half, with the median
-        // itself.
+        // Many groups may be as large as the median. Drop only as many of those as lie in the lower half, plus the
+        // median itself, so that about half of all groups remain.
         let mut ties = lower.iter().filter(|worth| **worth == median).count() + 1;
         self.groups.retain(|name, sums| {
             let is_tie = worth(name, sums) == median && ties > 0;
@@ -92,7 +95,7 @@ impl Tally {
         self.has_forgotten = true;
     }
 
-    /// Keeps the `limit` largest groups.
+    /// Ends the tally, and returns the total and the `limit` groups with the most bytes.
     pub fn finish(self, limit: usize) -> Largest {
         let mut groups: Vec<_> = self.groups.into_iter().collect();
         groups.sort_by_key(|(_, sums)| Reverse(sums.bytes()));
@@ -102,24 +105,26 @@ impl Tally {
     }
 }
 
-/// The result of a [`Tally`].
+/// The result of summing space usage by sub-prefix with a [`Tally`]: the largest groups of keys, and the total.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Largest {
-    /// Largest first.
+    /// The name and the sums of each group, the one with the most bytes first.
     pub groups: Vec<(Vec<u8>, Sums)>,
     pub total: Sums,
-    /// False if groups may be missing, and their sums too small.
+    /// False if the sums of some sub-prefixes were dropped during the scan, to stay within its memory limit. `groups`
+    /// may then lack entries, or have sums that are too small.
     pub is_exact: bool,
 }
 
-/// Tallies all rows up to a revision. Only the index knows which rows are live, and only the file their sizes. So
-/// [`UsageWalk::read`] on a reader thread alternates with [`UsageWalk::judge`] on the main loop.
+/// Sums the space usage of all rows up to a revision. Only the file has the rows' sizes, and only the index knows which
+/// rows are live. So [`UsageWalk::read`] on a reader thread alternates with [`UsageWalk::judge`] on the main loop, one
+/// slice of rows at a time.
 #[derive(Debug)]
 pub struct UsageWalk {
     pub revision: i64,
     tally: Tally,
     limit: usize,
-    /// The row at which the next slice starts. `None` after the last.
+    /// The revision of the row at which the next [`UsageWalk::read`] starts; `None` once all rows are read.
     next: Option<Revision>,
     slice: Vec<Version>,
     read_bytes: u64,
@@ -135,13 +140,15 @@ struct Version {
 }
 
 impl UsageWalk {
-    /// The result has the `limit` largest groups of `tally`.
+    /// Prepares a scan that sums the space usage of all rows up to `revision` in `tally`. Its result lists the `limit`
+    /// largest groups of keys.
     pub fn new(revision: i64, tally: Tally, limit: usize) -> UsageWalk {
         let next = Some(Revision { main: 0, sub: 0 });
         UsageWalk { revision, tally, limit, next, slice: Vec::new(), read_bytes: 0, result: None }
     }
 
-    /// Tallies the slice that was judged, and reads the next.
+    /// Adds the previous slice of rows to the usage sums, after [`UsageWalk::judge`] has marked which of them are live.
+    /// Then reads the next slice, or completes the result if no rows are left.
     pub fn read(&mut self, view: &View) -> Result<(), Error> {
         for Version { key, bytes, is_live, .. } in self.slice.drain(..) {
             self.tally.add(&key, Sums::of(bytes, is_live));
@@ -173,10 +180,12 @@ impl UsageWalk {
         Ok(())
     }
 
-    /// Marks the slice's live rows. The walk's revision must be neither compacted nor in the future.
+    /// Looks up in the index which of the rows just read are live. If this scan's revision has been compacted
+    /// meanwhile, the lookup uses the compaction's revision instead, and the sums become an estimate.
     pub fn judge(&mut self, mvcc: &Mvcc) {
+        let revision = self.revision.max(mvcc.compact_revision()).min(mvcc.revision());
         for version in &mut self.slice {
-            version.is_live = mvcc.row(&version.key, self.revision) == Some(version.at);
+            version.is_live = mvcc.row(&version.key, revision) == Some(version.at);
         }
     }
 
@@ -184,7 +193,7 @@ impl UsageWalk {
         self.read_bytes
     }
 
-    /// Returns `None` until the last slice is tallied.
+    /// Takes the result of the space usage scan; `None` until all rows are summed.
     pub fn take_result(&mut self) -> Option<Largest> {
         self.result.take()
     }

@@ -12,8 +12,8 @@ use self::list::VersionList;
 use crate::{Error, Revision, error::corrupt, lists::Lists};
 use backend::row_key::RowKey;
 
-/// Number of replaced states that are buffered before they are appended to their lists. The lists are scattered in
-/// memory, and a batch lets their cache misses overlap.
+/// Number of superseded key versions that are buffered before they are appended to their keys' lists. The lists are
+/// scattered in memory, and appending in a batch lets the CPU cache misses overlap.
 const PENDING_MAX: usize = 64;
 
 /// [`KeyState::version`] of a tombstone.
@@ -30,7 +30,7 @@ pub(crate) struct KeyState {
     /// Number of puts of the key, counted from the put that created it; [`DELETED`] for a tombstone.
     pub version: i64,
     sub: u32,
-    /// The number of the key's list of earlier versions, or `NO_LIST`.
+    /// Identifies the key's list of earlier versions in [`EarlierVersions`]; `NO_LIST` if it has none.
     list: u32,
 }
 
@@ -76,7 +76,7 @@ impl KeyState {
         self.version != DELETED
     }
 
-    /// `None` if the key is deleted.
+    /// Converts this version of a key to a lookup result; `None` if it is a tombstone.
     pub fn found(&self) -> Option<Found> {
         self.is_live().then(|| Found {
             modified: self.at(),
@@ -107,7 +107,7 @@ fn sub(at: Revision) -> u32 {
 #[derive(Debug, Default)]
 pub(crate) struct EarlierVersions {
     lists: Lists<VersionList>,
-    /// States not yet appended to their lists; they are newer than the listed ones.
+    /// Superseded versions that are not yet appended to their keys' lists. They are newer than the versions in the lists.
     pending: Vec<KeyState>,
 }
 
@@ -142,13 +142,23 @@ impl EarlierVersions {
             return now.found().map(|found| Found { is_latest: true, ..found });
         }
 
-        // Pending states are newer than the listed ones, so they are searched first.
+        // The versions in `pending` are newer than those in the key's list, so search them first.
         let list = self.lists.get(now.list as usize)?;
         let is_visible = |state: &&KeyState| state.list == now.list && state.is_before(before);
         if let Some(state) = self.pending.iter().rfind(is_visible) {
             return state.found();
         }
         list.get(list.count_before(before).checked_sub(1)?).found()
+    }
+
+    /// The rows of the key's versions from the main revision `from` on, oldest first.
+    pub fn rows_from(&self, now: KeyState, from: i64) -> impl Iterator<Item = RowKey> {
+        let first = Revision { main: from, sub: 0 };
+        let list = self.lists.get(now.list as usize).into_iter();
+        let listed =
+            list.flat_map(move |list| (list.count_before(first)..list.len()).map(|index| list.get(index)));
+        let pending = self.pending.iter().copied().filter(move |state| state.list == now.list);
+        listed.chain(pending).chain([now]).filter(move |state| state.main >= from).map(|state| state.row())
     }
 
     /// Drops the key's versions that a compaction at `revision` makes unreachable.
@@ -182,8 +192,8 @@ impl EarlierVersions {
     }
 }
 
-/// The number of leading states of `list` that no read at `revision` or later can see. `now` follows the list, and is
-/// not older than `revision`.
+/// The number of oldest versions in `list` that no read at `revision` or later can see. `now` is the key's current
+/// version, which is not in the list and is not older than `revision`.
 fn unreachable(list: &VersionList, now: &KeyState, revision: i64) -> usize {
     let before = list.count_before(Revision { main: revision, sub: 0 });
     let until = list.count_before(Revision::after(revision));
@@ -252,7 +262,8 @@ mod tests {
             (9, Some((9, 1, 9, 1))),
             (99, Some((9, 1, 9, 1))),
         ];
-        // The first round finds the earlier versions in `pending`. The second finds them in the key's list.
+        // In the first iteration, the earlier versions are still buffered in `pending`. In the second, they are in the key's
+        // list.
         for _ in 0..2 {
             for (revision, state) in expected {
                 let found = earlier.find(&now, Revision::after(revision));

@@ -1,8 +1,8 @@
 //! Watches: matches changes to watchers and queues their events. Start at [`Hub`].
 //!
-//! Apply passes its changes to [`Hub::notify`], which only queues responses ([`Delivery`]), so apply never waits for a
-//! client. A watcher stops getting live changes if its stream is blocked because the client reads too slowly, or if a
-//! turn has queued too much. It then gets the missed changes from history ([`Hub::catch_up`]). No event is lost.
+//! Apply passes its changes to [`Hub::notify`], which only queues responses ([`Delivery`]), so apply never waits for a client. A
+//! watcher stops getting live changes if its stream is blocked because the client reads too slowly, or if one turn of the main
+//! loop has queued too many bytes. It then gets the missed changes from the database ([`Hub::catch_up`]). No event is lost.
 //!
 //! Invariants: a watcher gets each revision at most once, in order; its events of one revision are in one delivery; the
 //! hub neither copies a row nor waits for the disk; after events or a progress notification with the revision `r`, a

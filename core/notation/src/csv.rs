@@ -70,7 +70,7 @@ impl QuoteError {
     }
 }
 
-/// The field at the start of `rest` and its length.
+/// Parses the unquoted CSV field at the start of `rest`. Returns the field and its length in bytes.
 fn bare_field(rest: &str) -> Result<(String, usize), QuoteError> {
     let end = rest.find([',', '\n']).unwrap_or(rest.len());
     match rest[..end].find('"') {
@@ -79,7 +79,8 @@ fn bare_field(rest: &str) -> Result<(String, usize), QuoteError> {
     }
 }
 
-/// Returns the field up to its closing quote, and the bytes consumed, including that quote.
+/// Parses a quoted CSV field; `text` starts after the opening quote. Returns the field's content, and the number of bytes
+/// consumed, including the closing quote.
 fn quoted_field(text: &str) -> Result<(String, usize), QuoteError> {
     let mut field = String::new();
     let mut rest = text;

@@ -18,7 +18,7 @@ impl GoDuration {
         GoDuration(milliseconds * 1_000_000)
     }
 
-    /// Negative durations become zero.
+    /// Converts to a [`Duration`]. A negative duration becomes zero.
     pub fn to_std(self) -> Duration {
         Duration::from_nanos(u64::try_from(self.0).unwrap_or(0))
     }
@@ -82,7 +82,7 @@ fn write_fraction(f: &mut fmt::Formatter<'_>, mut rest: u64, unit: u64) -> fmt::
     write!(f, ".{rest:0width$}")
 }
 
-/// Why a text is no duration. Each variant has the whole text.
+/// Why a text is not a valid duration. Each variant holds the whole text, for the error message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
     #[error("time: invalid duration {}", quote(.0))]
@@ -98,7 +98,7 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
     parse(text, false)
 }
 
-/// Also parses `7d`, which Go refuses. A day has 24 hours.
+/// Like [`parse_duration`], but also accepts days, as in `7d`, which Go refuses. A day has 24 hours.
 pub fn parse_duration_with_days(text: &str) -> Result<GoDuration, DurationError> {
     parse(text, true)
 }
@@ -117,7 +117,8 @@ fn parse(text: &str, takes_days: bool) -> Result<GoDuration, DurationError> {
         return Err(invalid());
     }
 
-    // The magnitude may reach 2^63, which only a negative duration can hold.
+    // Sum the terms as a `u64`, because the total may reach 2^63 nanoseconds. That fits in an `i64` only if the duration is
+    // negative.
     let mut total: u64 = 0;
     while !rest.is_empty() {
         let (nanos, after) = parse_term(text, rest, takes_days)?;

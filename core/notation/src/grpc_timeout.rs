@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// Splits a value into the text of its count and its unit. Returns `None` if it does not end with a unit.
+/// Splits the value of a `grpc-timeout` header into its count, still as text, and the duration of its unit. Returns `None`
+/// if the value does not end with a unit.
 ///
 /// The caller parses the count, because the server, the JSON gateway and the proxy accept different signs and lengths.
 #[inline]

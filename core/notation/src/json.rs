@@ -18,35 +18,26 @@ pub struct Quoted<'a>(pub &'a str, pub Escape);
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Quoted(text, escape) = *self;
-        f.write_char('"')?;
-        for c in text.chars() {
-            match c {
-                '"' => f.write_str("\\\""),
-                '\\' => f.write_str("\\\\"),
-                '\n' => f.write_str("\\n"),
-                '\r' => f.write_str("\\r"),
-                '\t' => f.write_str("\\t"),
-                '\x08' => f.write_str("\\b"),
-                '\x0c' => f.write_str("\\f"),
-                c if c < ' ' || escape == Escape::Html && is_html(c) => write_code(c, f),
-                c => f.write_char(c),
-            }?;
-        }
-        f.write_char('"')
+        let json = serde_json::to_string(text).expect("a string is valid JSON");
+        f.write_str(&if escape == Escape::Html { escape_html(&json) } else { json })
     }
 }
 
 /// Appends a text as a JSON string, with its quotes.
 pub fn put_text(text: &str, escape: Escape, out: &mut Vec<u8>) {
-    std::io::Write::write_fmt(out, format_args!("{}", Quoted(text, escape))).expect("a vector grows");
+    match escape {
+        Escape::Needed => serde_json::to_writer(out, text).expect("a vector grows"),
+        Escape::Html => out.extend_from_slice(Quoted(text, escape).to_string().as_bytes()),
+    }
 }
 
-/// Adds the escapes of [`Escape::Html`] to finished JSON. That is safe, because those characters occur only in strings.
+/// Escapes `<`, `>`, `&`, U+2028 and U+2029 in serialized JSON, as Go does. That needs no parsing, because those characters
+/// can occur only inside strings.
 pub fn escape_html(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for c in json.chars() {
         match is_html(c) {
-            true => write_code(c, &mut out).expect("a string grows"),
+            true => write!(out, "\\u{:04x}", u32::from(c)).expect("a string grows"),
             false => out.push(c),
         }
     }
@@ -55,10 +46,6 @@ pub fn escape_html(json: &str) -> String {
 
 fn is_html(c: char) -> bool {
     matches!(c, '<' | '>' | '&' | '\u{2028}' | '\u{2029}')
-}
-
-fn write_code(c: char, out: &mut impl Write) -> fmt::Result {
-    write!(out, "\\u{:04x}", u32::from(c))
 }
 
 #[cfg(test)]

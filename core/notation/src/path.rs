@@ -39,25 +39,14 @@ pub fn query_values(query: &str, key: &str) -> Vec<String> {
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        rest = after;
-        match first {
-            b'+' => bytes.push(b' '),
-            b'%' => {
-                let (digits, after) = rest.split_at_checked(2)?;
-                // `from_str_radix` alone would accept a sign.
-                let digits =
-                    std::str::from_utf8(digits).ok().filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()))?;
-                bytes.push(u8::from_str_radix(digits, 16).ok()?);
-                rest = after;
-            }
-            byte => bytes.push(*byte),
-        }
-    }
-
-    Some(String::from_utf8_lossy(&bytes).into_owned())
+    // Validate the escapes first: `percent_encoding` keeps an invalid escape as it is, but Go refuses it.
+    let is_escape = |after: &str| {
+        after.as_bytes().get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+    };
+    let is_valid = text.split('%').skip(1).all(is_escape);
+    is_valid.then(|| {
+        percent_encoding::percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+    })
 }
 
 #[cfg(test)]

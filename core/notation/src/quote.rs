@@ -6,15 +6,27 @@ pub fn quote(text: impl AsRef<[u8]>) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for chunk in text.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            push_char(&mut out, c);
+        let mut rest = chunk.valid();
+        while let Some(at) =
+            rest.bytes().position(|byte| !matches!(byte, b' '..=b'~') || matches!(byte, b'"' | b'\\'))
+        {
+            out.push_str(&rest[..at]);
+            let mut chars = rest[at..].chars();
+            push_char(&mut out, chars.next().expect("a character begins here"));
+            rest = chars.as_str();
         }
-        for byte in chunk.invalid() {
-            out.push_str(&format!("\\x{byte:02x}"));
-        }
+        out.push_str(rest);
+        out.extend(chunk.invalid().iter().flat_map(|byte| hex_escape(*byte).map(char::from)));
     }
     out.push('"');
     out
+}
+
+/// A byte as `\x..`.
+#[inline]
+pub fn hex_escape(byte: u8) -> [u8; 4] {
+    let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
+    [b'\\', b'x', digit(byte >> 4), digit(byte & 0xf)]
 }
 
 /// A list as `%q` prints it: `["a" "b"]`.
@@ -35,7 +47,7 @@ fn push_char(out: &mut String, c: char) {
         '\t' => out.push_str("\\t"),
         '\x0b' => out.push_str("\\v"),
         c if is_print(c) => out.push(c),
-        c if (c as u32) < 0x20 || c == '\x7f' => out.push_str(&format!("\\x{:02x}", c as u32)),
+        c if c.is_ascii() => out.extend(hex_escape(c as u8).map(char::from)),
         c if (c as u32) < 0x1_0000 => out.push_str(&format!("\\u{:04x}", c as u32)),
         c => out.push_str(&format!("\\U{:08x}", c as u32)),
     }

@@ -111,6 +111,14 @@ impl Url {
     }
 }
 
+/// True if `text` contains `://user:password@`. The text may be a list, and its URLs need not be valid.
+pub fn has_url_password(text: &str) -> bool {
+    let has_password = |rest: &str| rest.split_once('@').is_some_and(|(login, _)| login.contains(':'));
+    let mut rests = text.split([',', ' ', '\n']).flat_map(|entry| entry.split("://").skip(1));
+    // A URL without a host names a file or a socket, whose path may have any characters.
+    rests.any(|rest| !rest.starts_with('/') && has_password(rest))
+}
+
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
@@ -155,9 +163,24 @@ pub fn split_host_port(text: &str) -> Option<(&str, &str)> {
     clean.then_some((bare, port))
 }
 
+/// True for `localhost` and for a loopback address.
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.to_canonical().is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_is_found_in_any_url_of_a_list() {
+        for text in ["http://u:p@a:1", "a=http://a:1,b=https://u:p/q@b:1", "ftp://:p@a"] {
+            assert!(has_url_password(text), "{text}");
+        }
+        for text in ["http://u@a:1", "a=http://a:1,b@c=http://b:1", "unix:///run/a:b@c", "system:node@a"] {
+            assert!(!has_url_password(text), "{text}");
+        }
+    }
 
     /// The expected messages are etcd 3.7.1's.
     #[test]

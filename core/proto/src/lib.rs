@@ -47,7 +47,9 @@ pub mod walpb {
 }
 
 pub mod fields;
+pub mod keys;
 pub mod method;
+pub mod queue;
 mod raft_types;
 pub mod txn;
 mod varint;

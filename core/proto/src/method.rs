@@ -67,7 +67,7 @@ macro_rules! rpcs {
         pub enum Rpc { $($rpc,)* }
 
         impl Rpc {
-            /// All methods. The network's events identify a method by its index here.
+            /// All methods. The RPC server identifies a method by its index in this list.
             pub const ALL: &[Rpc] = &[$(Rpc::$rpc,)*];
 
             pub fn with_path(path: &str) -> Option<Rpc> {

@@ -55,7 +55,7 @@ impl Message {
         Index(self.index())
     }
 
-    /// The term of the entry at [`Message::raft_index`].
+    /// The field `log_term`: the term of the log entry that the message's `index` refers to.
     #[inline]
     pub fn entry_term(&self) -> Term {
         Term(self.log_term())
@@ -66,15 +66,16 @@ impl Message {
         Index(self.commit())
     }
 
-    /// The size of the data in its entries.
+    /// The total bytes of data in the message's entries.
     pub fn entry_bytes(&self) -> usize {
         self.entries.iter().map(|entry| entry.data().len()).sum()
     }
 
-    /// The term tag of a proposal: the only term in which its entries may be appended.
+    /// For a proposal (`MsgProp`) that its sender has tagged with a term, returns that term: the entries may be appended
+    /// only by the leader of that term. Returns `None` for an untagged proposal, and for other messages.
     ///
     /// The tag is in `log_term`, which etcd leaves 0 in a proposal and never reads. It cannot be in `term`, because a Go
-    /// member panics when it forwards a proposal that has one.
+    /// etcd member panics when it forwards a proposal whose `term` is set.
     pub fn term_tag(&self) -> Option<Term> {
         self.log_term.filter(|term| *term != 0 && self.r#type() == MessageType::MsgProp).map(Term)
     }

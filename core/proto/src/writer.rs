@@ -4,11 +4,13 @@
 use bytes::{Bytes, BytesMut};
 use prefetch_index::prefetch_index;
 
-/// Bytes of a shared buffer. It is freed when the last message in it is dropped.
+/// Size in bytes of each buffer into which many small messages are encoded. A buffer is freed when the last message in it
+/// is dropped.
 const CHUNK_BYTES: usize = 64 << 10;
 /// A message of more bytes than this gets its own allocation, so that little of a shared buffer is wasted.
 const SHARED_BYTES_MAX: usize = 8 << 10;
-/// Maximum bytes to prefetch for the next message; the hardware prefetcher handles the rest.
+/// Maximum bytes of buffer space that are prefetched into the CPU cache for encoding the next message. The hardware
+/// prefetcher handles the rest.
 const PREFETCH_BYTES_MAX: usize = 1024;
 const CACHE_LINE_BYTES: usize = 64;
 
@@ -35,8 +37,8 @@ impl SharedWriter {
         debug_assert!(buffer.len() <= len, "{} bytes instead of {len}", buffer.len());
         let message = buffer.split().freeze();
 
-        // Splitting updates an atomic reference count, which waits for all earlier writes. Prefetch the space for the
-        // next message, so that its writes do not miss the cache.
+        // Prefetch the buffer space for the next message into the CPU cache. Cache misses while encoding are costly here,
+        // because `split` updates an atomic reference count, which waits for all earlier writes to complete.
         for line in 0..=len.min(PREFETCH_BYTES_MAX) / CACHE_LINE_BYTES {
             prefetch_index(&self.chunk, (line + 1) * CACHE_LINE_BYTES);
         }

@@ -13,15 +13,17 @@ pub struct Config {
     pub upkeep: upkeep::Config,
     pub raft: NodeConfig,
     pub auto_compaction: Option<Policy>,
-    /// `--initial-election-tick-advance`.
+    /// If true, the first election timeout after the start is shortened (`--initial-election-tick-advance`).
     pub advance_first_election: bool,
-    /// Time between two [`crate::Output::Purge`] jobs.
+    /// Time between two deletions of old WAL segments and snapshot files ([`crate::Output::Purge`]).
     pub purge_interval_ms: u64,
-    /// The memory that clients may occupy.
+    /// The memory budget for clients' requests and responses.
     pub budget: Budget,
-    /// The number of response batches in the outbox: one for each thread that owns client connections.
+    /// The number of batches into which the server sorts its outgoing responses: one for each thread that owns client
+    /// connections.
     pub outbox_batches: usize,
-    /// A random number that clients cannot learn. It keys hash tables, and affects no output.
+    /// A random number that clients cannot learn. It seeds hash tables so that clients cannot force collisions, and
+    /// affects no output.
     pub hash_secret: u64,
     pub root_password: Option<RootPassword>,
 }
@@ -48,7 +50,7 @@ impl Config {
             request_bytes_max: 2 << 20,
             compaction_pause_ms: 10,
             is_compaction_pause_given: false,
-            batch_interval_ms: None,
+            batch_interval_ms: 100,
             batch_changes_max: backend::BATCH_CHANGES_MAX,
             downgrade_check_ms: Some(5000),
             entry_keys_max: 5000,

@@ -1,7 +1,7 @@
-//! A driver without threads, for tests and fuzzers. The caller queues inputs, sets the clock and decides
-//! when jobs run.
+//! Runs a server on the caller's thread, for tests and fuzzers. The caller queues inputs, sets the clock and decides when
+//! background jobs run.
 //!
-//! The log is not written, so the server cannot be restarted.
+//! The WAL is not written, so the server cannot be restarted.
 
 use crate::{
     io::{JobResult, Output, PeerEvent},
@@ -40,14 +40,14 @@ pub fn single_member_log() -> NodeLog {
 #[derive(Debug)]
 pub struct InlineDriver {
     pub now: Time,
-    /// The Unix time at which `now` was 0.
+    /// The Unix time, in milliseconds, at which `now` was 0.
     pub unix_origin_ms: u64,
     pub client_events: Vec<Event>,
     pub peer_events: Vec<PeerEvent>,
     pub job_results: VecDeque<JobResult>,
-    /// The responses of the last turn. The next turn discards them.
+    /// The responses to clients from the last [`Server::turn`]. The next call discards them.
     pub responses: Batch,
-    /// The outputs since the last [`InlineDriver::run_jobs`].
+    /// The jobs and messages that the server has emitted since the last call of [`InlineDriver::run_jobs`].
     pub outputs: Vec<Output>,
     committer: Committer,
 }
@@ -73,7 +73,6 @@ impl InlineDriver {
         for output in mem::take(&mut self.outputs) {
             let result = match output {
                 Output::Log(LogJob::Persist(job)) => JobResult::Logged(vec![LogDone::Persisted(job.number)]),
-                Output::Log(LogJob::Commit(_)) => continue,
                 Output::Log(LogJob::Snapshot(snapshot)) => {
                     let index = snapshot.metadata.unwrap_or_default().raft_index();
                     JobResult::Logged(vec![LogDone::SnapshotSaved { index }])
@@ -130,7 +129,7 @@ impl Driver for InlineDriver {
     }
 
     fn deliver(&mut self, outbox: &mut Outbox) {
-        // The outbox gets this batch in exchange, and must get it empty.
+        // The swap below hands `self.responses` to the outbox for reuse, so first discard the old responses that it holds.
         self.responses.drain(|_, _, _| {});
         mem::swap(&mut self.responses, &mut outbox.batches_mut()[0]);
     }

@@ -1,4 +1,4 @@
-//! The values that pass between a server and its driver.
+//! The inputs and outputs of the server's state machine. They are exchanged with the *driver*, the code that does the I/O.
 
 use api::auth::secret::{SecretJob, SecretResult};
 use backend::{Abandoned, Batch, ReadTx};
@@ -18,49 +18,56 @@ use proto::raftpb::Message;
 use state::State;
 use units::MemberId;
 
-/// Work that the server hands to its driver.
+/// Work that the server's state machine hands to its driver, the code that does the I/O and runs background jobs.
 #[derive(Debug)]
 pub enum Output {
-    /// Reported with [`JobResult::Logged`].
+    /// Write to the WAL. The driver reports the result as [`JobResult::Logged`].
     Log(LogJob),
-    /// Reported with [`JobResult::Committed`].
+    /// Commit a batch of changes to the database. The driver reports the result as [`JobResult::Committed`].
     Commit(Batch),
-    /// Reported with [`JobResult::Installed`].
+    /// Install a received snapshot. The driver reports the result as [`JobResult::Installed`].
     Install(InstallJob),
-    /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `read_tx` is a read
-    /// transaction on the database before the defragmentation. The copy may outgrow the file only up to `bytes_max`.
+    /// Defragment the database. The driver reports the result as [`JobResult::Defragmented`]. `requested` is true if a client has
+    /// asked for the defragmentation and waits for it. `read_tx` is a read transaction on the database before the
+    /// defragmentation. The new file must not exceed `bytes_max` or the size of the current file, whichever is larger.
     Defragment { requested: bool, bytes_max: u64, read_tx: ReadTx },
-    /// Reported with [`JobResult::Read`].
+    /// Run a read-only job, such as a large range request, on a background thread. The driver reports the result as
+    /// [`JobResult::Read`].
     Read(ReadJob),
-    /// Reported with [`JobResult::Secret`].
+    /// Hash or compare a password, or sign or verify a token. The driver reports the result as [`JobResult::Secret`].
     Secret(SecretJob),
-    /// Delete the oldest log segments and snapshot files beyond the configured counts. The driver reports no result.
+    /// Delete the oldest WAL segments and snapshot files that exceed the configured maximum counts. The driver reports no result.
     Purge(Retention),
     /// Raft messages for other members. The list is not empty.
     Messages(Vec<Message>),
-    /// Reported with [`PeerEvent::SnapshotSent`].
+    /// Send a snapshot to a follower. The driver reports the outcome as [`PeerEvent::SnapshotSent`].
     Snapshot(SnapshotJob),
-    /// Reported with [`PeerEvent::Response`], also if it fails or times out.
+    /// Send an HTTP request to another member. The driver reports the outcome as [`PeerEvent::Response`], also if the
+    /// request fails or times out.
     Request(Request),
-    /// The response to a [`PeerEvent::Request`], a [`PeerEvent::SnapshotAnnounced`] or a [`PeerEvent::SnapshotReceived`].
+    /// Send this HTTP response to a peer. It answers a [`PeerEvent::Request`], a [`PeerEvent::SnapshotAnnounced`] or a
+    /// [`PeerEvent::SnapshotReceived`].
     Response(RequestId, HttpResponse),
-    /// A raft message was dropped because a correct member would not send it.
+    /// The server has dropped an incoming raft message, because no correctly working peer would have sent it.
     MessageRefused(Refused),
-    /// [`auto::Event::LookUp`] is reported with [`PeerEvent::Addresses`].
+    /// An event of the autopilot, which manages the membership. The driver answers an [`auto::Event::LookUp`] with
+    /// [`PeerEvent::Addresses`].
     Auto(auto::Event),
-    /// [`upkeep::Event::MeasureDisks`] is reported with [`JobResult::DiskSpace`].
+    /// An event of the background checks and repairs. The driver answers an [`upkeep::Event::MeasureDisks`] with
+    /// [`JobResult::DiskSpace`].
     Upkeep(upkeep::Event),
-    /// The cluster knows this member's name and URLs, and its data can be trusted. This is output once.
+    /// Start to accept clients: this member has published its name and URLs to the cluster, and its data can be trusted.
+    /// The server emits this only once.
     AcceptClients,
 }
 
-/// The result of a job.
+/// The result of a job that the driver has run for an [`Output`].
 #[derive(Debug)]
 pub enum JobResult {
     Logged(Vec<LogDone>),
     Committed(ReadTx),
     Installed(Box<State>),
-    /// After an error the database is unchanged.
+    /// A read transaction on the defragmented database. After an error the database is unchanged.
     Defragmented(Result<ReadTx, Abandoned>),
     Read(ReadDone),
     DiskSpace(upkeep::DiskSpace),
@@ -68,8 +75,8 @@ pub enum JobResult {
         ticket: u64,
         result: SecretResult,
     },
-    /// The driver has itself handled the result of a job that it started. This counts towards the turn's limit on job
-    /// results.
+    /// The driver has started a job of its own and has already handled the result. It tells the server only so that the
+    /// result counts towards the maximum number of job results in one iteration of the main loop.
     HandledByDriver,
 }
 
@@ -78,12 +85,13 @@ pub enum JobResult {
 pub enum PeerEvent {
     /// Raft messages other than snapshots.
     Messages(Vec<Message>),
-    /// A snapshot message whose database has not been read yet. It is read only after a response with the status 204.
+    /// A raft snapshot message has arrived, but not yet the database that follows it. The transport receives the
+    /// database only if the server responds with the status 204.
     SnapshotAnnounced {
         id: RequestId,
         message: Box<Message>,
     },
-    /// A snapshot message whose database is already durable here.
+    /// A raft snapshot message whose database has been received, and is durable on the local disk.
     SnapshotReceived {
         id: RequestId,
         message: Box<Message>,
@@ -95,25 +103,30 @@ pub enum PeerEvent {
     },
     /// Messages to the peer with this ID were dropped.
     Unreachable(MemberId),
-    /// The connections to this peer have closed, and it has refused a new one. Reported once for each such loss.
+    /// The connections to this peer have closed, and the peer has refused a new one, so its process has probably died.
+    /// Reported once each time that this happens.
     Refused(MemberId),
     Connected(MemberId),
     Disconnected(MemberId),
-    /// A peer has shown whether it honors the term tag of a proposal. A driver that reports `true` must never deliver a
-    /// tagged proposal twice, or to a process that ignores the tag, even if the peer restarts as another program.
+    /// Reports whether the peer `id` honors term tags. A term tag is an addition to a proposal that a follower forwards: it names
+    /// the only raft term in which the leader may append that proposal. Go etcd ignores it. A driver that reports `true` must
+    /// never deliver a tagged proposal twice, or to a process that ignores tags, even if the peer restarts with another binary.
     TermTags {
         id: MemberId,
         honored: bool,
     },
     /// A peer reports that the cluster has removed the local member.
     Removed,
-    /// A caller with this cluster's ID was refused because it is no member. `urls` are the peer URLs that it claims.
+    /// The transport has refused a connection from a process that is not a member of this cluster. `urls` are the peer
+    /// URLs that the process claims to have.
     UnknownCaller {
         id: MemberId,
         urls: Vec<String>,
+        /// True if the connecting process has sent a cluster ID that differs from the local member's.
+        is_foreign: bool,
     },
     Addresses(auto::Addresses),
-    /// The number in `--quorate-cluster-size-file`.
+    /// The desired number of members, as read from `--quorate-cluster-size-file`.
     ClusterSize(usize),
     /// An HTTP request on the peer port that is not part of raft.
     Request {
@@ -126,22 +139,23 @@ pub enum PeerEvent {
     },
 }
 
-/// The points of a turn at which a driver can take measurements or inject faults.
+/// The points in one iteration of the server's main loop at which the driver (the code that runs the loop) can take
+/// measurements or inject faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// A heartbeat interval has passed. Most turns skip this phase.
+    /// A heartbeat interval has passed, and the timers have run. Most iterations of the main loop skip this phase.
     Ticked,
     BeforeApply,
-    /// Raft has run and entries are applied. The resulting outputs have not been handed over.
+    /// Raft has run and entries are applied. The resulting outputs have not yet been passed to the driver.
     AfterApply {
         applied_entries: bool,
         changed_keys: bool,
     },
-    /// The responses to this many proposals and reads are in the outbox.
+    /// The server has queued its responses to `calls` finished proposals and linearizable reads, but has not sent them yet.
     Answered {
         calls: usize,
     },
-    /// The outbox is complete, and is delivered next.
+    /// All responses of this iteration of the main loop are queued, and are about to be sent to the clients.
     Delivering,
 }
 
@@ -150,12 +164,14 @@ pub enum Phase {
 pub enum Exit {
     ShutDown,
     Removed,
-    /// Another process is this member, and this one runs on a copy of its data.
+    /// Another process is running with this member's ID, and the local process was started on a copy of that process's data.
     Cloned,
-    /// The member has founded a cluster of its own, while the cluster with the same IDs runs and counts on it.
+    /// The member has bootstrapped a new cluster (for example after losing its data), while its original cluster still
+    /// runs with the same cluster ID and lists it as a member.
     Stray,
-    /// The member's repair goes on after another start.
+    /// The member must be started again to continue the repair of its data.
     Restart,
-    /// The member runs under `auto`, and must start over as a newcomer. See [`auto::set_aside`].
+    /// The member uses automatic membership (`auto`), and must move its data aside and join the cluster again without
+    /// data. See [`auto::set_aside`].
     Rejoin(auto::Rejoin),
 }

@@ -6,18 +6,18 @@ use state::Membership;
 use std::collections::BTreeMap;
 use units::{MemberId, Time};
 
-/// Number of election timeouts without a leader before the first report. The delay allows for a split vote or for
-/// members that are still starting. A member that had a leader and is now cut off from a quorum waits only one timeout.
+/// Number of election timeouts without a leader before the member first warns the operator. The delay allows for a split vote or
+/// for members that are still starting. A member that had a leader and has lost contact with a quorum waits only one timeout.
 const PATIENT_TIMEOUTS: u64 = 5;
-/// An unchanged report is repeated this often.
+/// Milliseconds after which the warning that there is no leader is repeated, if the same voters are still unreachable.
 const REPEAT_MS: u64 = 60_000;
 
-/// The voters as a member without a leader sees them.
+/// The content of the warning that there is no leader: how many voters there are, and which ones this member cannot reach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoLeader {
     /// The number of voters; 0 while a joining member has not received the membership.
     pub voters: usize,
-    /// Sorted by name.
+    /// The voters that are not connected to this member, sorted by name.
     pub silent: Vec<SilentVoter>,
 }
 
@@ -25,7 +25,7 @@ pub struct NoLeader {
 pub struct SilentVoter {
     /// The voter's name, or its ID in hex if it has not published a name yet.
     pub name: String,
-    /// When the connection was lost. `None` if the voter has never been connected since the local member started.
+    /// When the local member lost its connection to this voter. `None` if it has had none since it started.
     pub since_unix_ms: Option<u64>,
 }
 
@@ -44,11 +44,11 @@ impl NoLeader {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderNotice {
     Missing(NoLeader),
-    /// There is a leader after a [`LeaderNotice::Missing`].
+    /// The member has a leader again, after it had reported that there was none.
     Found,
 }
 
-/// The last [`LeaderNotice::Missing`], and its time.
+/// The most recent warning that there is no leader, and when it was given.
 #[derive(Debug)]
 struct LastReport {
     at: Time,
@@ -60,7 +60,7 @@ pub struct LeaderMonitor {
     election_ms: u64,
     unix_origin_ms: u64,
     member_id: MemberId,
-    /// The last tick at which each peer was connected.
+    /// For each peer, the Unix time at which it was last seen connected.
     connected_at_unix_ms: BTreeMap<MemberId, u64>,
     had_leader: bool,
     leaderless_since: Option<Time>,

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, time::Duration};
 use units::MemberId;
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum bytes of a response to a survey. It is a JSON object of about 100 bytes.
+/// Maximum bytes of a peer's response to `GET /version`. It is a JSON object of about 100 bytes.
 const RESPONSE_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
@@ -24,8 +24,8 @@ enum Purpose {
     Upkeep { token: u64 },
 }
 
-/// A complete survey, or the response to a single request. In a survey, `None` stands for a peer without a usable
-/// response.
+/// A finished exchange with peers: either the versions of all peers, once every `GET /version` has succeeded or failed,
+/// or the outcome of a single other request. A version is `None` if the peer gave no usable response.
 #[derive(Debug)]
 pub enum Completed {
     Versions(BTreeMap<MemberId, Option<Version>>),
@@ -37,16 +37,16 @@ pub enum Completed {
 #[derive(Debug, Default)]
 pub struct PeerRequests {
     unsent: Vec<Request>,
-    /// The requests without a response, by token.
+    /// The requests that still wait for a response, by token, each with the reason why it was sent.
     pending: FxHashMap<u64, Purpose>,
     last_token: u64,
     versions: BTreeMap<MemberId, Option<Version>>,
 }
 
 impl PeerRequests {
-    /// Asks every peer for its release. Returns false if there is no peer.
+    /// Asks every peer for its version with `GET /version`. Returns false if there is no peer.
     pub fn survey_versions(&mut self, member: &Member) -> bool {
-        // Forget an unfinished survey, so that its late responses are ignored.
+        // Forget the version requests that are still in flight, so that their late responses are ignored.
         self.versions.clear();
         self.pending.retain(|_, purpose| !matches!(purpose, Purpose::Survey { .. }));
 
@@ -81,7 +81,8 @@ impl PeerRequests {
     }
 
     fn queue(&mut self, purpose: Purpose, request: Request) {
-        // Each requester numbers its own tokens. The driver gets a unique one, and `purpose` keeps the original.
+        // Three components send requests, and each numbers its tokens independently. So send the request with a new,
+        // unique token. `purpose` keeps the original token for the response.
         self.last_token += 1;
         self.pending.insert(self.last_token, purpose);
         self.unsent.push(Request { token: self.last_token, ..request });
@@ -95,7 +96,8 @@ impl PeerRequests {
         self.pending.values().any(|purpose| matches!(purpose, Purpose::Survey { .. }))
     }
 
-    /// Records the end of the request with this token.
+    /// Records the outcome of the request with this token. Returns `None` if the token is unknown, or if the request
+    /// asked for a version and other peers have yet to respond.
     pub fn complete(
         &mut self,
         token: u64,

@@ -1,10 +1,12 @@
-//! Creates `root` and enables authentication before the member serves a client.
+//! Creates the user `root` and enables authentication before the member serves a client.
 //!
-//! Each step follows from the cluster's state after a linearizable read, and is an ordinary entry that does no harm if it
-//! is repeated. So members may race, and any of them may die midway. Nothing here changes a password.
+//! Each step (add the user, add the role, grant it, enable authentication) is chosen from the cluster's state after a
+//! linearizable read, and is an ordinary log entry that does no harm if it is repeated. So several members may run this
+//! setup at once, and any of them may die midway. The setup never changes a password.
 //!
-//! An operator's `auth disable` stays in force without a record of our own. The row `authEnabled` exists only if
-//! authentication was ever on, since Go too writes it only at a change.
+//! If an operator has run `auth disable`, this module does not enable authentication again. It recognizes that case by
+//! the database row `authEnabled`, which exists only if authentication was ever on. Go etcd too writes that row only when
+//! the setting changes.
 
 use api::auth::secret::{Secret, SecretJob, SecretResult};
 use member::{InternalRequester, Member, Outputs, proposal::Payload};
@@ -16,19 +18,20 @@ use state::{
 use std::fmt;
 use units::Time;
 
-/// Identifies the reads and the password jobs.
+/// Tags the linearizable reads and the password hashing jobs that this module starts, so that their results are routed back here.
 pub(crate) const TOKEN: u64 = InternalRequester::RootPassword.token();
 /// The revision of a store that has never held a key.
 const FIRST_REVISION: i64 = 1;
-/// An obstacle that needs an operator is logged again after this long.
+/// Milliseconds between two logs of the error "cannot enable authentication", which repeats until an operator fixes the cause.
 const REMINDER_MS: u64 = 60_000;
 const SEE: &str = "docs/users.md";
 
 #[derive(Clone)]
 pub struct RootPassword {
-    /// `None` if it could not be read.
+    /// The password, or `None` if it could not be read.
     pub text: Option<String>,
-    /// If true, a cluster that has held a key stays open, because its clients may have no password.
+    /// If true, do not enable authentication in a cluster that has ever held a key, because its existing clients may have
+    /// no password.
     pub spares_used_cluster: bool,
 }
 
@@ -54,13 +57,15 @@ struct FinishedJob {
 
 #[derive(Debug)]
 enum Phase {
-    /// The next tick starts a read.
+    /// Nothing is in progress. The next tick starts a linearizable read, to bring the local auth state up to date.
     Idle,
     Reading,
-    /// The state is current, and the next tick acts on it.
+    /// A linearizable read has succeeded, so the local auth state is up to date. The next tick decides from it what is
+    /// still needed to enable authentication.
     Current,
     Computing(Secret),
-    /// Waits until the auth revision changes or the time is up, since a proposal may be lost.
+    /// Waits until the auth revision differs from `revision`, which shows that an auth change was applied. The wait ends
+    /// at `until` at the latest, because this member's proposal may be lost.
     Resting {
         revision: u64,
         until: Time,
@@ -78,8 +83,9 @@ impl RootSetup {
         RootSetup { password, phase: Phase::Idle, last_job: None, reminder_at: Time::ZERO }
     }
 
-    /// Returns true if clients may be served, and then warns if they need no password. Neither of the two conditions can
-    /// become false again, so no linearizable read is needed.
+    /// Returns true if clients need not wait for the root password: authentication has been enabled at some time, or
+    /// `spares_used_cluster` is set and the cluster has held keys. Logs a warning if it returns true while authentication
+    /// is off. Neither condition can become false again, so no linearizable read is needed.
     pub fn conclude(&self, member: &Member) -> bool {
         let auth = member.state().auth();
         let is_spared = self.password.spares_used_cluster && member.state().revision() > FIRST_REVISION;
@@ -95,12 +101,10 @@ impl RootSetup {
         auth.was_ever_enabled() || is_spared
     }
 
-    /// Call this before the API takes the member's outputs.
+    /// Takes the result of this task's linearizable read from `out`. Call this before the client API drains `out`.
     pub fn after_apply(&mut self, out: &mut Outputs) {
-        for (tokens, phase) in [(&mut out.readable, Phase::Current), (&mut out.cut_off, Phase::Idle)] {
-            if tokens.extract_if(.., |token| *token == TOKEN).count() > 0 {
-                self.phase = phase;
-            }
+        if let Some(is_confirmed) = out.take_read(TOKEN) {
+            self.phase = if is_confirmed { Phase::Current } else { Phase::Idle };
         }
     }
 
@@ -110,13 +114,14 @@ impl RootSetup {
         }
     }
 
-    /// Call this after the API's tick, which drops the queued proposals that no call waits for.
+    /// Takes the next step towards enabling authentication. Returns a job if the password must be hashed or compared with
+    /// a hash. Call this after the client API's tick, which drops the queued proposals that no client waits for.
     pub fn tick(&mut self, member: &mut Member, now: Time) -> Option<SecretJob> {
         match self.phase {
             Phase::Reading | Phase::Computing(_) => {}
             Phase::Resting { revision, until }
                 if revision == member.state().auth().revision() && now < until => {}
-            // The cluster version decides the form of the first entry.
+            // Act only once the cluster version is known, because the log entry that adds the user `root` differs for etcd 3.4.
             Phase::Current if member.state().members().version().is_some() => {
                 return self.act(member, now);
             }
@@ -134,7 +139,7 @@ impl RootSetup {
                 self.phase = Phase::Computing(secret.clone());
                 return Some(SecretJob { ticket: TOKEN, secret });
             }
-            // A refused proposal is repeated like a lost one.
+            // Ignore a refused proposal: like a lost one, it is proposed again after an election timeout.
             Step::Propose(request) => _ = member.propose(Payload::Auth(&request)),
             Step::Blocked { reason } if now >= self.reminder_at => {
                 self.reminder_at = now + REMINDER_MS;
@@ -158,7 +163,8 @@ impl RootSetup {
         };
 
         let root = auth.find_user(ROOT);
-        // The stored hash is compared even after this member's own entry, since another member's may have come first.
+        // If the user `root` exists, always compare the configured password with the stored hash. Even if this member has
+        // proposed to add `root`, another member's entry, with another password, may have been applied first.
         let job = match root {
             Some(root) => Secret::Compare { password: password.clone(), hash: root.password.clone() },
             None => Secret::Hash { password: password.clone() },
@@ -169,7 +175,7 @@ impl RootSetup {
 
         Step::Propose(match result {
             SecretResult::Hash(hash) => {
-                // etcd 3.4 ignores the hash, and would set the empty password.
+                // etcd 3.4 ignores `hashed_password` and would set an empty password, so it needs the password in plain text.
                 let needs_text = state.members().version() == Some(V3_4) || member.settings().release == V3_4;
                 Request::UserAdd(pb::AuthUserAddRequest {
                     name: ROOT.into(),

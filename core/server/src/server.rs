@@ -37,7 +37,8 @@ use state::State;
 use units::{MemberId, Time};
 use upkeep::Upkeep;
 
-/// Milliseconds between two looks at the memory budget while work waits for it. Other threads release that memory.
+/// Milliseconds between two checks of the memory budget while work waits for memory. The main loop must poll, because
+/// other threads release that memory.
 const MEMORY_POLL_MS: u64 = 2;
 
 #[derive(Debug)]
@@ -51,14 +52,15 @@ pub struct Server {
     requests: PeerRequests,
     autopilot: Autopilot,
     upkeep: Upkeep,
-    /// Set while clients must wait for authentication to be enabled.
+    /// The task that creates the user `root` and enables authentication at startup. No client is served while this is `Some`.
     root_setup: Option<Box<RootSetup>>,
     /// True once the driver has been told to accept clients.
     is_serving: bool,
     now: Time,
-    /// True if the last turn reached its limit of job results.
+    /// True if the last iteration of the main loop handled as many results of background jobs as it may, so more may be waiting.
     has_more_results: bool,
-    /// Set once this member no longer belongs to its cluster. The first reason stays.
+    /// When and why the process will exit; set once this member has left its cluster. The first reason is kept if another
+    /// follows.
     departure: Option<Departure>,
     shutdown: Option<Shutdown>,
 }
@@ -113,7 +115,8 @@ impl Server {
         })
     }
 
-    /// Takes the driver's inputs, does a bounded amount of work, and hands over the outputs.
+    /// Runs one iteration of the main loop: takes the driver's inputs, does a bounded amount of work, and passes the
+    /// outputs to the driver. Returns an [`Exit`] once the server has stopped.
     pub fn turn(&mut self, driver: &mut impl Driver) -> Result<Option<Exit>, Fault> {
         // Collect the peer messages first, then read the clock. If the process has stalled, raft then sees the jump in
         // time before it handles any message that arrived during the stall.
@@ -131,10 +134,11 @@ impl Server {
         self.run_timers(driver)?;
 
         self.apply(driver)?;
-        // Dispatch before answering, so that the disk and the peers work while the responses are encoded.
+        // Start the jobs and send the raft messages before answering clients, so that the disk and the peers work while
+        // the responses are encoded.
         self.dispatch(driver);
         self.answer(driver)?;
-        // Answering can queue further jobs, and responses to peers.
+        // Answering clients can queue further jobs and responses to peers, so pass those to the driver too.
         self.dispatch(driver);
         self.deliver(driver);
 
@@ -146,8 +150,8 @@ impl Server {
         Ok(exit)
     }
 
-    /// Serves clients from the applied state while raft and the jobs stand still. Failpoints call this from within a
-    /// turn.
+    /// Serves clients from the applied state, without running raft or taking the results of background jobs. Failpoints
+    /// call this from within [`Server::turn`].
     pub fn turn_for_clients_only(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         self.now = driver.now();
         driver.client_events(self);
@@ -159,7 +163,7 @@ impl Server {
         Ok(())
     }
 
-    /// Returns the time of the next turn if no input arrives. It may lie in the past.
+    /// Returns the time at which [`Server::turn`] must run next, even if no input arrives. That time may lie in the past.
     pub fn wake_at(&self) -> Time {
         if self.api.has_work() || self.has_more_results {
             return self.now;
@@ -169,15 +173,17 @@ impl Server {
         if self.api.needs_memory(&self.member) { wake_at.min(self.now + MEMORY_POLL_MS) } else { wake_at }
     }
 
-    /// Tells the member that it is to stop. The driver repeats this before each turn, and calls [`Server::shut_down`] once it
-    /// returns true. A member that is suspended or under repair has no vote that a quorum could need.
+    /// Asks the cluster for permission to stop this member, and returns true once the member may stop. Call this before
+    /// each iteration of the main loop until it returns true, then call [`Server::shut_down`]. A member may stop at once
+    /// if it is repairing corrupt data, or has suspended raft because another process may have its ID: it then has no
+    /// vote that a quorum could need.
     pub fn request_stop(&mut self) -> bool {
         self.upkeep.is_suspended(&self.member)
             || self.upkeep.repair().is_some()
             || self.autopilot.request_stop(self.now)
     }
 
-    /// Starts a graceful shutdown. A later turn returns [`Exit::ShutDown`].
+    /// Starts a graceful shutdown. A later call of [`Server::turn`] returns [`Exit::ShutDown`] when it is complete.
     pub fn shut_down(&mut self) {
         self.shutdown.get_or_insert(Shutdown::begin(self.now));
     }
@@ -186,17 +192,17 @@ impl Server {
         self.shutdown.is_some()
     }
 
-    /// Asks whether a member is safe to stop. `name` is a name or an ID in hex; `None` means this member. Exactly one
-    /// [`auto::Event::Verdict`] with this token follows.
+    /// Asks the leader whether a member is safe to stop. `name` is that member's name or its ID in hex; `None` means this
+    /// member. The answer comes later, as exactly one [`auto::Event::Verdict`] that carries `token`.
     pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, action: StopAction) {
         self.autopilot.ask_stoppable(token, name, action, &self.member, self.now);
     }
 
-    /// Describes the members and newcomers that are being repaired, replaced, admitted or stopped.
+    /// Describes the members and joining hosts that are being repaired, replaced, admitted or stopped.
     fn member_notes(&self) -> Vec<MemberNote> {
         let mut notes = self.autopilot.member_notes(&self.member, self.now);
         for (id, step) in self.upkeep.repair_steps(&self.member) {
-            // A repair's step replaces the autopilot's note on the same member.
+            // Show one status note per member: the current step of its repair replaces any note about membership changes.
             let Some(member) = self.member.state().members().get(id) else { continue };
             notes.retain(|note| note.id != Some(id));
             notes.push(MemberNote {
@@ -210,17 +216,19 @@ impl Server {
         notes
     }
 
-    /// See [`Autopilot::keep_cluster`]. The decision is durable before this turn's responses are delivered.
+    /// Resolves a split brain in favor of the local cluster, and returns the IDs of the clusters that must discard their data;
+    /// see [`Autopilot::keep_cluster`]. The decision is on disk before the responses of this main loop iteration are sent.
     pub fn keep_cluster(&mut self) -> Result<Vec<u64>, KeepRefusal> {
         self.autopilot.keep_cluster(&self.member)
     }
 
-    /// True while the member serves no client, because its root password is not in force yet.
+    /// True while the member serves no client, because it was started with a root password and authentication is not enabled yet.
     pub fn awaits_authentication(&self) -> bool {
         self.root_setup.is_some()
     }
 
-    /// True if the member's data is its cluster's, and newer than its start.
+    /// True if the member's data is known to belong to its cluster, and the member has applied the log entry with which
+    /// it published its name and client URLs at startup.
     fn has_joined(&self) -> bool {
         self.member.is_published() && self.upkeep.may_serve() && !self.upkeep.is_suspended(&self.member)
     }
@@ -246,17 +254,19 @@ impl Server {
         &self.api
     }
 
-    /// The member's outputs that the turn has not yet handed over.
+    /// The jobs, raft messages and replies that the member has produced in this iteration of the main loop, and that the
+    /// server has not passed on yet.
     pub fn pending_outputs(&self) -> &Outputs {
         &self.out
     }
 
-    /// The responses of this turn. A driver that serves HTTP requests itself adds its responses here.
+    /// The responses that will be sent at the end of this iteration of the main loop. A driver that serves HTTP requests
+    /// itself adds its responses here.
     pub fn outbox(&mut self) -> &mut Outbox {
         &mut self.outbox
     }
 
-    /// Calls into the API, for example to start the read of a health check.
+    /// Runs `act` with access to the client API, for example to start the linearizable read of a health check.
     pub fn with_api<R>(&mut self, act: impl FnOnce(&mut Api, &mut Context<'_>) -> R) -> R {
         let Server { api, member, out, outbox, now, .. } = self;
         act(api, &mut Context { member, out, outbox, now: *now })
@@ -275,7 +285,7 @@ impl Server {
         }
     }
 
-    /// Follows the steps of the wall clock since the start.
+    /// Reads the wall clock again, because it may have been set forward or back since the member started.
     fn read_wall_clock(&mut self, driver: &impl Driver) {
         let unix_origin_ms = driver.unix_ms().saturating_sub(driver.now().0);
         self.api.set_unix_origin(unix_origin_ms);
@@ -290,7 +300,8 @@ impl Server {
         }
         self.read_wall_clock(driver);
 
-        // Another process may be this member, so raft and the autopilot stand still.
+        // While another process may be running with this member's ID, tick neither raft nor the membership management
+        // (autopilot).
         if self.upkeep.is_suspended(&self.member) {
             if self.upkeep.is_clone() {
                 self.departure.get_or_insert(Departure { at: now, reason: Rejoin::Cloned });
@@ -303,7 +314,8 @@ impl Server {
         }
         self.with_api(Api::tick);
 
-        // A member under repair runs on an empty log or database, on which the autopilot must not act.
+        // A member that is repairing corrupt data runs on an empty log or database. Return before the autopilot's tick,
+        // which must not base membership changes on that state.
         if let Some(repair) = self.upkeep.repair() {
             if repair.is_removed() {
                 self.departure.get_or_insert(Departure { at: now, reason: Rejoin::Removed });
@@ -329,7 +341,8 @@ impl Server {
         self.with_upkeep(Upkeep::tick)?;
         self.update_refusal();
 
-        // This follows the API's tick, which would drop the setup's proposal because no call waits for it.
+        // Tick the task that sets the root password only after the API's tick above. The API drops queued proposals that
+        // no client waits for, which would include this task's proposal.
         if self.has_joined()
             && let Some(setup) = &mut self.root_setup
             && let Some(job) = setup.tick(&mut self.member, now)
@@ -360,11 +373,12 @@ impl Server {
         let index = self.member.applied_index();
         let revision = self.member.state().revision();
 
-        // A member whose hash differs from a majority's must not spread its data through snapshots.
+        // If this member's data differs from the majority's (by hash), it must not spread that data by sending snapshots.
         self.member.withhold_database(self.upkeep.is_outvoted(), &mut self.out);
         self.member.turn(self.now, &mut self.out)?;
 
-        // Start the jobs so far, so that they do not wait for the long entry.
+        // The next entry touches many keys and takes long to apply. Start the jobs queued so far, so that they do not
+        // wait for it.
         if self.member.has_long_entry() {
             self.dispatch(driver);
         }
@@ -418,13 +432,14 @@ impl Server {
             return Some(Exit::Stray);
         }
 
-        // A removed member does not wait for its open calls: no cluster will complete them.
+        // A removed member exits without waiting for its in-flight requests, because no cluster will complete them.
         let Departure { at, reason } = self.departure?;
         if self.now < at {
             return None;
         }
         Some(match reason {
-            // Rejoining would set the restored data aside. That is left to the operator, even under `auto`.
+            // This member's data was restored from a backup, and rejoining the cluster would move it aside. Leave that
+            // decision to the operator, even with automatic membership (`auto`).
             Rejoin::Removed if self.member.is_as_restored() => Exit::Removed,
             _ if self.autopilot.is_auto() => Exit::Rejoin(reason),
             Rejoin::Cloned => Exit::Cloned,

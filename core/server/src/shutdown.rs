@@ -1,5 +1,6 @@
-//! A graceful shutdown: first the open calls finish, then a leader transfers its leadership, then a slow log catches up
-//! with the applied entries. Each step may take one request timeout.
+//! A graceful shutdown in three steps: in-flight requests finish, a leader transfers its leadership, and the WAL catches
+//! up with the applied entries (a member may apply committed entries before its own WAL has them). Each step may take up
+//! to one request timeout.
 
 use api::connected::Connected;
 use member::{Member, raft::Reluctance};
@@ -9,12 +10,12 @@ use units::{MemberId, Time};
 
 #[derive(Debug)]
 pub struct Shutdown {
-    /// When the current step started.
+    /// When the current step of the shutdown started: the wait for in-flight requests, or the leadership transfer.
     since: Time,
     /// When the whole shutdown started.
     began_at: Time,
     transferee: Option<MemberId>,
-    /// When the wait for the log started.
+    /// When the final step of the shutdown started, which waits until the WAL has all applied entries. `None` before that.
     logging_since: Option<Time>,
 }
 
@@ -23,21 +24,22 @@ impl Shutdown {
         Shutdown { since: now, began_at: now, transferee: None, logging_since: None }
     }
 
-    /// Returns true when the shutdown is complete. `drained` is true if no call is open.
+    /// Advances the shutdown, and returns true when it is complete. `drained` is true if no request is in flight.
     pub fn advance(&mut self, drained: bool, member: &mut Member, peers: &Connected, now: Time) -> bool {
         if self.logging_since.is_none() && !self.hand_over(drained, member, peers, now) {
             return false;
         }
 
-        // The last batch reaches the database file only if the log has its entries.
+        // The applied changes can be committed to the database only once their entries are in the local WAL. So stop
+        // applying entries that the WAL does not have yet.
         member.node_mut().stop_applying_early();
         let since = *self.logging_since.get_or_insert(now);
         member.is_logged() || now - since >= member.settings().request_timeout_ms
     }
 
-    /// Returns true when the first two steps are complete.
+    /// Waits for in-flight requests, then transfers the leadership. Returns true once both steps have finished or timed out.
     fn hand_over(&mut self, drained: bool, member: &mut Member, peers: &Connected, now: Time) -> bool {
-        // Wait for open calls during the leadership transfer too, because peers can still forward new requests then.
+        // Wait for in-flight requests even after the leadership transfer has begun, because peers can still forward new ones.
         if !drained && now - self.began_at < member.settings().request_timeout_ms {
             return false;
         }
@@ -70,8 +72,8 @@ impl Shutdown {
     }
 }
 
-/// Starts to transfer leadership to the voter that has been connected longest, and returns that voter. A voter with a
-/// poor disk is the last choice.
+/// Starts to transfer leadership to the voter that has been connected longest, and returns that voter. A voter that is
+/// configured to avoid leading is chosen only if needed, and one with a problem with its disk or data is the last choice.
 fn start_transfer(member: &mut Member, peers: &Connected) -> Option<MemberId> {
     let id = member.settings().member_id;
     let local = hex(id);

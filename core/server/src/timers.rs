@@ -1,17 +1,19 @@
-//! The server's timers: raft ticks, the early first election, streams without a leader, and the purge of old files.
+//! The server's timers: for raft ticks, for shortening the first election timeout, for ending streams that require a
+//! leader while there is none, and for deleting old WAL and snapshot files.
 
 use crate::config::Config;
 use units::Time;
 
-/// Maximum number of missed ticks that are run after a stall. More would start needless elections.
+/// Maximum number of missed raft ticks that are made up for after the process has stalled. More would start needless elections.
 const MISSED_TICKS_MAX: u64 = 1;
 
 /// As in etcd, the first election timeout is shortened (*advanced*) once this many peers are connected.
 const ADVANCE_PEERS_MIN: usize = 2;
-/// As in etcd, the first election is advanced only within this many milliseconds of the member's start.
+/// As in etcd, the first election timeout is shortened only within this many milliseconds of the member's start.
 const ADVANCE_WINDOW_MS: u64 = 5000;
 
-/// Ticks that are left of the election timeout after the advance, so that an existing leader can still be heard.
+/// The first election timeout after startup is shortened by fast-forwarding raft's ticks. This many ticks are left, so
+/// that a heartbeat from an existing leader can still arrive before the member campaigns.
 const TICKS_LEFT_AFTER_ADVANCE: usize = 2;
 
 /// Streams that require a leader end after this many election timeouts without one, as in etcd.
@@ -51,12 +53,13 @@ impl Timers {
     pub fn take_ticks(&mut self, now: Time) -> u64 {
         let Some(late_ms) = now.checked_since(self.next_tick_at) else { return 0 };
         let missed = late_ms / self.heartbeat_ms;
-        // Advance by whole intervals, so that late turns do not make the ticks drift.
+        // Move the deadline by whole heartbeat intervals, so that the ticks do not drift when the main loop runs late.
         self.next_tick_at += (missed + 1) * self.heartbeat_ms;
         1 + missed.min(MISSED_TICKS_MAX)
     }
 
-    /// Returns the extra ticks that shorten the first election timeout. At most one call returns more than 0.
+    /// Returns how many extra raft ticks to run now, to shorten the first election timeout after startup. At most one
+    /// call returns more than 0.
     pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now: Time) -> usize {
         if connected_peers < ADVANCE_PEERS_MIN {
             return 0;
@@ -67,7 +70,8 @@ impl Timers {
         if advances { self.election_ticks.saturating_sub(TICKS_LEFT_AFTER_ADVANCE) } else { 0 }
     }
 
-    /// Returns true once every [`LEADERLESS_TIMEOUTS_MAX`] election timeouts while the member has no leader.
+    /// Returns true when the streams that require a leader must be ended: once every three election timeouts
+    /// ([`LEADERLESS_TIMEOUTS_MAX`]) while the member has no leader.
     pub fn take_leaderless_timeout(&mut self, has_leader: bool, now: Time) -> bool {
         if has_leader {
             self.leaderless_since = None;
@@ -82,12 +86,13 @@ impl Timers {
         due
     }
 
-    /// Makes the next purge due at once.
+    /// Makes the next deletion of old WAL segments and snapshot files due at once.
     pub fn hasten_purge(&mut self) {
         self.next_purge_at = Time::ZERO;
     }
 
-    /// Returns true at the start, which may be all that a failing member reaches, and then once in each purge interval.
+    /// Returns true once in each purge interval, when old WAL segments and snapshot files should be deleted. The first
+    /// purge is due at startup, because a member that keeps crashing may never run for a whole interval.
     pub fn take_purge(&mut self, now: Time) -> bool {
         let due = now >= self.next_purge_at;
         if due {

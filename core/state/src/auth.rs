@@ -34,14 +34,15 @@ const FIRST_REVISION: u64 = 1;
 /// The name of the user that must exist while authentication is enabled, and of the role that allows everything.
 pub const ROOT: &str = "root";
 
-/// A change that the member's token store must follow.
+/// An applied auth change that issues or invalidates tokens. The member must update its table of tokens accordingly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A user has authenticated; every member now accepts the token.
     LoggedIn { user: String, token: String },
     /// The user was deleted or has a new password, so its tokens are invalid.
     LoggedOut { user: String },
-    /// All tokens are invalid: authentication was disabled, or a snapshot has skipped changes of users.
+    /// All tokens are invalid: authentication was disabled, or a raft snapshot was installed, in which users may have been
+    /// deleted or changed.
     AllLoggedOut,
 }
 
@@ -63,7 +64,7 @@ pub struct Auth {
     revision: u64,
     users: BTreeMap<String, Account>,
     roles: BTreeMap<String, Role>,
-    /// A pair of role and user for each role that a user has.
+    /// One (role, user) pair for each role that a user has. It finds the users of a role without visiting all users.
     grants: BTreeSet<(String, String)>,
 }
 
@@ -83,7 +84,8 @@ impl Auth {
 
         let mut auth = Auth {
             enabled,
-            // Only a change writes this row, in Go too.
+            // The `authEnabled` row exists only if auth was enabled at some time: Go etcd, too, writes it only when the
+            // flag changes.
             was_ever_enabled: read_tx.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some(),
             revision,
             users: BTreeMap::new(),
@@ -125,6 +127,13 @@ impl Auth {
         self.users.get(name).map(|account| &account.row)
     }
 
+    /// True if both auth stores have the same users, passwords and roles, and authentication is enabled in both or in neither.
+    pub fn has_same_users(&self, other: &Auth) -> bool {
+        let [own_users, other_users] =
+            [self, other].map(|auth| auth.users.values().map(|account| &account.row));
+        self.enabled == other.enabled && self.roles == other.roles && own_users.eq(other_users)
+    }
+
     pub fn has_role(&self, name: &str) -> bool {
         self.roles.contains_key(name)
     }
@@ -133,12 +142,12 @@ impl Auth {
         self.revision
     }
 
-    /// True once a user or a role has been added, even if it is gone again.
+    /// True once a user or a role has been added, even if it has since been deleted.
     pub fn was_changed(&self) -> bool {
         self.revision > FIRST_REVISION
     }
 
-    /// The caller for the member's internal proposals, which has full access.
+    /// The identity under which the member makes its own proposals: root if authentication is enabled, and anonymous otherwise.
     pub fn internal_caller(&self) -> Caller {
         if self.enabled { Caller { name: ROOT.into(), revision: self.revision } } else { Caller::default() }
     }
@@ -213,8 +222,9 @@ impl Auth {
     }
 }
 
-/// Reads the name of a user or role from its row's key. The row repeats the key as `name`, and damage would not have
-/// changed both alike. So if they agree, a name that is not UTF-8 was stored that way.
+/// Reads the name of a user or role from its row's key. `name` is the copy of the name in the row's value. A key that is not
+/// UTF-8 is reported as corruption, unless it equals `name`. Corruption would not change both copies alike, so in that case
+/// etcd has stored such a name, and the error says so.
 fn stored_name<'a>(bucket: Bucket, key: &'a [u8], name: &[u8]) -> Result<&'a str, Error> {
     rows::text(bucket, key).map_err(|damage| {
         if key == name { Error::NameNotText(key.escape_ascii().to_string()) } else { damage }

@@ -92,8 +92,9 @@ pub enum Command<'a> {
     Downgrade(membershippb::DowngradeInfoSetRequest),
     /// A request of the Auth service.
     Auth(request::Request),
-    /// An auth request with a name that is not UTF-8, which Go etcd up to 3.6 proposes for any client. No stored name
-    /// matches it, so the request has an effect only if it stores its text and root has sent it.
+    /// An auth request that cannot be decoded, because it has a name that is not UTF-8. Go etcd up to 3.6 proposes such
+    /// requests for any client. Such a name matches no existing user or role. So the request changes Go etcd's state only if
+    /// root has sent it and it is of a kind that stores its strings (`stores_text`), such as `UserAdd`.
     UndecodableAuth {
         error: prost::DecodeError,
         stores_text: bool,
@@ -168,7 +169,8 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     while !rest.is_empty() {
         let (tag, wire_type) = decode_key(&mut rest)?;
         match (tag, wire_type) {
-            // The request's own ID takes precedence over the ID in its header, which is field 100.
+            // Field 1 is the request ID. Unless it is 0, it takes precedence over the ID in the request's header (field
+            // 100).
             (1, WireType::Varint) => {
                 let own_id = decode_varint(&mut rest)?;
                 if own_id != 0 {
@@ -203,7 +205,7 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
 /// Decodes the command in field `tag`. `body` is the field's content, a slice of `data`. Returns `None` for a field
 /// that no release of etcd defines.
 fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Command<'a>>, Unreadable> {
-    // A put borrows from the entry, so it is spared the reference count of `slice_ref`.
+    // Field 4 is a put. It borrows from the entry, which avoids the reference counting of `slice_ref` below.
     if tag == 4 {
         return Ok(Some(Command::Put(Put::read(body)?)));
     }
@@ -212,7 +214,8 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
     Ok(Some(match tag {
         2 => v2_command(RequestV2::decode(body)?)?,
         3 => {
-            // A range has no effect, but this is also the field of a v2 request's path, on which decoding must fail.
+            // A range has no effect at apply, but must be decoded: field 3 is also the path of a v2 request, and the
+            // decoding error is how a v2 request is recognized.
             pb::RangeRequest::decode(body)?;
             Command::Nothing
         }
@@ -238,17 +241,18 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
             }
         }
         1302 => Command::Downgrade(membershippb::DowngradeInfoSetRequest::decode(body)?),
-        // `DowngradeVersionTestRequest`.
+        // Field 9900 is `DowngradeVersionTestRequest`, which has no effect.
         9900 => Command::Nothing,
         _ => match request::Request::read(tag, &body) {
             Ok(request) => return Ok(request.map(Command::Auth)),
-            // The fields of `UserAdd`, `UserChangePassword` and `RoleAdd`.
+            // Fields 1100, 1103 and 1200 are `UserAdd`, `UserChangePassword` and `RoleAdd`, which store strings from the request.
             Err(error) => Command::UndecodableAuth { error, stores_text: matches!(tag, 1100 | 1103 | 1200) },
         },
     }))
 }
 
-/// Like prost's function, with an inlined path for the tag of a length-delimited field whose number is below 16.
+/// Decodes a protobuf field tag like `prost::encoding::decode_key`, with an inlined fast path for length-delimited
+/// fields numbered below 16.
 #[inline(always)]
 fn decode_key(data: &mut &[u8]) -> Result<(u32, WireType), prost::DecodeError> {
     match **data {
@@ -260,7 +264,7 @@ fn decode_key(data: &mut &[u8]) -> Result<(u32, WireType), prost::DecodeError> {
     }
 }
 
-/// Like prost's function, with an inlined path for one or two bytes.
+/// Decodes a varint like `prost::encoding::decode_varint`, with an inlined fast path for varints of one or two bytes.
 #[inline(always)]
 fn decode_varint(data: &mut &[u8]) -> Result<u64, prost::DecodeError> {
     let (number, rest) = match **data {
@@ -289,7 +293,7 @@ fn too_long(len: u64, data: &[u8]) -> Unreadable {
     Unreadable::FieldLength { len, available: data.len() }
 }
 
-/// The subset of etcd's v2 `Request` that sets member attributes and the cluster version for members before 3.5.
+/// The fields of etcd's v2 `Request` that etcd before 3.5 uses to set member attributes and the cluster version.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RequestV2 {
     #[prost(uint64, optional, tag = "1")]
@@ -303,12 +307,12 @@ pub struct RequestV2 {
 }
 
 impl RequestV2 {
-    /// Sets the cluster version.
+    /// Builds the v2 request that sets the cluster version.
     pub fn cluster_version(id: u64, version: &str) -> RequestV2 {
         RequestV2::put(id, "/0/version".into(), version.into())
     }
 
-    /// Publishes a member's name and client URLs.
+    /// Builds the v2 request that publishes a member's name and client URLs.
     pub fn attributes(id: u64, member: MemberId, attributes: &Attributes) -> RequestV2 {
         RequestV2::put(id, format!("/0/members/{member:x}/attributes"), attributes.to_json())
     }

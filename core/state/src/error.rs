@@ -1,4 +1,4 @@
-//! Errors: a fault stops the process, and a rejection is returned to the client.
+//! The two kinds of errors: a *fault* stops the process, and a *rejection* is returned to the client.
 
 use crate::{Reject, Unreadable};
 use backend::Bucket;
@@ -22,12 +22,12 @@ pub enum Error {
     #[error("inconsistent state: {0}")]
     Inconsistent(String),
     /// A `.snap` file has keys or users of the v2 API under this top-level directory. The data is intact.
-    #[error("v2 store: user data under /{0}; remove it with Go etcd first, see docs/upgrade.md#v2-data")]
+    #[error("v2 store: user data under /{0}; remove it with Go etcd first, see docs/migrate.md#v2-data")]
     V2UserData(String),
-    /// Go etcd up to 3.6 stores such names. The data is intact.
+    /// The database has a user or role whose name is not UTF-8, which Go etcd up to 3.6 allows. The database is not corrupt.
     #[error("the name of the user or role \"{0}\" is not UTF-8; delete it with Go etcd first")]
     NameNotText(String),
-    /// The cluster is newer than this server.
+    /// The cluster version is higher than the etcd release that this server implements.
     #[error(
         "invalid downgrade; server version is lower than determined cluster version ({server} < {cluster})"
     )]
@@ -35,7 +35,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Converts the error of an operation that must not be rejected; a rejection becomes a fault.
+    /// Converts the error of an mvcc operation that should be impossible to reject. If it was rejected anyway, the result is
+    /// the fatal [`Error::Inconsistent`].
     pub fn from_mvcc(error: mvcc::Error) -> Error {
         match error {
             mvcc::Error::Reject(reject) => Error::Inconsistent(reject.to_string()),
@@ -51,7 +52,7 @@ impl Error {
 /// Why a request gave no result.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// Deterministic; returned to the client.
+    /// The request was rejected. The error is deterministic, and is returned to the client.
     #[error("{}", crate::status(.0).1)]
     Reject(Reject),
     #[error(transparent)]

@@ -55,11 +55,12 @@ pub(crate) struct KvStore {
     pub buffer: Buffer,
     pub mvcc: Mvcc,
     pub leases: Leases,
-    /// See [`crate::State::set_memory_short`].
+    /// True while the member is short of memory. Only small responses are then encoded on the main loop, and the others on a
+    /// reader thread; see [`crate::State::set_memory_short`].
     pub is_memory_short: bool,
 }
 
-/// The error for a row that the index names, and the backend lacks.
+/// The error for a revision that is in the key index but has no row in the backend.
 fn missing_row(at: Revision) -> Error {
     Error::Inconsistent(format!("no row of revision {}.{}", at.main, at.sub))
 }

@@ -27,9 +27,9 @@ pub enum Event {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// Never 0; may be negative.
+    /// The lease ID. It is never 0, and may be negative.
     pub id: i64,
-    /// Seconds granted.
+    /// The granted TTL in seconds.
     pub ttl: i64,
     /// Seconds remaining at the last checkpoint; 0 if there is none.
     pub remaining_ttl: i64,
@@ -53,7 +53,8 @@ impl Lease {
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
     by_id: BTreeMap<i64, Lease>,
-    /// Clients choose the keys, so the hasher is randomly keyed. Iterating over this map would break determinism.
+    /// The lease ID of each attached key. Clients choose the keys, so the hasher is randomly keyed. Do not iterate over
+    /// this map: its random order would break determinism.
     by_key: HashMap<Bytes, i64>,
     /// Minimum TTL in seconds; shorter TTLs are raised to it.
     ttl_min_s: i64,
@@ -97,7 +98,7 @@ impl Leases {
         self.by_id.is_empty()
     }
 
-    /// Ascending by ID.
+    /// All leases, in ascending order of ID.
     pub fn iter(&self) -> impl Iterator<Item = &Lease> {
         self.by_id.values()
     }
@@ -141,22 +142,23 @@ impl Leases {
         }
     }
 
-    /// Moves a key to `lease`. With 0 or an unknown lease, the key is only detached.
-    pub(crate) fn attach(&mut self, key: &[u8], lease: i64) {
+    /// Moves a key to `lease`. With 0 or an unknown lease, the key is only detached, and the result is false.
+    pub(crate) fn attach(&mut self, key: &[u8], lease: i64) -> bool {
         self.detach(key);
         if lease == 0 {
-            return;
+            return false;
         }
-        let Some(lease) = self.by_id.get_mut(&lease) else { return };
+        let Some(lease) = self.by_id.get_mut(&lease) else { return false };
 
         // Copy the key, so that it does not keep its whole log entry in memory.
         let key = Bytes::copy_from_slice(key);
         self.by_key.insert(key.clone(), lease.id);
         lease.keys.insert(key);
+        true
     }
 
     pub(crate) fn detach(&mut self, key: &[u8]) {
-        // Every put and delete comes here. Without leased keys, it is spared the hashing.
+        // Every put and delete calls this function, so skip hashing the key if no key has a lease.
         if self.by_key.is_empty() {
             return;
         }

@@ -2,7 +2,7 @@
 //!
 //! The state is a function of the log alone. Time, leadership and disk size enter only through proposals or
 //! [`Context`]. A deterministic rejection is returned to the client; a fault stops the process. Writes go into the
-//! backend's open batch, which the owner takes with [`State::seal`].
+//! backend's open batch, which the caller takes for commit with [`State::seal`].
 //!
 //! Invariants:
 //! - An entry's changes and the consistent index that covers them are in the same sealed batch.
@@ -10,7 +10,8 @@
 //! - Members that applied the same entries hold the same rows, except for lease TTLs raised to a local minimum.
 //!
 //! [`command`] decodes an entry, and `machine/apply.rs` dispatches it to [`kv`], [`lease`], [`member`], [`auth`] or
-//! `alarm`. [`version`] has the rules for cluster and storage versions, and [`space`] those for the quota.
+//! `alarm`. [`version`] has the rules for cluster and storage versions, and [`space`] those for the quota. [`limits`]
+//! counts the bytes under limited key prefixes.
 
 mod alarm;
 pub mod auth;
@@ -19,6 +20,7 @@ mod error;
 mod header;
 pub mod kv;
 pub mod lease;
+pub mod limits;
 mod machine;
 pub mod member;
 mod op;
@@ -43,14 +45,11 @@ pub use machine::{Inadmissible, Options, State, is_legacy, past_reads};
 pub use member::Membership;
 pub use messages::apply_checks::ApplyChecks;
 pub use op::Op;
+pub use proto::txn::STACK_BYTES;
 pub use space::{lease_grant_cost, put_cost, txn_cost};
 pub use status::status;
 pub use unreadable::{JsonError, Unreadable};
 pub use version::Version;
-
-/// Stack size for a thread that validates or applies requests. Transactions may be nested [`proto::txn::DEPTH_MAX`]
-/// deep, and a level takes 1.7 KB, or 5 KB without optimization.
-pub const STACK_BYTES: usize = 64 << 20;
 
 /// The reason why a request is rejected. [`status`] maps it to the gRPC code and etcd's text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -91,15 +90,18 @@ impl From<mvcc::Reject> for Reject {
 /// Member-local inputs to an apply. Only `apply_checks` affects the replicated state, so all members must agree on it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Context {
-    /// This member's ID, for the alarm that it raises.
+    /// The ID of the member that applies the entry.
     pub member_id: MemberId,
-    /// Bytes of the backend file as of the last commit.
+    /// The database size in bytes that counts against the quota, as of the last commit.
     pub backend_bytes: u64,
     /// The limit on the backend file's size in bytes; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
-    /// Applies below the cluster version 3.7.
+    /// Which etcd release's permission checks to apply, since Go etcd has changed them in patch releases. Used only
+    /// below cluster version 3.7.
     pub apply_checks: ApplyChecks,
-    /// True if `apply_checks` may be outdated. [`State::try_apply`] then stops at an entry that depends on it.
+    /// True if the permission checks that `apply_checks` selects may differ from those of the Go members of the
+    /// cluster, for example after one of them has restarted, perhaps with another release. [`State::try_apply`] then
+    /// refuses to apply an entry whose result depends on those checks.
     pub are_checks_in_doubt: bool,
 }
 
@@ -109,21 +111,21 @@ pub enum Reply {
     Put(KvResponse),
     DeleteRange(KvResponse),
     Txn(KvResponse),
-    /// A transaction whose long ranges are still to be read.
+    /// A write transaction that is applied, but whose long range reads are still to be done; see [`State::read_deferred`].
     Deferred(Box<DeferredRanges>),
     Compaction(pb::CompactionResponse),
     LeaseGrant(pb::LeaseGrantResponse),
     LeaseRevoke(pb::LeaseRevokeResponse),
     LeaseCheckpoint(pb::LeaseCheckpointResponse),
     Alarm(pb::AlarmResponse),
-    /// `revision` is the key-value revision, not the auth revision.
+    /// The response to an auth request. `revision` is the key-value revision for its header, not the auth revision.
     Auth {
         revision: i64,
         response: auth::Response,
     },
     /// The members after a configuration change, ascending by ID.
     Members(Vec<pb::Member>),
-    /// No response body: cluster version, member attributes, downgrade info and no-ops.
+    /// The entry has no response body. It set the cluster version, member attributes or downgrade info, or was a no-op.
     Done,
 }
 
@@ -138,13 +140,13 @@ pub struct Applied {
     /// The key-value revision after this entry.
     pub revision: i64,
     pub effect: Option<Effect>,
-    /// To be passed to [`Deadlines::observe`].
+    /// The lease change that the entry made, if any. Pass it to [`Deadlines::observe`], which tracks expiry.
     pub lease: Option<lease::Event>,
     /// False for a replayed entry, whose effects were already in the backend.
     pub fresh: bool,
 }
 
-/// Consequences for the rest of the member.
+/// A side effect of an applied entry that the caller must carry out, because it lies outside the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// The quota was exceeded while applying: propose the NOSPACE alarm for this member.
@@ -153,7 +155,7 @@ pub enum Effect {
     ConfChange(raftpb::ConfChange),
     /// The cluster version was set; `from` is `None` the first time.
     ClusterVersion { from: Option<String>, to: String },
-    /// Tokens became valid or invalid.
+    /// Auth tokens became valid or invalid, and the member's token store must be updated.
     Auth(auth::Event),
     /// A compaction was scheduled. With `physical`, the client waits for its rows to be removed. A physical request for
     /// an already compacted revision also has this effect, and waits for the compactions queued before it.

@@ -3,6 +3,7 @@
 mod admission;
 mod apply;
 mod leases;
+mod limits;
 mod older_go;
 mod open;
 mod reads;
@@ -11,7 +12,7 @@ pub use admission::Inadmissible;
 pub use older_go::past_reads;
 pub use open::{Options, is_legacy};
 
-use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, rows, version};
+use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, limits::Limits, rows, version};
 use backend::{Batch, Bucket, Buffer, ReadTx, View, meta};
 use bytes::Bytes;
 use units::{Index, Term};
@@ -23,6 +24,7 @@ pub struct State {
     members: Membership,
     alarms: Alarms,
     auth: Auth,
+    limits: Limits,
     storage_version: Option<Version>,
     options: Options,
     /// The consistent index: the last entry whose effects are in the buffer or the backend. Never decreases.
@@ -31,11 +33,12 @@ pub struct State {
     term: Term,
     /// Term of the last entry applied by this process, replayed ones included; 0 before the first.
     applied_term: Term,
-    /// The consistent index of the last sealed batch.
+    /// The consistent index that was written into the last batch that [`State::seal`] handed out for commit.
     sealed_index: Index,
-    /// Whether the configuration has changed since the last sealed batch.
+    /// True if raft's `ConfState` has changed since the last [`State::seal`], so that the next batch must store it.
     conf_state_changed: bool,
-    /// Whether the membership is rebuilt from a v2 store and the log, so that replayed entries still change it.
+    /// True if the cluster membership is being rebuilt from etcd's old v2 store and the log. Entries at or below the
+    /// consistent index then still apply their membership changes.
     replay_members: bool,
 }
 
@@ -60,12 +63,15 @@ impl State {
         self.store.buffer.seal()
     }
 
-    /// Records that the oldest sealed batch was committed. `read_tx` is a read transaction that sees the result.
+    /// Records that the oldest uncommitted batch from [`State::seal`] was committed. `read_tx` is a read transaction
+    /// that sees the result.
     pub fn committed(&mut self, read_tx: ReadTx) {
         self.store.buffer.committed(read_tx);
+        self.limits.on_committed(&self.store.buffer);
     }
 
-    /// Number of changes in the open batch. By default, the owner seals it at [`backend::BATCH_CHANGES_MAX`].
+    /// Number of buffered changes that are not yet handed out for a backend commit. By default, the caller starts a
+    /// commit with [`State::seal`] when this number reaches [`backend::BATCH_CHANGES_MAX`].
     pub fn buffer_pending(&self) -> usize {
         self.store.buffer.pending()
     }
@@ -79,12 +85,13 @@ impl State {
         &self.store.buffer
     }
 
-    /// The parts from which the watch hub builds events. It needs the buffer only to read, and to take views.
+    /// The key-value store and the write buffer, from which watch events are built. The buffer is mutable only so that
+    /// snapshots of it can be taken; watchers write nothing.
     pub fn keys_for_watchers(&mut self) -> (&mvcc::Mvcc, &mut Buffer) {
         (&self.store.mvcc, &mut self.store.buffer)
     }
 
-    /// An immutable view for reader threads.
+    /// An immutable snapshot of the database, including uncommitted rows, for reader threads.
     pub fn view(&mut self) -> View {
         self.store.buffer.view()
     }
@@ -94,7 +101,8 @@ impl State {
         self.store.buffer.defragmented(read_tx);
     }
 
-    /// Identifies the open batch for [`State::is_committed`].
+    /// Identifies the backend batch that is collecting changes, so that [`State::is_committed`] can later tell whether
+    /// it is committed.
     pub fn ticket(&self) -> backend::Ticket {
         self.store.buffer.ticket()
     }
@@ -156,19 +164,21 @@ impl State {
         &self.options
     }
 
-    /// See [`mvcc::Mvcc::compaction_step`].
+    /// Does one step of the queued physical compaction; see [`mvcc::Mvcc::compaction_step`].
     pub fn compaction_step(&mut self) -> mvcc::CompactionStep {
         self.store.mvcc.compaction_step(&self.store.buffer)
     }
 
-    /// See [`mvcc::Mvcc::compaction_read`].
+    /// The running compaction's next job for a reader thread, if any; see [`mvcc::Mvcc::compaction_read`].
     pub fn compaction_read(&mut self) -> Option<mvcc::CompactionRead> {
         self.store.mvcc.compaction_read(&self.store.buffer)
     }
 
-    /// See [`mvcc::Mvcc::compaction_walked`].
+    /// Deletes the rows that a finished compaction job has selected; see [`mvcc::Mvcc::compaction_walked`].
     pub fn compaction_walked(&mut self, read: mvcc::CompactionRead) -> mvcc::CompactionStep {
-        self.store.mvcc.compaction_walked(&mut self.store.buffer, read)
+        let (step, removed) = self.store.mvcc.compaction_walked(&mut self.store.buffer, read);
+        self.limits.on_removed(self.store.buffer.ticket(), removed);
+        step
     }
 
     /// Returns the HashKV result at `revision` (0 means the current one), or a job that computes it.

@@ -28,21 +28,24 @@ use units::MemberId;
 const VERSION_KEY: &[u8] = b"clusterVersion";
 const DOWNGRADE_KEY: &[u8] = b"downgrade";
 
-/// The data that a member publishes at every start. The name and the client URLs are empty until then. Go etcd does not
-/// know the other fields: it ignores them, and its own publication resets them.
+/// The data that a member publishes at every start. The name and the client URLs are empty until its first start. `is_auto` and
+/// `stop_reservation` exist only in Quorate: Go etcd ignores them, and resets them when it publishes its own attributes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     pub name: String,
     pub client_urls: Vec<String>,
-    /// True if the member was last started with `--initial-cluster-state=auto`, so that it may be replaced.
+    /// True if the member was last started with `--initial-cluster-state=auto`, so that a new host may replace it
+    /// automatically.
     pub is_auto: bool,
-    /// Not 0 while the member holds the reservation to stop. Each renewal has a new number, or [`Attributes::LEAVING`].
+    /// Nonzero while the member has the leader's permission to stop (`quorate member stoppable`), which only one member has
+    /// at a time. Each renewal of the permission stores a new number. [`Attributes::LEAVING`] means that the member stops
+    /// for good.
     pub stop_reservation: u64,
 }
 
 impl Attributes {
-    /// The reservation of a member that leaves for good. It does not expire, and 0 does not overwrite it, so it outlasts
-    /// the member's next publication. Any other number does overwrite it. Earlier builds take it for an ordinary one.
+    /// The `stop_reservation` of a member that is leaving the cluster for good. Unlike an ordinary permission to stop, it
+    /// does not expire. It is kept when the member publishes 0, as it does at each start, but any other number replaces it.
     pub const LEAVING: u64 = u64::MAX;
 
     /// Builds the request that sets these attributes of a member.
@@ -98,7 +101,7 @@ impl Member {
     }
 }
 
-/// A downgrade that an administrator allowed.
+/// The state of a cluster downgrade, as set by `etcdctl downgrade enable` and `cancel`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Downgrade {
     pub enabled: bool,
@@ -176,7 +179,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Takes the downgrade state from `stored`, because a v2 store does not record it.
+    /// Returns this membership, which was read from a v2 store, with the downgrade state of `stored`. A v2 store does not
+    /// record that state.
     pub(crate) fn with_downgrade_of(self, stored: Membership) -> Membership {
         Membership { downgrade: stored.downgrade, ..self }
     }
@@ -185,7 +189,7 @@ impl Membership {
         self.members.get(&id)
     }
 
-    /// Ascending by ID.
+    /// All members, in ascending order of ID.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
     }
@@ -198,7 +202,7 @@ impl Membership {
         self.members.is_empty()
     }
 
-    /// A removed ID can never rejoin.
+    /// True if the member with this ID was removed from the cluster. A removed ID can never rejoin.
     pub fn is_removed(&self, id: MemberId) -> bool {
         self.removed.contains(&id)
     }
@@ -245,7 +249,8 @@ impl Membership {
     ) -> Result<(), Unreadable> {
         match self.members.get_mut(&id) {
             Some(member) => {
-                // A start publishes 0, which must not end the reservation of a member that leaves for good.
+                // A member publishes a `stop_reservation` of 0 at every start. That must not clear `LEAVING`, which marks a
+                // member that is leaving the cluster for good.
                 if member.is_leaving() && attributes.stop_reservation == 0 {
                     attributes.stop_reservation = Attributes::LEAVING;
                 }

@@ -20,7 +20,7 @@ pub(crate) fn all(read_tx: &ReadTx, bucket: Bucket) -> Result<Vec<(Bytes, Bytes)
     Ok(rows)
 }
 
-/// A row as text.
+/// Reads a key or value of `bucket` as UTF-8. Other bytes are reported as a malformed row.
 pub(crate) fn text(bucket: Bucket, row: &[u8]) -> Result<&str, Error> {
     std::str::from_utf8(row).map_err(|_| Error::row(bucket, Unreadable::NotText))
 }

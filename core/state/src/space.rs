@@ -1,8 +1,9 @@
-//! The cost of a request, and its check against the quota. `member::space` decides which size counts against it.
+//! Estimates the bytes that a request adds, and checks them against the backend quota. `member::space` decides which
+//! database size counts against the quota.
 //!
 //! A request's *cost* is etcd's estimate of the bytes that it adds, and is the same on every member. File sizes differ
 //! between members, so they must not affect the replicated state directly. A member whose file is too large can only
-//! propose the alarm.
+//! propose the NOSPACE alarm.
 
 mod views;
 
@@ -19,7 +20,8 @@ const LEASE_BYTES: u64 = 64;
 /// Bytes of free space above which a server may defragment its database automatically. Reclaiming less is not worth the
 /// copying.
 pub const FREE_BYTES_MIN: u64 = 16 << 20;
-/// A file is nearly full from this percentage of its quota on. Below it, a NOSPACE alarm can end.
+/// A database counts as nearly full from this percentage of its quota on. Only below it can a NOSPACE alarm be cleared
+/// automatically.
 pub const NEARLY_FULL_PERCENT: u64 = 90;
 
 /// True if there is a quota, and `bytes` are at least this percentage of it.
@@ -38,8 +40,9 @@ pub struct QuotaTooLow {
     pub database_bytes: u64,
 }
 
-/// Refuses a new member whose quota cannot hold the database of a running one. A quota that is no lower than that member's
-/// is accepted, so that the members of a full cluster remain replaceable. `None` stands for no quota, or an unknown one.
+/// Refuses a new member whose quota `new` is too small for a running member's database of `database_bytes`. `running`
+/// is the running member's quota. A new quota of at least that size is always accepted, so that the members of a full
+/// cluster can be replaced. `None` means no quota, or an unknown one.
 pub fn check_new_quota(
     new: Option<u64>,
     database_bytes: u64,
@@ -76,7 +79,8 @@ pub fn lease_grant_cost() -> u64 {
     LEASE_BYTES
 }
 
-/// The cost of the more expensive branch, computed recursively.
+/// The estimated bytes that a transaction adds to the database: those of its more expensive branch, including nested
+/// transactions.
 pub fn txn_cost(request: &TxnRequest) -> u64 {
     branch_cost(&request.success).max(branch_cost(&request.failure))
 }

@@ -1,6 +1,7 @@
 //! The reasons why a log entry, a row or a v2 store is not one that etcd writes, or not one that this server can use.
 //!
-//! The place decides the cause: see [`Error::Entry`](crate::Error::Entry) and [`Error::Row`](crate::Error::Row).
+//! The caller adds where the data was found, by wrapping the reason in [`Error::Entry`](crate::Error::Entry) or
+//! [`Error::Row`](crate::Error::Row).
 
 use crate::version;
 use prost::{DecodeError, encoding::WireType};
@@ -71,7 +72,8 @@ impl From<txn::Error> for Unreadable {
 /// Why a JSON text does not describe a member or a downgrade.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonError {
-    /// The parser's message. Its own error type can be neither cloned nor compared.
+    /// The text is not valid JSON. Only the parser's message is kept, because `serde_json::Error` can be neither cloned
+    /// nor compared.
     #[error("{0}")]
     Syntax(String),
     #[error("object expected, found {0}")]

@@ -17,7 +17,7 @@ pub const V3_5: Version = Version::new(3, 5);
 pub const V3_6: Version = Version::new(3, 6);
 pub const V3_7: Version = Version::new(3, 7);
 
-/// Why a version cannot be read, or cannot be reached.
+/// Why a version is unusable: it is malformed, unsupported, or not a valid downgrade target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("{0:?} is not a version")]
@@ -56,7 +56,7 @@ impl Version {
         Version { major, minor, patch: 0 }
     }
 
-    /// `X.Y.Z`, with an optional pre-release or build suffix, which is dropped.
+    /// Parses `X.Y.Z`. An optional pre-release or build suffix is dropped.
     pub fn parse(text: &str) -> Result<Version, Error> {
         let numbers = text.split(['-', '+']).next().unwrap_or_default();
         let mut parts = numbers.split('.').map(|part| {
@@ -72,7 +72,7 @@ impl Version {
         }
     }
 
-    /// A downgrade request's target: `X.Y` or a whole version; the patch is ignored.
+    /// Parses the target of a downgrade request, `X.Y` or `X.Y.Z`. The patch number is ignored.
     pub fn parse_target(text: &str) -> Result<Version, Error> {
         let version = Version::parse(text).or_else(|_| Version::parse(&format!("{text}.0")))?;
         Ok(version.minor_only())
@@ -83,7 +83,7 @@ impl Version {
         Version::new(self.major, self.minor)
     }
 
-    /// `X.Y`, as in Downgrade responses and logs.
+    /// Formats the version as `X.Y`, as in Downgrade responses and log messages.
     pub fn short(self) -> String {
         format!("{}.{}", self.major, self.minor)
     }
@@ -119,8 +119,8 @@ pub(crate) fn storage_target(storage: Option<Version>, cluster: Option<Version>)
     (storage.map(Version::minor_only) != Some(cluster)).then_some(cluster)
 }
 
-/// Plans a schema migration, and returns the version after each step. `log` is the highest [`entry_version`] since the
-/// last snapshot.
+/// Plans a schema migration, and returns the version after each step. `log` is the oldest etcd version that understands all
+/// log entries since the last snapshot (see [`entry_version`]).
 pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec<Version>, MigrationError> {
     let from = from.minor_only();
     let to = to.minor_only();
@@ -133,7 +133,8 @@ pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec
     while at != to {
         let up = at < to;
         let next = Version::new(at.major, if up { at.minor + 1 } else { at.minor - 1 });
-        // In either direction, a step's schema changes are defined by its newer version.
+        // Each step between adjacent versions applies or reverts the schema changes of the newer version. Only the changes
+        // of 3.6 and 3.7 are known.
         let changed = at.max(next);
         if !(V3_6..=V3_7).contains(&changed) {
             return Err(MigrationError::Unsupported(changed));

@@ -1,4 +1,4 @@
-//! The numbers of consensus, each as a type of its own, so that the compiler notices when two are swapped.
+//! Newtypes for member IDs, raft terms, log indexes and times, so that the compiler notices when two are swapped.
 //!
 //! Code wraps and unwraps them only at the edges: protobuf messages, etcd's files, the `raft` crate and the clock. In
 //! JSON, in log fields and with `{}` or `{:?}`, each appears as its bare number. Stored files and messages rely on that.
@@ -43,7 +43,8 @@ macro_rules! number {
     };
 }
 
-/// Gives a type the arithmetic of a point on a line. A distance is a plain `u64`, and two points cannot be added.
+/// Implements the arithmetic of a position, such as a log index: a `u64` can be added or subtracted, and two positions
+/// differ by a `u64`. Two positions cannot be added.
 macro_rules! point {
     ($name:ident) => {
         impl $name {
@@ -133,7 +134,8 @@ number! {
 point!(Term);
 
 number! {
-    /// The position of an entry in the raft log. The first entry has index 1, and a distance counts entries.
+    /// The position of an entry in the raft log. The first entry has index 1. The difference of two indexes is a number of
+    /// entries.
     pub struct Index;
 }
 point!(Index);
@@ -147,9 +149,9 @@ impl Index {
 }
 
 number! {
-    /// A moment on the driver's monotonic clock, in milliseconds. It means nothing to another process.
+    /// A moment on this process's monotonic clock, in milliseconds. It means nothing to another process.
     ///
-    /// A length of time is a `u64` whose name ends in `_ms`, and a time of the wall clock one that ends in `unix_ms`.
+    /// A duration is a plain `u64` whose name ends in `_ms`. A wall-clock time is a `u64` whose name ends in `unix_ms`.
     pub struct Time;
 }
 point!(Time);

@@ -1,4 +1,4 @@
-//! The inputs and outputs that all policies share: the member, the time, and the queues for peers and for the driver.
+//! The inputs and outputs that all background checks share: the member, the time, and the queues of peer requests and events.
 
 use crate::Event;
 use call::{
@@ -9,7 +9,7 @@ use member::Member;
 use std::time::Duration;
 use units::Time;
 
-/// Maximum bytes of a peer's response. The longest is a list of members.
+/// Maximum size of a peer's response body. The longest response is a member list.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 pub type Response = Result<ReceivedResponse, RequestError>;
@@ -17,7 +17,7 @@ pub type Response = Result<ReceivedResponse, RequestError>;
 #[derive(Debug)]
 pub struct Context<'a> {
     pub member: &'a mut Member,
-    /// The member's jobs for the driver.
+    /// The member's output queues, through which a background check starts jobs on the reader threads and sends raft messages.
     pub jobs: &'a mut member::Outputs,
     pub now: Time,
 }
@@ -25,7 +25,7 @@ pub struct Context<'a> {
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub requests: Vec<Request>,
-    /// Responses to peers that had to wait for them.
+    /// Responses to peer requests that could not be answered at once.
     pub responses: Vec<(RequestId, HttpResponse)>,
     pub events: Vec<Event>,
     last_token: u64,

@@ -1,8 +1,9 @@
-//! Asks the peers which [`ApplyChecks`] they apply, while the cluster version is below 3.7.
+//! Finds out which permission checks the peers make when they apply an entry ([`ApplyChecks`]), while the cluster
+//! version is below 3.7. The checks differ between patch releases of Go etcd, and all members must make the same ones.
 //!
-//! Go members and earlier builds cannot adapt, so they decide. Without any of them, the Quorate members take the choice with the
-//! latest evidence. They keep it after the last Go member has left, so that it can return, and so that a member that replays
-//! old entries gets the same keys.
+//! Go members cannot adapt, so the Quorate members adopt their checks. If no Go member answers, the Quorate members agree
+//! on the checks that any of them has observed on a Go member most recently. They keep those after the last Go member has
+//! left, so that a Go member can return, and so that a member that replays old entries gets the same keys.
 
 use crate::{
     Context, Event, Outputs, Response,
@@ -16,7 +17,8 @@ use messages::{
 use std::{cmp::Reverse, collections::BTreeMap};
 use units::{Index, Time};
 
-/// Election timeouts between two rounds while no member starts. A peer may have been silent in the last round.
+/// Election timeouts between two polls of the peers' etcd versions. A member's start triggers a poll sooner. The poll is
+/// repeated because a peer may have missed the last one.
 const INTERVAL_TIMEOUTS: u64 = 10;
 const REPORT_INTERVAL_MS: u64 = 60_000;
 
@@ -24,22 +26,23 @@ const REPORT_INTERVAL_MS: u64 = 60_000;
 struct Peer {
     name: String,
     urls: Vec<String>,
-    /// True once the peer has shown that it is not Quorate.
+    /// True once the peer has answered Quorate's status request with 404, which marks it as Go etcd.
     is_go: bool,
 }
 
 #[derive(Debug, Default)]
 struct Round {
-    /// See [`member::ApplyRule::changes`].
+    /// The value of the counter [`member::ApplyRule::changes`] when this poll of the peers' versions began. The counter
+    /// rises whenever a peer may have switched to another etcd release.
     asked_at: u64,
-    /// The peers by the token of their request.
+    /// The peers whose response is awaited, by the token of the request.
     pending: BTreeMap<u64, Peer>,
     has_asked_seeds: bool,
     /// The name and version of each Go member.
     go: Vec<(String, String)>,
-    /// The checks of Go members and earlier builds.
+    /// The permission checks that each answering Go member makes when it applies an entry. They follow from its etcd release.
     fixed: Vec<ApplyChecks>,
-    /// The choices of the other Quorate members.
+    /// The permission checks that each of the other Quorate members has chosen to make when it applies an entry.
     choices: Vec<Choice>,
 }
 
@@ -54,7 +57,9 @@ impl Round {
         !self.fixed.is_empty() || !self.choices.is_empty()
     }
 
-    /// If the fixed checks differ, follows the most members, and then the fewest checks, which keep more writes.
+    /// Chooses the permission checks that this member makes when it applies an entry, to match its Go peers. If those
+    /// differ, it follows the largest group, and in a tie the group with the fewest checks, which rejects fewer writes.
+    /// If no Go peer has answered, it takes the checks that any Quorate member has observed on a Go member most recently.
     fn choose(&self, own: Choice, commit: Index) -> Choice {
         let known = self.choices.iter().copied().fold(own, Choice::max);
         let support = |checks: &ApplyChecks| {
@@ -71,13 +76,15 @@ impl Round {
 
 #[derive(Debug)]
 pub struct GoChecks {
-    /// The peer URLs by which a joining member has found the cluster. Its state may list only members that have since left.
+    /// The peer URLs from the command-line flags, by which a joining member has found the cluster. They are asked for
+    /// their version if no peer in the local membership answers, because that may list only members that have since left.
     seeds: Vec<Vec<String>>,
     is_stored: bool,
     round: Option<Round>,
-    /// The `asked_at` of the last round.
+    /// The value of the counter [`member::ApplyRule::changes`] when the last poll of the peers' versions began. The
+    /// counter rises whenever a peer may have switched to another etcd release, which triggers a new poll.
     last_asked_at: Option<u64>,
-    /// The time of the next round, unless a member starts earlier.
+    /// When the peers are next asked for their versions. They are asked sooner if a member starts before then.
     next_round_at: Time,
     next_report_at: Time,
 }
@@ -126,11 +133,8 @@ impl GoChecks {
             }
         } else if let Some(status) = status::parse::<Status>(response) {
             let member::Settings { cluster_id, member_id, .. } = *cx.member.settings();
-            match status.apply_checks {
-                _ if status.cluster_id != cluster_id || status.member_id == member_id => {}
-                Some(choice) => round.choices.push(choice),
-                // An earlier build reports no choice.
-                None => round.fixed.push(ApplyChecks::All),
+            if status.cluster_id == cluster_id && status.member_id != member_id {
+                round.choices.push(status.apply_checks);
             }
         } else if response.as_ref().is_ok_and(|response| response.status == 404) {
             round.ask(Peer { is_go: true, ..peer }, cx, out);
@@ -157,7 +161,7 @@ impl GoChecks {
             self.next_round_at = cx.now + election_ms;
             if cx.member.apply_rule().holds_entry() && may_report {
                 self.next_report_at = cx.now + REPORT_INTERVAL_MS;
-                log::error!(see = "docs/upgrade.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
+                log::error!(see = "docs/migrate.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
             }
             return;
         }
@@ -170,7 +174,7 @@ impl GoChecks {
             out.events.push(Event::ChecksChosen(choice));
         }
         if choice.checks != before.checks {
-            log::info!(checks:serde = choice.checks, see = "docs/upgrade.md"; "applying entries with the permission checks of the Go members");
+            log::info!(checks:serde = choice.checks, see = "docs/migrate.md"; "applying entries with the permission checks of the Go members");
         }
 
         let conflict =
@@ -180,7 +184,7 @@ impl GoChecks {
             && may_report
         {
             self.next_report_at = cx.now + REPORT_INTERVAL_MS;
-            log::warn!(see = "docs/upgrade.md"; "{advice}");
+            log::warn!(see = "docs/migrate.md"; "{advice}");
         }
 
         cx.member.confirm_apply_rule(choice, conflict, round.asked_at);

@@ -1,13 +1,14 @@
-//! Makes a member with a poor disk or outvoted data give up the leadership, and leave the next elections to others. A
-//! member with `--quorate-avoid-leading` does so too, but is not unfit: it raises no alert, and relieves an unfit leader.
+//! Makes a member transfer its leadership, and leave the next elections to others, if it is *unfit*: its disk is slow, hung
+//! or nearly full, or it is *outvoted* (its data differs from the majority's). A member with `--quorate-avoid-leading`
+//! behaves the same, but is not unfit: it raises no alert, and takes over from an unfit leader.
 //!
-//! A leader hands over only to a voter that is caught up and reports no such trouble itself. So it stays while all disks
-//! are slow. Times are counted in ticks, which a pause of the whole process does not advance.
+//! A leader transfers only to a voter that is caught up and not unfit itself. So it stays while all disks are slow.
+//! Times are counted in ticks, which do not advance while the whole process is paused.
 //!
-//! A member with a poor disk campaigns late, but it does campaign, because it may have the only complete log.
+//! A member with a slow disk campaigns late, but it does campaign, because it may have the only complete log.
 //!
-//! An outvoted leader sends no snapshot. If a follower needs one, that leader steps down even without a successor. It too
-//! campaigns again, because a voter that returns later may need only its entries.
+//! An outvoted leader sends no snapshot. If a follower needs one, the leader steps down even if no voter can take over.
+//! It may campaign again, because a voter that returns later may need only its log entries.
 
 use member::{
     Member,
@@ -17,19 +18,25 @@ use notation::hex;
 use std::fmt;
 use units::MemberId;
 
-/// A log is slow once the others have outrun it for this many election timeouts.
+/// How long, in election timeouts, this member's WAL must stay much slower than the other members' before it counts as
+/// slow. "Much slower" means that a write takes several times as long as the others need to commit the same entries.
 const OUTRUN_TIMEOUTS: u64 = 3;
-/// A database hangs once it has kept the member waiting for this many election timeouts, and [`SYNCS_PER_BATCH`].
+/// How long, in election timeouts, the member must have waited for its database before the database counts as hung. The
+/// duration of a few WAL syncs ([`SYNCS_PER_BATCH`]) is added to this limit.
 const DATABASE_TIMEOUTS: u64 = 3;
-/// A batch may take as long as this many syncs of the log, since the two often share a disk.
+/// Before a database commit counts as hung, it gets extra time equal to this many WAL syncs. The database and the WAL
+/// often share a disk, so they slow down together.
 const SYNCS_PER_BATCH: u64 = 4;
-/// Election timeouts for which a leader waits to hear whether the others are reluctant too. A slow log does not wait.
+/// Election timeouts for which a member that should not lead waits before it transfers its leadership. In that time it
+/// learns which other voters should not lead either. A leader with a slow WAL does not wait.
 const HEARING_TIMEOUTS: u64 = 2;
-/// Election timeouts before an outvoted leader steps down. A hand-over gets its chance first, since it is quicker.
+/// A leader whose data differs from the majority's sends no snapshots. If a follower needs one for this many election
+/// timeouts, the leader steps down. The delay leaves time to try a leadership transfer first, which is quicker than an
+/// election.
 const STEP_DOWN_TIMEOUTS: u64 = HEARING_TIMEOUTS + 1;
-/// A reason still keeps a member from leading for this many election timeouts after it was last seen.
+/// Election timeouts for which a member still avoids leading after its disk or data problem was last seen.
 const MEMORY_TIMEOUTS: u64 = 5;
-/// Election timeouts between two attempts. Writes wait during an attempt, which takes up to one timeout.
+/// Election timeouts between two attempts to transfer leadership. Writes wait during an attempt, which takes up to one timeout.
 const RETRY_TIMEOUTS: u64 = 5;
 
 /// Why a member should not lead.
@@ -44,7 +51,7 @@ pub enum Reason {
 impl Reason {
     pub const ALL: [Reason; 4] = [Reason::SlowLog, Reason::HungDatabase, Reason::FullDisk, Reason::Outvoted];
 
-    /// The value of a metric's label.
+    /// The name of this reason as a metric's label value.
     pub fn label(self) -> &'static str {
         match self {
             Reason::SlowLog => "slow-log",
@@ -75,18 +82,20 @@ struct Trouble {
 
 #[derive(Debug, Default)]
 pub struct Handover {
-    /// The member's reluctance while it has no trouble.
+    /// How strongly the member avoids leading while its disk and data are fine, as set by `--quorate-avoid-leading`.
     configured: Reluctance,
-    /// True if a leader only reports its poor disk. It still hands over if it is outvoted, since it may serve wrong data.
+    /// True if this member, as the leader, only reports a disk problem instead of transferring leadership. It still
+    /// transfers leadership if its data differs from the majority's, since it may then serve wrong data.
     keeps_leading: bool,
     now: u64,
     /// The last tick at which the member did not lead.
     last_followed: u64,
     trouble: Option<Trouble>,
-    /// The ticks for which this outvoted leader has kept a follower waiting for a snapshot.
+    /// The number of ticks for which this leader has refused a follower a snapshot, because the leader's own data differs
+    /// from the majority's.
     blocking_ticks: u64,
     next_attempt: u64,
-    /// The voter of the last attempt. The next attempt prefers another.
+    /// The target of the last leadership transfer. The next attempt prefers another voter.
     last_successor: MemberId,
     attempts: u64,
 }
@@ -146,7 +155,8 @@ impl Handover {
         }
     }
 
-    /// From the tick `due` on, begins a transfer if a voter can take over. Returns that voter.
+    /// Starts a leadership transfer if tick `due` has come, and a voter can take over whose reluctance to lead is at most
+    /// `reluctance_max`. Returns that voter.
     fn attempt(&mut self, due: u64, reluctance_max: Reluctance, member: &mut Member) -> Option<MemberId> {
         let node = member.consensus().node();
         if self.now < due.max(self.next_attempt) || node.transferee().is_some() {
@@ -183,13 +193,14 @@ impl Handover {
         self.trouble.map(|trouble| trouble.reason)
     }
 
-    /// The hand-overs that trouble has begun since the process started.
+    /// The number of leadership transfers that this process has started because of a disk or data problem.
     pub fn attempts(&self) -> u64 {
         self.attempts
     }
 }
 
-/// True if a follower waits for a snapshot, and none catches up from the WAL, which could make it a successor.
+/// True if a follower waits for a snapshot, and no follower is catching up from this leader's WAL. A follower that
+/// catches up from the WAL could soon take over the leadership.
 fn can_only_send_snapshots(member: &Member) -> bool {
     let has = |stage| member.consensus().node().returns().any(|it| it.stage == stage);
     has(ReturnStage::AwaitsSnapshot) && !has(ReturnStage::FromLog)
@@ -197,7 +208,8 @@ fn can_only_send_snapshots(member: &Member) -> bool {
 
 fn diagnose(member: &Member, timeout: u64) -> Option<Reason> {
     let node = member.consensus().node();
-    // Writes stop at this limit, so there is no time to wait and see.
+    // A leader stops accepting writes once `log_bytes_max` of its log are not persisted. At that limit, a WAL that is
+    // slower than the other members' counts as slow at once, not only after several election timeouts.
     let is_at_limit = node.unpersisted_bytes() >= member.settings().log_bytes_max && node.outrun_ticks() > 0;
     let is_in_the_way = node.log_wait_ticks() >= OUTRUN_TIMEOUTS * timeout && node.holds_back_a_voter();
     if is_at_limit || is_in_the_way || node.outrun_ticks() >= OUTRUN_TIMEOUTS * timeout {

@@ -8,14 +8,14 @@
 //! | Does another process answer at this member's URLs? | [`clones`], [`verdict`] | exits; under `auto`, joins again | stays; under `auto`, is set aside |
 //! | Does that other process have another cluster token? | [`clones`], [`verdict`] | exits | stays |
 //! | Has it moved, while its cluster runs with another cluster token? | [`copies`] | exits | stays |
-//! | Has it bootstrapped alone, while a cluster with its IDs still runs? | [`unknown_callers`] | exits | stays |
+//! | Has it bootstrapped alone, while a member of its earlier cluster still runs? | [`unknown_callers`] | exits | stays |
 //! | Was it restored, while its cluster went on? | [`prior_run`] | exits | stays |
 //! | Was it restored with other keys than a majority? | [`crate::restored`] | exits | stays |
 //! | Has the cluster removed it? | `auto`: `host_poller` | under `auto`, joins again, unless its data is just restored; otherwise exits | is set aside if it joins again |
 //! | Has it founded a cluster that has never had a leader, and cannot elect one or is overtaken by another? | `auto`: `host_poller` | starts over | is set aside |
-//! | Was its cluster recovered elsewhere, with no acknowledged write known or suspected to be missing? | `auto`: `rivalry` | joins again | is set aside, and never deleted |
+//! | Was its cluster recovered elsewhere, with no acknowledged write known or suspected to be missing? | `auto`: `rivalry` | joins again | is set aside |
 //! | Was its cluster recovered elsewhere, perhaps without some? | `auto`: `rivalry` | reports a dispute | stays |
-//! | Has an operator kept a rival cluster? | `auto`: `rivalry`, `lineage` | joins again | is set aside, and never deleted |
+//! | Has an operator kept a rival cluster? | `auto`: `rivalry`, `lineage` | joins again | is set aside |
 //!
 //! Apart from these, a member gives up data only in a [`crate::repair`] of damaged files. It never does so merely
 //! because its peers are silent.
@@ -36,7 +36,9 @@ use member::{Fault, Member};
 use units::Time;
 use unknown_callers::UnknownCallers;
 
-/// The checks that last as long as the process. A [`PriorRunCheck`] ends with the check of restored data, which owns it.
+/// The checks, run for the whole life of the process, that this process is the real member and that its cluster is the
+/// real cluster. The check for a freshly restored member ([`PriorRunCheck`]) is not here: it belongs to the module
+/// `restored`, and ends earlier.
 #[derive(Debug)]
 pub struct Identity {
     pub clones: CloneCheck,
@@ -55,7 +57,9 @@ impl Identity {
         }
     }
 
-    /// Advances the checks of whether this process is the member, which also run during a repair. Fails for a copy.
+    /// Advances the checks that this process is the real member, and does not run on a copy of the member's disk. They
+    /// also run while corrupt files are being repaired. Fails if the data was copied from a cluster with another cluster
+    /// token.
     pub fn check_member(
         &mut self,
         process: &Process,

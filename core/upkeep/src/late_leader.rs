@@ -1,8 +1,8 @@
-//! Makes a leader that hears its majority steadily late hand over to a voter that would not.
+//! Transfers leadership away from a leader whose heartbeats a majority keeps answering late, to a voter with faster links.
 //!
-//! Raft notices only silence, so such a leader would delay every call for good. It tells its followers that it is late.
-//! Each then tests whether it reaches a majority quickly without that leader. If all links are slow, none does, and the
-//! leader stays.
+//! Raft notices only silence, so such a *late* leader would slow down every request indefinitely. The leader tells its
+//! followers that it is late. Each follower then tests whether it reaches a majority quickly without the leader. If all
+//! links are slow, none does, and the leader stays.
 
 use crate::{Context, Outputs, Response, status};
 use member::raft::Reluctance;
@@ -10,15 +10,16 @@ use notation::hex;
 use std::collections::BTreeSet;
 use units::Time;
 
-/// Election timeouts for which a leader must be late without a break.
+/// Election timeouts for which a majority must keep answering heartbeats late before the leader transfers leadership.
 const LATE_TIMEOUTS: u64 = 2;
-/// Election timeouts before a member hands over for the second time.
+/// Minimum election timeouts between two leadership transfers by the same member.
 const PAUSE_TIMEOUTS_MIN: u64 = 4;
-/// Maximum election timeouts between two hand-overs. After twice as many without one, the pause is the shortest again.
+/// The upper limit of the growing pause between two leadership transfers, in election timeouts. After twice this time
+/// without a transfer, the pause returns to its minimum.
 const PAUSE_TIMEOUTS_MAX: u64 = 256;
 
-/// The pause between two hand-overs. It doubles each time, since a leader can also be late because of a load that
-/// follows the leadership.
+/// The pause between two leadership transfers that are caused by late heartbeat responses. It doubles each time, because
+/// the responses may be late due to load that moves with the leadership, which no transfer cures.
 #[derive(Debug, Default)]
 struct Backoff {
     last_attempt_at: Option<Time>,
@@ -42,12 +43,13 @@ impl Backoff {
 
 #[derive(Debug, Default)]
 pub struct LateLeader {
-    /// True if this member only helps other leaders.
+    /// True if this member, as the leader, never transfers leadership because of slow network links. As a follower, it
+    /// still tests its links to the other voters, to tell a slow leader whether it could take over.
     keeps_leading: bool,
     late_since: Option<Time>,
     attempts: u64,
     backoff: Backoff,
-    /// A follower's test: its requests in flight, and the number that was answered in time.
+    /// The requests in flight by which a follower tests its links to the other voters. `answered` counts the timely responses.
     in_flight: BTreeSet<u64>,
     answered: usize,
     next_test_at: Time,
@@ -76,7 +78,8 @@ impl LateLeader {
             let voters = cx.member.state().members().voters();
             let others = voters.filter(|voter| voter.id != leader && voter.id != *member_id);
 
-            // A request also opens its connection, so it takes at least two round trips.
+            // Test the links to the other voters with a `/version` request each. Each request also opens a connection, so
+            // its timeout must cover at least two round trips.
             self.in_flight = others
                 .map(|voter| status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out))
                 .collect();
@@ -100,7 +103,8 @@ impl LateLeader {
         let node = cx.member.node_mut();
         let delay = node.majority_delay();
         let ticks = node.election_ticks() as u64;
-        // A response can cross one tick however quick it is.
+        // The leader counts as late if a majority takes half an election timeout to answer its heartbeats. `delay` is in
+        // ticks, and even an instant response can arrive one tick later, so a delay of 1 never counts.
         let is_late = delay > 1 && 2 * delay >= ticks;
         node.set_late(is_late);
         self.late_since = is_late.then(|| self.late_since.unwrap_or(cx.now));

@@ -1,8 +1,8 @@
-//! Policies that watch a running member and act on what they see. Each policy is a type in a module of its own, and
-//! [`Upkeep`] passes the server's inputs to them.
+//! The background checks and maintenance tasks of a running member. Each is a *policy*: a type in a module of its own,
+//! to which [`Upkeep`] passes the server's inputs. The *driver* is the code that runs the server and does its I/O.
 //!
-//! A policy that finds damage returns a [`Fault`] whose cause says so. The driver then starts the repair.
-//! The module `identity` lists all other cases in which a member stops or gives up its data because of who it is.
+//! A policy that finds corruption returns a [`Fault`] whose cause says so. The driver then starts the repair. The module
+//! `identity` lists the cases in which a member exits or abandons its data because it, or its cluster, is a duplicate of another.
 
 mod context;
 mod go_checks;
@@ -15,6 +15,7 @@ pub mod repair;
 mod restored;
 mod scrub;
 mod space;
+mod stale_watches;
 mod status;
 
 pub use context::{Context, Outputs, Response};
@@ -36,50 +37,56 @@ use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
-use units::{Index, MemberId, Time};
+use stale_watches::StaleWatches;
+use units::{MemberId, Time};
 
-/// The settings of all policies.
+/// The settings of all background checks and maintenance tasks.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
     pub process: Process,
-    /// Time between two comparisons of the members' hashes. `None` disables them.
+    /// Time between two checks that compare the hash of this member's keys with its peers' hashes. `None` disables these checks.
     pub hash_check_ms: Option<u64>,
     pub corruption_checks: Intervals,
-    /// The result of [`repair::open`].
+    /// What [`repair::open`] has found out about the data directory at startup.
     pub findings: repair::Findings,
-    /// `None` disables the background pass over the database.
+    /// The settings of the scrub, which verifies the database's checksums in the background. `None` disables it.
     pub scrub: Option<ScrubConfig>,
     pub space: SpaceConfig,
-    /// `--quorate-avoid-leading`.
+    /// `--quorate-avoid-leading`: the member transfers leadership to another voter whenever it can.
     pub avoids_leading: bool,
-    /// `--quorate-handover=false`: a poor disk or network does not make a leader hand over.
+    /// `--quorate-handover=false`: a leader keeps the leadership even if its disk or its network is slow.
     pub keeps_leading: bool,
 }
 
-/// Work and news for the driver.
+/// An action that [`Upkeep`] asks its caller to perform, or a result that it reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A comparison of hashes has ended. `compared` peers had a comparable hash, and `differing` peers are known to
-    /// have other keys than this member. `is_undecided` is true if no majority agrees.
+    /// This member has finished comparing the hash of its keys with its peers' hashes. `compared` is the number of peers
+    /// whose hash could be compared, and `differing` the number known to have different data. `is_undecided` is true if
+    /// some peers differ and no hash has a majority.
     HashesCompared {
         compared: usize,
         differing: usize,
         is_undecided: bool,
     },
-    /// Record this with [`repair::Files::note_outvoted`].
+    /// This member's data has been found to differ from the majority's (`true`), or to match it again (`false`). The
+    /// caller must persist this with [`repair::Files::note_outvoted`].
     Outvoted(bool),
-    /// Record this with [`repair::Files::note_checks`].
+    /// The member has chosen which Go etcd release to match in the permission checks that it makes when applying entries.
+    /// The caller must persist the choice with [`repair::Files::note_checks`].
     ChecksChosen(Choice),
-    /// The transport must exchange messages with these members, although the local state may not list them.
+    /// Add these members to the peer transport. A member that is repairing its data must reach them, although its own
+    /// membership state may not list them.
     Introduce(Vec<peer::Member>),
-    /// Record this with [`repair::Files::advance`] before the turn goes on.
+    /// The repair of this member's corrupt files has finished a stage. The caller must persist that with
+    /// [`repair::Files::advance`] before the server loop continues.
     Repair(Progress),
-    /// Run [`DiskSpace::measure`], and pass the result to [`Upkeep::on_disk_space`].
+    /// The caller must measure the free disk space with [`DiskSpace::measure`], and pass the result to [`Upkeep::on_disk_space`].
     MeasureDisks,
     Space(SpaceNotice),
 }
 
-/// Many fields: one for each policy.
+/// Runs all background checks and maintenance tasks of a member.
 #[derive(Debug)]
 pub struct Upkeep {
     process: Process,
@@ -87,11 +94,10 @@ pub struct Upkeep {
     go_checks: GoChecks,
     corruption: CorruptionCheck,
     hashes: Option<SelfCheck>,
-    /// The index of the last snapshot that the member has refused because it was outvoted.
-    refused_snapshot: Index,
-    /// Set until restored data is known to be the cluster's.
+    /// Set after a restore from a backup, until a majority of the voters is known to have the same data.
     restored: Option<RestoreCheck>,
-    /// Set while this member is being repaired. The other policies rest meanwhile.
+    stale_watches: StaleWatches,
+    /// Set while this member repairs its corrupt files. The hash checks, the scrub and leadership transfers pause meanwhile.
     repair: Option<Repair>,
     support: Support,
     needs_restart: bool,
@@ -104,11 +110,18 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    /// Call this before the member's first turn.
+    /// Sets up all background checks. Call this before the member first runs raft, because some checks restrict what it
+    /// may do there.
     pub fn new(config: Config, member: &mut Member, now: Time) -> Upkeep {
         let mut out = Outputs::default();
-        let repair::Findings { repair, is_outvoted, read_again_unix_ms, apply_checks, seeds } =
-            config.findings;
+        let repair::Findings {
+            repair,
+            is_outvoted,
+            read_again_unix_ms,
+            apply_checks,
+            seeds,
+            cancels_watches_ms,
+        } = config.findings;
         let repair = repair.map(|plan| Repair::begin(plan, member, now, &mut out));
 
         Upkeep {
@@ -117,7 +130,7 @@ impl Upkeep {
             go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now),
             hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, is_outvoted)),
-            refused_snapshot: Index::ZERO,
+            stale_watches: StaleWatches::new(now + cancels_watches_ms),
             restored: if repair.is_none() { RestoreCheck::start(member, now) } else { None },
             repair,
             support: Support::default(),
@@ -131,10 +144,12 @@ impl Upkeep {
         }
     }
 
-    /// Call this in every turn, after entries were applied and before the API takes the member's outputs.
+    /// Advances the checks that wait for linearizable reads or applied entries. Call this in every iteration of the
+    /// server loop, after entries were applied and before the client API takes the member's outputs.
     #[inline]
     pub fn after_apply(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.corruption.take_read(cx, &mut self.out);
+        self.stale_watches.advance(cx);
         if let Some(restored) = &mut self.restored
             && restored.advance(cx, &mut self.out)?
         {
@@ -143,7 +158,7 @@ impl Upkeep {
         Ok(())
     }
 
-    /// Call this once per heartbeat interval.
+    /// Advances all background checks and maintenance tasks. Call this once per heartbeat interval.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         if self.repair.is_none() && !self.is_suspended(cx.member) {
             self.corruption.tick(cx, &mut self.out);
@@ -155,11 +170,13 @@ impl Upkeep {
         self.identity.check_member(&self.process, cx, &mut self.out)?;
 
         self.support.tick(cx);
+        self.stale_watches.tick(cx, &mut self.out);
         self.go_checks.tick(&self.process, cx, &mut self.out);
         self.space.tick(self.may_serve(), cx, &mut self.out);
 
         if let Some(repair) = &mut self.repair {
-            // A clone is always behind its original, and must not take that for damage.
+            // Pause the repair while this process may be running on a copy of another running member's disk. Such a copy always
+            // lacks log entries that the original has acknowledged, and the repair must not mistake that for corruption.
             let is_paused =
                 self.needs_restart || self.identity.verdict(&self.process, cx.member) != Verdict::Genuine;
             let progress = if is_paused { None } else { repair.tick(cx, &mut self.out)? };
@@ -193,33 +210,34 @@ impl Upkeep {
         self.restored.is_none() && self.repair.is_none() && self.identity.unknown_callers.may_serve()
     }
 
-    /// The repair of this member, while it lasts.
+    /// The repair of this member's corrupt files, if one is in progress.
     #[inline]
     pub fn repair(&self) -> Option<&Repair> {
         self.repair.as_ref()
     }
 
-    /// The members that are being repaired, this one included.
+    /// The members that are repairing corrupt files, each with the state of its repair. The local member is included.
     pub fn repair_steps(&self, member: &Member) -> impl Iterator<Item = (MemberId, Step)> {
         let own = self.repair.as_ref().map(|repair| (member.settings().member_id, repair.step()));
         own.into_iter().chain(self.support.steps())
     }
 
-    /// True once the repair can go on only with another start of the member.
+    /// True once the member must restart for its repair to continue.
     #[inline]
     pub fn needs_restart(&self) -> bool {
         self.needs_restart
     }
 
-    /// Returns false if raft must not get this message.
+    /// Returns false if this incoming raft message must be dropped. That can happen only while the member is repairing
+    /// corrupt files, or has just been restored from a backup.
     #[inline]
     pub fn passes(&mut self, message: &Message, member: &Member, now: Time) -> bool {
         self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now))
             && self.restored.as_ref().is_none_or(|restored| restored.accepts_from(message.sender(), member))
     }
 
-    /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries, or
-    /// belongs to another history.
+    /// Fails if an incoming raft message has shown that the local log lacks entries that this member has acknowledged, or
+    /// that the log has diverged from the leader's. Call this after raft has stepped the incoming messages.
     #[inline]
     pub fn check_log(&mut self, member: &mut Member) -> Result<(), Fault> {
         if let Some(conflict) = member.consensus().node().lasting_conflict() {
@@ -231,14 +249,16 @@ impl Upkeep {
         {
             return Ok(());
         }
-        // The entries that list this member's URLs for the clone check may be unapplied yet.
+        // The log lacks acknowledged entries: either it is corrupt, or this process runs on a copy of another member's disk.
+        // Telling these apart needs the member's registered peer URLs, so first apply all committed entries, which may set them.
         if self.repair.is_none() && member.applied_index() < member.consensus().node().status().commit {
             return Ok(());
         }
 
         match (member.node_mut().take_lost_entries(), &mut self.repair) {
             (Some(lost), Some(repair)) => repair.on_lost_entries(lost, member),
-            // A run before the restore has acknowledged those entries. A repair would give up the operator's choice.
+            // This member acknowledged the entries that its log lacks before it was restored from a backup. A repair
+            // would discard the data that the operator has chosen to restore, so exit instead.
             (Some(lost), None) if member.is_as_restored() => {
                 Err(Fault::RestoredBesideOthers { peers: members::names([lost.leader], member) })
             }
@@ -247,48 +267,43 @@ impl Upkeep {
         }
     }
 
-    /// True while another process may be this member. Raft and the autopilot must stand still then.
+    /// True while another process may be running with this member's ID. Raft and the automatic membership management
+    /// (autopilot) must not run meanwhile.
     #[inline]
     pub fn is_suspended(&self, member: &Member) -> bool {
         self.identity.verdict(&self.process, member).suspends_raft()
     }
 
-    /// True once another process is known to be this member.
+    /// True once this process is known to be a clone: another one answers with the same member ID at the registered peer URLs.
     pub fn is_clone(&self) -> bool {
         self.identity.clones.is_clone()
     }
 
-    /// True once this member is known to have founded a cluster beside the one that counts on it.
+    /// True once this member is known to have bootstrapped a new cluster (for example after losing its data) while its
+    /// original cluster, which has the same cluster ID, still runs.
     #[inline]
     pub fn is_stray(&self) -> bool {
         self.identity.unknown_callers.is_stray()
     }
 
-    /// Takes note of a caller that has this cluster's ID, and is no member.
-    pub fn on_unknown_caller(&mut self, id: MemberId, urls: Vec<String>, now: Time) {
-        self.identity.unknown_callers.on_call(id, urls, now);
+    /// Records a request on the peer port from a process that is not a member. `is_foreign` is true if the sender's
+    /// cluster ID differs from the local one.
+    pub fn on_unknown_caller(&mut self, id: MemberId, urls: Vec<String>, is_foreign: bool, now: Time) {
+        self.identity.unknown_callers.on_call(id, urls, is_foreign, now);
     }
 
-    /// The number of such callers that keep calling.
+    /// The number of non-members that keep sending peer requests with this cluster's ID.
     pub fn unknown_callers(&self) -> usize {
         self.identity.unknown_callers.reported()
     }
 
-    /// True while a majority is known to have other data than this member.
+    /// True while this member's data is known to differ from the data on which a majority of the members agrees.
     pub fn is_outvoted(&self) -> bool {
         self.hashes.as_ref().is_some_and(SelfCheck::is_outvoted)
     }
 
-    pub fn on_snapshot_refused(&mut self, index: Index) {
-        self.refused_snapshot = index;
-    }
-
-    /// True while an outvoted member is behind a snapshot that it has refused. Another leader may still have the entries.
-    pub fn lacks_refused_snapshot(&self, member: &Member) -> bool {
-        self.is_outvoted() && member.applied_index() < self.refused_snapshot
-    }
-
-    /// See [`repair::Findings::read_again_unix_ms`].
+    /// The Unix time at which this process started, if an earlier run had failed to read the member's files and this one
+    /// has read them successfully. Otherwise `None`.
     pub fn read_again_unix_ms(&self) -> Option<u64> {
         self.read_again_unix_ms
     }
@@ -297,37 +312,47 @@ impl Upkeep {
         &self.process
     }
 
-    /// Takes note of any request on the peer port.
+    /// Call this for every request on the peer port. To detect another process with its ID, the member sends requests to
+    /// its own peer URLs, and must know whether this process was the one that served them.
     pub fn observe_request(&mut self, request: &HttpRequest) {
         self.identity.clones.observe(request);
     }
 
-    /// Answers a request for [`messages::process::PATH`].
+    /// Answers a peer's request for this process's status, at [`messages::process::PATH`].
     pub fn describe_process(&self, cx: &Context<'_>) -> HttpResponse {
         let disarms = self.space.disarms();
         let is_repairing = self.repair.is_some();
-        http::json(&Status { disarms, is_repairing, ..status::describe(&self.process, cx) })
+        let checks_watches_ms = self.stale_watches.left_ms(cx.now);
+        http::json(&Status {
+            disarms,
+            is_repairing,
+            checks_watches_ms,
+            ..status::describe(&self.process, cx)
+        })
     }
 
-    /// Takes a request for [`messages::process::SIGHTING_PATH`]. Its response appears in [`Upkeep::outputs`].
+    /// Handles a request at [`messages::process::SIGHTING_PATH`]: a peer asks this member to find out which process answers at
+    /// the peer's own URLs, to detect a duplicate of itself. The response appears later in [`Upkeep::outputs`].
     pub fn on_indirect_check(&mut self, id: peer::RequestId, request: &HttpRequest, cx: &Context<'_>) {
         self.identity.relay.on_request(id, request, cx, &mut self.out);
     }
 
-    /// Answers a request for [`repair::PATH`].
+    /// Answers the query of a peer that is repairing its corrupt files, at [`repair::PATH`].
     pub fn answer_repair_query(&mut self, request: &HttpRequest, cx: &mut Context<'_>) -> HttpResponse {
         let can_offer = self.may_serve() && cx.member.is_published() && !self.is_outvoted();
         let description = status::describe(&self.process, cx);
         self.support.answer(request, self.repair.as_ref().map(Repair::step), can_offer, description, cx)
     }
 
-    /// Passes a peer's response to all policies. Each ignores the responses to the requests of the others.
+    /// Passes a peer's HTTP response to all background checks. Each check ignores it unless `token` belongs to a request
+    /// of its own.
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.identity.on_response(token, response, &self.process, cx, &mut self.out);
         self.late_leader.on_response(token, response, cx);
         self.go_checks.on_response(token, response, cx, &mut self.out);
         self.corruption.on_response(token, response, cx, &mut self.out);
         self.space.on_response(token, response, &mut self.out);
+        self.stale_watches.on_response(token, response, cx);
 
         if let Some(repair) = &mut self.repair {
             repair.on_response(token, response, cx, &mut self.out);
@@ -340,7 +365,8 @@ impl Upkeep {
         }
     }
 
-    /// Takes the result of a reader job whose tag is the token of a [`InternalRequester`].
+    /// Passes a hash of the local keys to the background check that asked for it. `tag` identifies that check (see
+    /// [`InternalRequester`]).
     pub fn on_own_hash(&mut self, tag: u64, hash: HashKv, cx: &mut Context<'_>) {
         match (InternalRequester::from_token(tag), &mut self.hashes, &mut self.restored) {
             (Some(InternalRequester::CorruptionCheck), _, _) => {
@@ -348,12 +374,13 @@ impl Upkeep {
             }
             (Some(InternalRequester::SelfCheck), Some(hashes), _) => hashes.on_own_hash(hash, cx),
             (Some(InternalRequester::RestoreCheck), _, Some(restored)) => restored.on_own_hash(hash),
-            // The check has ended while its job ran.
+            // The check that asked for the hash has ended meanwhile.
             _ => {}
         }
     }
 
-    /// Takes a slice that a reader has verified for the background pass.
+    /// Takes the result of one step of the scrub, in which a background thread has verified the checksums of a range of
+    /// database pages.
     pub fn on_slice(&mut self, slice: backend::Slice, now: Time) {
         self.scrub.on_slice(slice, now);
     }
@@ -362,14 +389,16 @@ impl Upkeep {
         &self.handover
     }
 
-    /// The transfers of the leadership that this process has begun by itself.
+    /// The number of leadership transfers that this member has started since startup because of a problem with its disk,
+    /// its data or its network.
     pub fn handovers(&self) -> u64 {
         self.handover.attempts() + self.late_leader.attempts()
     }
 
-    /// Takes a census that a reader has advanced.
-    pub fn on_census(&mut self, census: Box<mvcc::Census>) {
-        self.space.on_census(census);
+    /// Takes the progress of the scan that finds the largest key prefixes of a nearly full database. A background thread
+    /// runs the scan in short steps, and returns it here after each.
+    pub fn on_usage_slice(&mut self, walk: Box<mvcc::UsageWalk>, cx: &mut Context<'_>) {
+        self.space.on_usage_slice(walk, cx);
     }
 
     pub fn on_disk_space(&mut self, measured: DiskSpace) {
@@ -380,12 +409,12 @@ impl Upkeep {
         &self.space
     }
 
-    /// The time since all pages of the database were last verified.
+    /// The time since the background checksum verification (scrub) last finished a pass over all pages of the database.
     pub fn scrub_age_ms(&self) -> u64 {
         self.scrub.age_ms()
     }
 
-    /// The requests and events that the server has yet to hand over.
+    /// The requests and responses to peers, and the events, that the background checks have queued. The caller must drain them.
     #[inline]
     pub fn outputs(&mut self) -> &mut Outputs {
         &mut self.out

@@ -1,4 +1,4 @@
-//! Small questions about the membership, which several policies ask.
+//! Queries about the membership that several background checks share.
 
 use crate::{Response, status};
 use call::peer;
@@ -14,13 +14,13 @@ pub fn quorum(member: &Member) -> usize {
     units::quorum(member.state().members().voters().count())
 }
 
-/// Names members for a log line.
+/// Returns the members' names, separated by commas, for a log line.
 pub fn names(ids: impl IntoIterator<Item = MemberId>, member: &Member) -> String {
     let name = |id| member.state().members().get(id).map_or(hex(id), |peer| peer.name_or_id());
     ids.into_iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the member's entry, if the response is a member list of this cluster.
+/// Returns the entry for `member_id`, if the response is a member list from cluster `cluster_id`.
 pub fn listed(response: &Response, cluster_id: u64, member_id: MemberId) -> Option<peer::Member> {
     if response.as_ref().ok()?.header("X-Etcd-Cluster-ID")? != hex(cluster_id) {
         return None;

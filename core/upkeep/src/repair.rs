@@ -1,22 +1,23 @@
-//! The repair of a damaged member from the other members. The member keeps its ID throughout.
+//! Repairs a member whose WAL or database is corrupt (*damaged*), with data from the other members. The member keeps its ID.
 //!
-//! Damage ends a run of the server. The driver records it with [`Files::record`] and starts again, and [`open`] then
-//! decides on one of three tasks:
+//! When the server finds corruption, it exits. The code that runs the server records the corruption with
+//! [`Files::record`] and starts the server again, and [`open`] then decides on one of three tasks:
 //!
 //! | task | the member runs on | raft | ends when |
 //! |---|---|---|---|
 //! | database | its log, and an empty scratch database | as usual | another member's database is installed |
-//! | admission | an empty scratch log and database; its own files are untouched | gets no input | the others have shown that they work without it |
-//! | refill | a new log and a new database | votes only for a log that has what it forgot | it has applied an entry that this process proposed |
+//! | admission | empty scratch files; its own are untouched | gets no input | the others have shown that they work without it |
+//! | refill | a new log and database | votes only for a log that has its lost entries | an entry that it proposed is applied |
 //!
-//! An admission leads to another start, which moves the damaged files aside and begins the refill. The member accepts no
-//! clients during any task. `sources` decides whom it may copy, and `support` is the other members' side.
+//! After the admission, the member restarts, moves the corrupt files aside, and begins the refill, which is a resync
+//! from the leader. It accepts no clients during any task. The module `sources` decides whose data it may copy, and
+//! `support` is the healthy members' side of the protocol.
 //!
-//! If the only evidence is a failed read, the member first waits a moment and starts again. It also does so whenever its
-//! task is held up, since the storage of the others may have failed at the same time.
+//! If the only evidence is a failed read, the member first waits a moment, restarts, and reads its files again. It also
+//! does so whenever its task is blocked, since the other members' storage may have failed at the same time.
 //!
-//! A damaged log is given up whole, with its database. Keeping its intact prefix would save a transfer, but need another
-//! kind of repair.
+//! A corrupt WAL is discarded whole, together with the database. Keeping its intact prefix would save a transfer, but
+//! would need another kind of repair.
 
 mod admission;
 mod contacts;
@@ -42,23 +43,27 @@ use proto::raftpb::{Message, MessageType};
 use sources::Sources;
 use units::{Term, Time};
 
-/// An unchanged reason for waiting is logged again after this long.
+/// While a repair of corrupt files cannot proceed, the same reason is logged again at this interval.
 const REMINDER_MS: u64 = 60_000;
-/// Election timeouts after which a member first logs what it waits for. An ordinary repair gets further meanwhile.
+/// Election timeouts from the start of a repair of corrupt files until it first logs what it is waiting for. A normal
+/// repair makes progress within that time.
 const REPORT_DELAY_TIMEOUTS: u64 = 5;
-/// Election timeouts from the first start that fails a read to the next, which may begin a repair.
+/// When reading the WAL or the database first fails at startup, the member waits for this many election timeouts and then
+/// restarts. It begins a repair only if the read fails again.
 const FIRST_READ_TIMEOUTS: u64 = 2;
-/// Election timeouts for which a repair after a failed read is held up, before the member reads its files again.
+/// A repair may have been started by a mere read error, with no proof of corruption. If such a repair makes no progress
+/// for this many election timeouts, the member restarts and tries to read its files again.
 const NEXT_READ_TIMEOUTS: u64 = 10;
 
-/// A repair as [`open`] has prepared it.
+/// The repair that [`open`] has chosen for a corrupt data directory.
 #[derive(Clone, Debug)]
 pub struct Plan {
     damage: Damage,
     task: Task,
-    /// The other members, as far as they are known. The ID is 0 if only the URLs are.
+    /// The other members, as far as they are known. A member of which only the peer URLs are known has the ID 0.
     contacts: Vec<peer::Member>,
-    /// True if the member only waits until it reads its files again.
+    /// True if reading the WAL or the database has failed, and the member does not repair it yet, but only waits to
+    /// restart and read it again.
     waits: bool,
 }
 
@@ -69,11 +74,12 @@ enum Task {
     Refill(refill::Refill),
 }
 
-/// The outcome of one tick of a task.
+/// The outcome of one tick of a repair task.
 enum Outcome {
-    /// The task goes on. The text says what holds it up, and what an operator can do.
+    /// The repair task is not finished. If it cannot proceed, the text says why, and what an operator can do.
     Pending(Option<String>),
-    /// The member can get a database only by giving up its log too.
+    /// Only the database is corrupt, but the other members are Go etcd, which sends a snapshot only to a member that
+    /// lacks log entries. So this member must discard its WAL too.
     NeedsRefill,
     Admitted(Admission),
     Repaired,
@@ -86,22 +92,23 @@ pub struct Repair {
     contacts: Contacts,
     sources: Sources,
     started_at: Time,
-    /// See [`Plan::waits`].
+    /// True if reading the WAL or the database has failed, and the member does not repair it yet, but only waits to
+    /// restart and read it again. Copied from [`Plan::waits`].
     waits: bool,
-    /// The last tick at which nothing held the task up.
+    /// The time of the last tick at which the repair was not blocked.
     unhindered_at: Time,
     last_step: Option<Step>,
     reported: Option<LoggedReason>,
 }
 
-/// The last reason for waiting that was logged.
+/// The last logged reason why the repair is blocked.
 #[derive(Debug)]
 struct LoggedReason {
     text: String,
     at: Time,
 }
 
-/// Converts raft's proof of lost entries.
+/// Converts raft's evidence that the log lacks acknowledged entries into a fault that reports a corrupt WAL.
 pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostEntries) -> Fault {
     let evidence = format!(
         "the log ends at entry {last_index}, but this member has acknowledged entries up to {commit} to the leader \
@@ -111,7 +118,7 @@ pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostE
 }
 
 impl Repair {
-    /// Prepares the member for its task. Call this before the member's first turn.
+    /// Restricts the member's part in raft as the repair task requires. Call this before the member first runs.
     pub(crate) fn begin(plan: Plan, member: &mut Member, now: Time, out: &mut Outputs) -> Repair {
         let Plan { damage, task, contacts: known, waits } = plan;
         match &task {
@@ -149,7 +156,7 @@ impl Repair {
         }
     }
 
-    /// Returns false if raft must not get this message.
+    /// Returns false if this incoming raft message must be dropped at the current stage of the repair.
     pub(crate) fn passes(&mut self, message: &Message, member: &Member, now: Time) -> bool {
         match &mut self.task {
             Task::Database(_) => {
@@ -190,7 +197,7 @@ impl Repair {
         self.contacts.listed_urls(member.settings().member_id)
     }
 
-    /// Returns the progress that the driver must record, if this run has done its part.
+    /// Advances the repair. Once the current task has ended, returns the progress that the caller must persist.
     pub(crate) fn tick(
         &mut self,
         cx: &mut Context<'_>,
@@ -227,7 +234,8 @@ impl Repair {
                     self.unhindered_at = cx.now;
                 }
 
-                // The wait for a new term needs an operator, so it is logged at once.
+                // Log why the repair is blocked only after a delay, since most waits end by themselves. The exception is
+                // a wait for a new raft term, which only an operator's `etcdctl move-leader` ends.
                 let is_due = took_ms >= REPORT_DELAY_TIMEOUTS * election_ms || step == Step::AwaitsNewTerm;
                 if is_due && let Some(reason) = reason {
                     self.report(reason, cx);

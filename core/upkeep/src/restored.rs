@@ -1,11 +1,11 @@
 //! Keeps a member that was restored from a backup from serving until its data agrees with a majority of the voters.
 //!
-//! A restore gives a member the IDs of its flags and a log that ends in a snapshot of term 1. Raft therefore cannot tell
-//! members that were restored from different backups apart. Nor does it notice a cluster with those IDs that was not restored;
-//! [`PriorRunCheck`] does, before the member takes anything from it.
+//! A restore derives the IDs from the flags, and writes a log that ends in a snapshot of term 1. Raft therefore cannot
+//! tell apart members that were restored from different backups. Nor does raft notice a running cluster with the same
+//! IDs that was not restored. [`PriorRunCheck`] detects such a cluster before the member accepts any message from it.
 //!
-//! After that the member takes part in raft, because only applying the log shows a difference. It logs no snapshot of its
-//! own, so a restart repeats the check. If a majority differs, it exits, and keeps its data.
+//! Once that check has passed, the member takes part in raft, because only applying the log shows a difference. It writes no
+//! snapshot of its own meanwhile, so a restart repeats the comparison. If a majority differs, it exits, and keeps its data.
 //!
 //! A backup of the same cluster has equal hashes at old revisions, so an equal hash is not enough. A peer agrees if its
 //! *current* hash is also this member's at that revision, and the revision is at least this member's after catching up.
@@ -27,27 +27,31 @@ use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
 use units::{Index, MemberId, Term, Time};
 
-/// Identifies the reader job that computes this member's hash, and its linearizable read.
+/// Identifies the hash job and the linearizable read by which a restored member compares its data with its peers'.
 const TOKEN: u64 = InternalRequester::RestoreCheck.token();
 
-/// Election timeouts for which a peer may lag behind this member. After that, its lower revision is a difference.
+/// Election timeouts for which a peer may have a lower revision than this restored member, counted from when this member
+/// caught up with the log. After that, the lower revision is taken as different data rather than as lag.
 const LAG_TIMEOUTS: u64 = 5;
-/// Differences in a row after which a peer counts as different.
+/// A restored member concludes that a peer has different data once this many consecutive comparisons with it show a difference.
 const DIFFERENCES_MIN: u32 = 2;
-/// Maximum repetitions of a request because leases or users have changed since the peer's answer.
+/// A peer's lease count and auth state cannot be compared with this member's if this member's have changed since the peer
+/// answered. The peer is then asked again, at most this many times.
 const RECOUNTS_MAX: u32 = 3;
-/// Maximum election timeouts between two requests to a peer, which reads its whole database for each.
+/// Maximum election timeouts between two requests for a peer's key hash. The pause grows over time, since each request
+/// makes the peer read its whole database.
 const PAUSE_TIMEOUTS_MAX: u64 = 30;
-/// Election timeouts from the start to the first log line about the wait.
+/// Election timeouts after which a restored member first logs that it is not serving, because no majority agrees with its data.
 const FIRST_REPORT_TIMEOUTS: u64 = 15;
-/// Election timeouts between two log lines about the wait.
+/// Election timeouts between two log lines that say why a restored member is not serving yet.
 const REPORT_TIMEOUTS: u64 = 60;
 
 /// A peer's hash at its current revision.
 #[derive(Clone, Copy, Debug)]
 struct Answer {
     hash: HashKv,
-    /// The number of linearizable reads that had begun when it arrived.
+    /// The number of linearizable reads that this member had begun when the peer's hash arrived. A read with a higher
+    /// number began later, and so covers everything that the peer had applied.
     reads_before: u64,
 }
 
@@ -56,20 +60,21 @@ struct Peer {
     token: Option<u64>,
     asked_at: Time,
     next_ask_at: Time,
-    /// Requests that have timed out. Each adds to the time for the next, because the peer may have far more data.
+    /// The number of hash requests that have timed out. Each lengthens the next timeout, because the peer may have far more data.
     timeouts: u64,
     unjudged: Option<Answer>,
     agrees: bool,
-    /// The number of differences in a row.
+    /// The number of consecutive comparisons in which the peer's data differed.
     differences: u32,
     status_token: Option<u64>,
-    /// Go etcd and earlier builds have none.
+    /// The peer's latest status; `None` for Go etcd, which serves none.
     status: Option<Status>,
     recounts: u32,
 }
 
 impl Peer {
-    /// Judges a peer whose keys agree. This member has had the `own` counts from `own_index` on.
+    /// Compares a peer's lease count and auth state with this member's (`own`), once their key hashes have matched. `own`
+    /// has been unchanged since log index `own_index`.
     fn judge_counts(&mut self, own: Counts, own_index: Index) -> Verdict {
         match &self.status {
             Some(status) if status.index < own_index && self.recounts < RECOUNTS_MAX => {
@@ -86,11 +91,11 @@ impl Peer {
 enum Verdict {
     Agrees,
     Differs,
-    /// The peer must be asked again.
+    /// The peer's answer cannot be compared with the local data, so the peer must be asked again.
     Incomparable,
 }
 
-/// This member's position when it had caught up with the log.
+/// The time at which this restored member first caught up with the raft log, and its revision and compact revision then.
 #[derive(Clone, Copy, Debug)]
 struct CaughtUp {
     at: Time,
@@ -98,22 +103,23 @@ struct CaughtUp {
     compact_revision: i64,
 }
 
-/// This member's side of the comparisons.
+/// The local member's key hashes, lease count and auth state, with which those of the peers are compared.
 #[derive(Debug, Default)]
 struct Local {
     hashes: Vec<HashKv>,
     is_hashing: bool,
     is_reading: bool,
     reads_begun: u64,
-    /// The number of the last linearizable read that was confirmed.
+    /// The sequence number, as counted by `reads_begun`, of the last linearizable read that succeeded.
     read_confirmed: u64,
     counts: Counts,
-    /// The index since which `counts` are unchanged.
+    /// The log index since which this member's lease count and auth state (`counts`) are unchanged.
     counts_index: Index,
 }
 
 impl Local {
-    /// Starts hashing unless a job runs. Returns false if the rows of this revision cannot be hashed.
+    /// Starts a job that hashes the local keys at `revision`, unless a job is running. Returns false if the revision
+    /// cannot be hashed.
     fn hash(&mut self, revision: i64, cx: &mut Context<'_>) -> bool {
         let revision = if revision == cx.member.state().revision() { 0 } else { revision };
         if !self.is_hashing
@@ -133,19 +139,17 @@ impl Local {
         }
     }
 
-    /// Removes the outcome of the read from the member's outputs.
+    /// If the linearizable read that [`Local::read`] started has finished, takes its outcome out of the member's outputs.
     fn take_read(&mut self, jobs: &mut member::Outputs) {
-        let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |token| *token == TOKEN).count() > 0;
-        if take(&mut jobs.readable) {
-            self.is_reading = false;
+        let Some(is_confirmed) = jobs.take_read(TOKEN) else { return };
+        self.is_reading = false;
+        if is_confirmed {
             self.read_confirmed = self.reads_begun;
-        }
-        if take(&mut jobs.cut_off) {
-            self.is_reading = false;
         }
     }
 
-    /// Returns `None` while the verdict waits for a read or a hash of this member.
+    /// Compares a peer's key hash with this member's. Returns `None` if the result has to wait for a linearizable read,
+    /// or for the local hash to be computed.
     fn judge(
         &mut self,
         answer: Answer,
@@ -156,7 +160,8 @@ impl Local {
         let HashKv { hash, hash_revision: revision, compact_revision, .. } = answer.hash;
         let mvcc = cx.member.state().mvcc();
 
-        // A snapshot from the leader can lower this member's revisions.
+        // Check whether the peer is behind the revisions that this member had when it caught up with the log. Use this
+        // member's current revisions if they are lower, as they can be after a snapshot from the leader.
         if revision < caught_up.revision.min(mvcc.revision())
             || compact_revision < caught_up.compact_revision.min(mvcc.compact_revision())
         {
@@ -164,7 +169,9 @@ impl Local {
             return Some(if may_lag { Verdict::Incomparable } else { Verdict::Differs });
         }
 
-        // The peer is ahead. After a linearizable read that began later than its answer, lag no longer explains that.
+        // The peer has a higher revision or compact revision than this member, which may merely be lagging. A
+        // linearizable read that begins after the peer's answer rules that out: if the peer is still ahead then, its data
+        // differs.
         if revision > mvcc.revision() || compact_revision > mvcc.compact_revision() {
             if self.read_confirmed > answer.reads_before {
                 return Some(Verdict::Differs);
@@ -177,7 +184,8 @@ impl Local {
             |own: &&HashKv| (own.hash_revision, own.compact_revision) == (revision, compact_revision);
         match self.hashes.iter().find(is_comparable) {
             Some(own) if own.hash == hash => Some(Verdict::Agrees),
-            // If no key is left, a hash includes the rows that a running compaction has yet to delete.
+            // Different hashes prove nothing while a compaction runs: if all keys are deleted, a hash includes the rows
+            // that the compaction has yet to delete.
             Some(_) if mvcc.compactions_queued() > 0 => Some(Verdict::Incomparable),
             Some(_) => Some(Verdict::Differs),
             None if compact_revision < mvcc.compact_revision() => Some(Verdict::Incomparable),
@@ -200,7 +208,8 @@ pub struct RestoreCheck {
 }
 
 impl RestoreCheck {
-    /// Returns a check if the member is freshly restored. Call this before the member's first turn.
+    /// If the member was freshly restored from a backup, returns the check that compares its data with its peers'. Call
+    /// this before the server loop first runs the member.
     pub fn start(member: &mut Member, now: Time) -> Option<RestoreCheck> {
         let index = member.applied_index();
         let is_restored = index > Index::ZERO && member.consensus().node().term_of(index) == Some(Term(1));
@@ -213,12 +222,12 @@ impl RestoreCheck {
         Some(RestoreCheck { next_report_at, ..RestoreCheck::default() })
     }
 
-    /// Returns false if raft must get no message from this peer.
+    /// Returns false if raft messages from this peer must be dropped, because it may belong to a cluster that was not restored.
     pub fn accepts_from(&self, id: MemberId, member: &Member) -> bool {
         !member.is_as_restored() || self.prior_run.accepts_from(id, member)
     }
 
-    /// Call this in every turn, after entries were applied. Returns true once the member may serve.
+    /// Call this in every iteration of the server loop, after entries were applied. Returns true once the member may serve.
     pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
         if cx.member.is_as_restored() {
             self.prior_run.advance(cx, out)?;
@@ -249,7 +258,8 @@ impl RestoreCheck {
 
         self.ask_peers(cx, out);
         let Some(caught_up) = self.caught_up else {
-            // All members hash during the election, so that a correct restore does not serve later for this check.
+            // This member has not caught up with the log yet. Hash its keys already, during the first election, so that
+            // comparing them with the peers' does not delay the start of a correctly restored cluster.
             if self.local.hashes.is_empty() && !self.peers.is_empty() {
                 self.local.hash(0, cx);
             }
@@ -292,7 +302,7 @@ impl RestoreCheck {
         self.local.hashes.push(hash);
     }
 
-    /// The pauses between attempts grow with the time since the member has caught up.
+    /// When to ask a peer for its hash again. The pause grows with the time since this member caught up with the log.
     fn next_attempt_at(&self, cx: &Context<'_>) -> Time {
         let waited_ms = self.caught_up.map_or(0, |caught_up| cx.now - caught_up.at);
         let election_ms = cx.member.settings().election_ms;
@@ -327,7 +337,8 @@ impl RestoreCheck {
             let Some(answer) = peer.unjudged else { continue };
             let Some(verdict) = self.local.judge(answer, peer.asked_at, caught_up, cx) else { continue };
 
-            // The counts are comparable only once this member has applied as much as the peer had.
+            // The peer's lease count and auth state can be compared with this member's only once this member has applied
+            // as many entries as the peer had when it reported them.
             let is_behind = |status: &Status| cx.member.state().consistent_index() < status.index;
             if verdict == Verdict::Agrees && peer.status.as_ref().is_some_and(is_behind) {
                 continue;
@@ -347,7 +358,8 @@ impl RestoreCheck {
                 Verdict::Incomparable => peer.differences,
             };
             if verdict == Verdict::Differs {
-                // The next verdict needs evidence of its own. A snapshot from the leader may have replaced the keys.
+                // Discard the cached local hashes before this peer is compared again, because a snapshot from the leader
+                // may have replaced the local keys.
                 self.local.hashes.clear();
             }
         }

@@ -1,8 +1,9 @@
-//! The background pass over the database. It finds damage in pages that nobody reads. Pages that Go or an earlier build
-//! wrote have no checksum, so it has such a file defragmented.
+//! The *scrub*: a periodic background pass that verifies the checksums of all database pages, and so finds corruption in pages
+//! that nobody reads. Pages that Go etcd wrote have no checksum, so the scrub requests a defragmentation, which adds them.
 //!
-//! A pass is a series of slices. A reader thread reads each from the newest commit, so no commit is held for long, and
-//! the file may be replaced in between. A damaged page fails that read, which is a fault like any other failed read.
+//! A pass is a series of *slices*, each a range of pages. A reader thread reads each slice from the newest commit, so
+//! no commit is held for long, and the file may be replaced between slices. A corrupt page fails the read, which is a
+//! fault like any other failed read.
 //!
 //! Invariant: at most one slice is being read.
 
@@ -12,16 +13,18 @@ use member::{Member, reader::ReadJob};
 use state::space::{NEARLY_FULL_PERCENT, reaches};
 use units::Time;
 
-/// The share of the time that the slices of a pass may take. On a slow disk, the pass then lasts longer than planned.
+/// The maximum share of the time that the scrub may spend reading. On a slow disk, a pass therefore lasts longer than planned.
 const BUSY_PERCENT_MAX: u64 = 10;
-/// A slower slice has met a stall, which must not postpone the next one for long.
+/// The scrub pauses after each read in proportion to how long the read took, and assumes at least this read rate when it
+/// does. A slower read has met a stall, which must not cause a long pause.
 const BYTES_PER_MS_MIN: u64 = 1000;
-/// With checksums, a file can take this many times the space, if every page was full. That must not raise the NOSPACE alarm.
+/// The factor by which a database file can grow when a defragmentation adds page checksums, if all its pages are full.
+/// Checksums are added only if that growth cannot raise the NOSPACE alarm.
 const GROWTH_MAX: u64 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ScrubConfig {
-    /// The time from the start of a pass to the start of the next. A pass is paced to take half of it.
+    /// The time from the start of one pass over the database to the start of the next. A pass is paced to take half of it.
     pub interval_ms: u64,
     pub slice_bytes: u64,
 }
@@ -38,7 +41,7 @@ enum Step {
     Idle,
     Reading,
     Read(Slice),
-    /// The pass continues at this page.
+    /// The scrub rests between two reads, and will continue at this page.
     Paused(u64),
 }
 
@@ -46,17 +49,20 @@ enum Step {
 pub struct Scrub {
     config: Option<ScrubConfig>,
     step: Step,
-    /// When the next pass, or the next slice of a paused pass, is due.
+    /// When the next read is due: the first of a new pass over the database, or the next of the current pass.
     due_at: Time,
     started_at: Time,
-    /// The duration of the last slice.
+    /// How long the last read of a range of pages took.
     took_ms: u64,
-    /// When the last pass that read the device ended, or else the time of the first tick.
+    /// When the scrub last finished reading the whole database from the disk itself, not from the kernel's page cache.
+    /// Before that, the time of the first tick.
     completed_at: Option<Time>,
     now: Time,
-    /// True if a slice of this pass could not bypass the kernel's cache.
+    /// True if a read in the current pass over the database could not bypass the kernel's page cache, and so has not
+    /// verified the data on the disk itself.
     has_read_cache: bool,
-    /// The number of pages without a checksum, if a defragmentation was asked for since this pass began.
+    /// The number of database pages without a checksum, as last counted in the current pass over the database. When a
+    /// count exceeds the previous one, the scrub requests a defragmentation, which adds the checksums.
     unchecked_pages: u64,
 }
 
@@ -65,12 +71,12 @@ impl Scrub {
         Scrub { config, ..Scrub::default() }
     }
 
-    /// The time since a pass last verified all pages on the device, or else since the start.
+    /// The time since the scrub last verified all pages on the disk itself, or else since the process started.
     pub fn age_ms(&self) -> u64 {
         self.completed_at.map_or(0, |completed_at| self.now - completed_at)
     }
 
-    /// Takes the result of a [`ReadJob::Scrub`].
+    /// Takes the result of a [`ReadJob::Scrub`], which has verified the checksums of one range of database pages.
     pub fn on_slice(&mut self, slice: Slice, now: Time) {
         self.took_ms = now.since(self.due_at).min(slice.bytes / BYTES_PER_MS_MIN);
         self.step = Step::Read(slice);
@@ -127,10 +133,12 @@ impl Scrub {
         }
     }
 
-    /// Asks for a defragmentation once for each file that lacks checksums. If it fails, the next pass asks again.
+    /// Requests a defragmentation, which adds checksums, once for each database file that has pages without one. If the
+    /// defragmentation fails, the scrub requests it again in its next pass over the database.
     ///
-    /// Go may leave a database that is ahead of its log, and a start accepts that only if Go made the last commit. A member
-    /// that has published its attributes has a log that covers its database.
+    /// No request is made until the member has published its attributes, because only then is its WAL known to cover its
+    /// database. Go etcd may leave a database that is ahead of its WAL. A restart accepts that only if Go etcd made the
+    /// last commit to the database, which would not be true after a defragmentation.
     fn add_checksums(&mut self, member: &mut Member) {
         let read_tx = member.state().read_tx();
         let quota = member.settings().quota_bytes;

@@ -1,7 +1,7 @@
-//! The policies that keep a full database or a full disk from stopping the cluster, or that warn of it in time.
+//! Keeps a full database or a full disk from stopping the cluster, or warns of it in time.
 //!
-//! They act only through ordinary log entries, so a Go member applies their decisions too. The member itself decides
-//! which size counts against the quota, and when to defragment.
+//! This module compacts and disarms alarms only through ordinary log entries, so Go etcd members apply its decisions too.
+//! The crate `member` decides which size counts against the quota, and when to defragment.
 
 mod alarms;
 mod disks;
@@ -15,7 +15,7 @@ pub use usage::Usage;
 use crate::{Context, Event, Outputs, Response};
 use alarms::Alarms;
 use member::Member;
-use mvcc::Census;
+use mvcc::UsageWalk;
 use notation::{GoDuration, hex, si_size};
 use proto::etcdserverpb::AlarmType;
 use reclaim::Reclaim;
@@ -23,29 +23,31 @@ use std::time::Duration;
 use units::{MemberId, Time};
 use usage::UsageMonitor;
 
-/// The percentage of the quota from which a database counts as filling up. History is reclaimed from here on.
+/// When the database reaches this percentage of its quota, the member first warns, and `--quorate-reclaim` starts to compact.
 const WARNING_PERCENT: u64 = 80;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SpaceConfig {
-    /// A member disarms its NOSPACE alarm when its file has had room for this long. `None` disarms no alarm.
+    /// A member disarms its NOSPACE alarm once its database has had enough free space under the quota for this long.
+    /// `None` disables automatic disarming.
     pub disarm_after_ms: Option<u64>,
     /// History older than this is compacted when the database nears its quota. `None` keeps all history.
     pub reclaim_ms: Option<u64>,
 }
 
-/// News for the operator. The driver calls [`SpaceNotice::log`].
+/// An event about database or disk space that the operator should know of. The receiver logs it with [`SpaceNotice::log`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SpaceNotice {
-    /// The file has reached `percent` of the quota: 80, 90, or 100 if a NOSPACE alarm is active too. `largest` has prefixes,
-    /// each with its bytes.
+    /// The database file has reached `percent` of the quota: 80, 90 or 100. A file at 90 % or more is reported as 100 if
+    /// a NOSPACE alarm is active. `largest` lists the largest key prefixes, each with its size in bytes.
     Filling { percent: u64, usage: Usage, largest: Vec<(Vec<u8>, u64)>, action: String },
     /// This member has proposed to disarm the NOSPACE alarm of the member `id`.
     Disarming { id: MemberId, is_member: bool },
-    /// The NOSPACE alarm of the member `id` will not end by itself.
+    /// The NOSPACE alarm of the member `id` will not be disarmed automatically. `obstacle` says why.
     AlarmStays { id: MemberId, obstacle: Obstacle },
-    /// This leader has proposed a compaction at `revision`.
-    Reclaiming { revision: i64 },
+    /// This member, as the leader, has proposed a compaction at `revision`. The reason is that the database nears its
+    /// quota if `is_for_quota`, and otherwise that a key prefix nears its storage limit.
+    Reclaiming { revision: i64, is_for_quota: bool },
     /// At most `percent` of a disk is free.
     DiskLow { volume: Volume, percent: u64, space: disk::Space },
 }
@@ -78,8 +80,11 @@ impl SpaceNotice {
                 "member-id" = hex(*id), reason = obstacle.reason(), action = obstacle.action(), see = SEE;
                 "a NOSPACE alarm will not end by itself"
             ),
-            SpaceNotice::Reclaiming { revision } => {
+            SpaceNotice::Reclaiming { revision, is_for_quota: true } => {
                 log::info!(revision; "compacting history, because the database nears its quota");
+            }
+            SpaceNotice::Reclaiming { revision, is_for_quota: false } => {
+                log::info!(revision; "compacting history, because a prefix nears its limit");
             }
             SpaceNotice::DiskLow { volume, percent, space } => log::warn!(
                 disk = volume.name(), free = si_size(space.free_bytes), size = si_size(space.total_bytes),
@@ -113,7 +118,8 @@ impl SpaceMonitor {
     pub(crate) fn tick(&mut self, has_sound_data: bool, cx: &mut Context<'_>, out: &mut Outputs) {
         self.disks.tick(cx.now, out);
 
-        // Until the member has published its attributes, its state may be that of an old part of the log.
+        // Skip the database checks while the data may be wrong, or until the member has applied the entry that published its name
+        // and URLs at startup. Before that it may still be replaying old log entries, so its state may be out of date.
         if !has_sound_data || !cx.member.is_published() {
             return;
         }
@@ -129,8 +135,8 @@ impl SpaceMonitor {
         self.alarms.on_response(token, response, out);
     }
 
-    pub(crate) fn on_census(&mut self, census: Box<Census>) {
-        self.usage.on_census(census);
+    pub(crate) fn on_usage_slice(&mut self, walk: Box<UsageWalk>, cx: &mut Context<'_>) {
+        self.usage.on_slice(walk, cx);
     }
 
     pub(crate) fn on_disk_space(&mut self, measured: DiskSpace, out: &mut Outputs) {
@@ -139,6 +145,11 @@ impl SpaceMonitor {
 
     pub(crate) fn disarms(&self) -> bool {
         self.config.disarm_after_ms.is_some()
+    }
+
+    /// True if `--quorate-reclaim` is set.
+    pub fn reclaims(&self) -> bool {
+        self.reclaim.is_some()
     }
 
     pub fn usage(&self, member: &Member, now: Time) -> Usage {

@@ -1,27 +1,27 @@
-//! The description of a process that a member serves on its peer port, and the way to ask a peer of the same cluster.
+//! Builds the process status that a member serves on its peer port, and sends `GET` requests to peers of the same cluster.
 
 use crate::{Context, Outputs, Response};
 use member::Member;
 use messages::process::{Counts, Status};
 use serde::de::DeserializeOwned;
-use units::MemberId;
 
-/// The facts about this process that the member does not know.
+/// The facts about this process, mostly from its flags, that [`Member`] does not hold.
 #[derive(Clone, Debug, Default)]
 pub struct Process {
-    /// A random number, different at every start.
+    /// A random number, different at every start. It tells apart two processes that have the same member ID.
     pub number: u64,
     /// The advertised peer URLs, normalized and sorted.
     pub peer_urls: Vec<String>,
     /// True under `--initial-cluster-state=auto`.
     pub is_auto: bool,
-    /// See [`Status::token_digest`].
+    /// A digest of `--initial-cluster-token`; `None` unless the member runs in `auto` mode. Served to peers as
+    /// [`Status::token_digest`].
     pub token_digest: Option<u64>,
-    /// True if the last run on this data has ended as a stray.
+    /// True if the last run on this data exited because it had bootstrapped a second cluster with the IDs of a running one.
     pub was_stray: bool,
     /// True if the data has ever been started with `--force-new-cluster`.
     pub was_forced: bool,
-    /// Identifies the program's source code.
+    /// Identifies the source code from which this binary was built.
     pub build: String,
     /// True if one of etcd's periodic corruption checks is switched on.
     pub has_corruption_checks: bool,
@@ -29,7 +29,7 @@ pub struct Process {
     pub data_dir: Option<String>,
     /// `--wal-dir` as an absolute path, if it is set.
     pub wal_dir: Option<String>,
-    /// For the operator's tools. They lack the member's ID.
+    /// The member's settings, as served to the operator's tools. The member ID is not filled in here.
     pub settings: messages::settings::Settings,
 }
 
@@ -39,7 +39,7 @@ impl Process {
         !self.peer_urls.is_empty() && self.peer_urls != registered
     }
 
-    /// True if both processes run under `auto`, with different cluster tokens.
+    /// True if this process and the one that reported `other` both run in `auto` mode, and have different cluster tokens.
     pub(crate) fn has_other_cluster_token(&self, other: &Status) -> bool {
         self.token_digest.zip(other.token_digest).is_some_and(|(own, other)| own != other)
     }
@@ -65,20 +65,20 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         has_corruption_checks: process.has_corruption_checks,
         index: state.consistent_index(),
         revision: state.revision(),
-        compact_revision: Some(state.mvcc().compact_revision()),
+        compact_revision: state.mvcc().compact_revision(),
         counts: counts(cx.member),
-        copied_from: Some(MemberId::NONE),
         token_digest: process.token_digest,
         is_compacting: state.mvcc().compactions_queued() > 0,
         is_repairing: false,
         disarms: false,
+        checks_watches_ms: None,
         database_bytes: state.read_tx().size(),
         quota_bytes: settings.quota_bytes,
-        apply_checks: Some(cx.member.apply_rule().choice),
+        apply_checks: cx.member.apply_rule().choice,
     }
 }
 
-/// Queues a `GET` request that names the cluster, and returns its token.
+/// Queues a `GET` request with etcd's cluster ID and version headers, and returns the token that its response will carry.
 pub fn get(urls: &[String], path: &str, timeout_ms: u64, cx: &Context<'_>, out: &mut Outputs) -> u64 {
     get_with_body(urls, path, String::new(), timeout_ms, cx, out)
 }

@@ -3,7 +3,7 @@
 //! Segments are read piecewise. At most [`WINDOW_BYTES`] are in memory at a time, or one record if that is longer.
 
 use crate::{
-    Error, Place,
+    Error, Place, Shrinkage,
     encoder::{FRAME_BYTES, Kind, PAD_FLAG},
     segment::SegmentName,
 };
@@ -34,7 +34,7 @@ pub(crate) struct Record {
     pub(crate) data: Bytes,
 }
 
-/// Why there is no next record.
+/// Why the decoder cannot return a next record: a torn write, or an error.
 #[derive(Debug)]
 pub(crate) enum Stop {
     /// The last write reached the disk only in part. The records read so far are the whole log.
@@ -60,8 +60,12 @@ pub(crate) struct Decoder<'a> {
     early_end: Option<Place>,
     /// The offset in the current segment at which the last record read begins.
     record_offset: u64,
-    /// The offset of the current segment's last sync point so far, or 0.
+    /// The offset of the last sync point read in the current segment, or 0. A sync point is a record that marks
+    /// everything before it as durable.
     synced_offset: u64,
+    /// The WAL stores the length of each segment file in records of that segment, so that truncation can be detected. This
+    /// is the last such length read from the current segment, or 0 if none was read yet.
+    noted_bytes: u64,
 }
 
 impl<'a> Decoder<'a> {
@@ -70,10 +74,19 @@ impl<'a> Decoder<'a> {
             Some(segment) => Window::new(&*segment.file, Vec::new())?,
             None => Window::default(),
         };
-        Ok(Decoder { segments, window, crc: 0, early_end: None, record_offset: 0, synced_offset: 0 })
+        Ok(Decoder {
+            segments,
+            window,
+            crc: 0,
+            early_end: None,
+            record_offset: 0,
+            synced_offset: 0,
+            noted_bytes: 0,
+        })
     }
 
-    /// Starts at `offset` of the first segment, where a record begins and the running CRC is `crc`.
+    /// Creates a decoder that starts in the middle of the first segment, at `offset`. A record must begin there, and `crc`
+    /// must be the running CRC before that record.
     pub(crate) fn resume(segments: &'a [Segment], offset: u64, crc: u32) -> io::Result<Self> {
         let mut decoder = Decoder { crc, ..Decoder::new(segments)? };
         decoder.window.offset = offset.min(decoder.window.len);
@@ -95,8 +108,16 @@ impl<'a> Decoder<'a> {
         self.synced_offset
     }
 
-    /// The place after the last valid record. If no record of the current segment is valid, a hole in the previous
-    /// segment is the likelier cause, and its place is returned.
+    /// Detects truncation: returns `Some` if the current segment's file is shorter than the length that the WAL has stored
+    /// for it, in the records read so far.
+    pub(crate) fn shrinkage(&self) -> Option<Shrinkage> {
+        (self.window.len < self.noted_bytes)
+            .then_some(Shrinkage { bytes: self.window.len, former_bytes: self.noted_bytes })
+    }
+
+    /// The position to report for corruption: normally the end of the last valid record. If the current segment has no
+    /// valid record, and the previous segment's records stopped before the end of its file, the position where they stopped
+    /// is returned instead, because the corruption more likely begins there.
     pub(crate) fn place(&self) -> Place {
         match &self.early_end {
             Some(hole) if self.window.offset == 0 => hole.clone(),
@@ -104,7 +125,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// The place of the last record that was returned.
+    /// The position at which the last returned record begins.
     pub(crate) fn record_place(&self) -> Place {
         self.place_at(self.record_offset)
     }
@@ -142,6 +163,7 @@ impl<'a> Decoder<'a> {
             self.early_end = (self.window.left() > 0).then(|| self.place_at(self.window.offset));
             self.segments = &self.segments[1..];
             self.synced_offset = 0;
+            self.noted_bytes = 0;
             self.window = Window::new(&*self.segments[0].file, std::mem::take(&mut self.window.bytes))?;
         }
     }
@@ -186,15 +208,19 @@ impl<'a> Decoder<'a> {
             Ok((record, crc)) => {
                 self.crc = crc;
                 self.record_offset = offset;
-                let is_sync_point =
-                    record.kind == Kind::Crc as i64 && record.data[..] == offset.to_le_bytes();
-                if is_sync_point {
-                    self.synced_offset = offset;
+                if record.kind == Kind::Crc as i64 {
+                    match record.data.as_chunks() {
+                        ([at], []) if *at == offset.to_le_bytes() => self.synced_offset = offset,
+                        ([bytes, check], []) if bytes.map(|byte| !byte) == *check => {
+                            self.noted_bytes = u64::from_le_bytes(*bytes)
+                        }
+                        _ => {}
+                    }
                 }
                 self.window.advance(frame as usize);
                 Ok(Some(record))
             }
-            // Only the last segment can be torn, because a segment is synced before it is cut.
+            // Only the last segment can be torn, because a segment is synced before the next one is started.
             Err(_) if is_last_segment && has_zero_sector(body, offset + FRAME_BYTES as u64) => {
                 Err(Stop::Torn("record with an unwritten sector"))
             }
@@ -218,8 +244,8 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
     let data = record.data.unwrap_or_default();
 
     let after = if kind == Kind::Crc as i64 {
-        // The running CRC is 0 before the first segment that is read. That segment's CRC record cannot be verified, and
-        // only sets the starting value.
+        // When reading starts, the running CRC is 0, because older segments are not read. So the CRC record that begins the
+        // first segment cannot be verified, and only sets the starting value.
         if crc != 0 && stored != crc {
             return Err(Error::CrcMismatch);
         }

@@ -1,4 +1,4 @@
-//! Tells the files that etcd makes from others in the same directory, and moves a log.
+//! Lists, measures and moves the segment files of a log, and tells etcd's files from others in the same directory.
 //!
 //! Only the exact form of its name marks a file as etcd's. The directory itself is never renamed or removed, because it
 //! may be a mount point or a link.
@@ -15,11 +15,12 @@ pub fn segment_names(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// A segment, as a purge weighs it.
+/// A segment file with its first index and its size, for deciding which segments to purge.
 #[derive(Clone, Debug)]
 pub struct SegmentSize {
     pub name: String,
-    /// The entries from this index on were last written to this segment, or to a later one.
+    /// The raft index in the segment's file name. Every entry from this index on is in this segment or a later one; older
+    /// segments hold at most overwritten versions of those entries.
     pub index: Index,
     pub bytes: u64,
 }
@@ -29,7 +30,8 @@ pub fn segment_sizes(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<SegmentSize>
     let mut sizes = Vec::new();
     for name in disk.list(dir)? {
         if let Some(SegmentName { index, .. }) = SegmentName::parse(&name) {
-            // One file that cannot be opened, such as another user's, must not hide the others.
+            // Count a file that cannot be opened, such as another user's, as 0 bytes, so that the other segments are still
+            // listed.
             let bytes = disk.open(&dir.join(&name), OpenMode::Read).and_then(|file| file.len()).unwrap_or(0);
             sizes.push(SegmentSize { name, index, bytes });
         }

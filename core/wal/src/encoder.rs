@@ -13,9 +13,9 @@
 
 use prost::Message;
 
-/// When the pending buffer reaches this many bytes, an append writes it to the file, without a sync.
+/// When this many bytes of appended records are buffered in memory, they are written to the segment file, without a sync.
 pub const PENDING_MAX_BYTES: usize = 16 << 20;
-/// Maximum capacity in bytes that the pending buffer keeps after it has been written.
+/// Maximum capacity in bytes that the buffer of unwritten records keeps after its contents have been written to the file.
 const PENDING_KEEP_BYTES: usize = 1 << 20;
 
 /// Bytes of the length field before each record.
@@ -68,7 +68,7 @@ pub(crate) struct Encoder {
     pub(crate) written: Written,
 }
 
-/// The number of records and bytes appended since the log was opened, including those still in the pending buffer.
+/// The number of records and bytes appended since the log was opened, including those that are still buffered in memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     pub records: u64,
@@ -85,7 +85,8 @@ impl Encoder {
         &self.pending
     }
 
-    /// Appends zeroes, which belong to no record. The caller must write and clear the buffer next.
+    /// Appends zero padding after the last buffered record. The caller must then write and clear the buffer before it
+    /// appends another record.
     pub(crate) fn pad(&mut self, bytes: usize) {
         self.pending.resize(self.pending.len() + bytes, 0);
     }
@@ -119,16 +120,27 @@ impl Encoder {
         self.frame(start, len);
     }
 
-    /// Appends a sync point: the running CRC, with the frame's own offset in its segment as data. As in every CRC
-    /// record, the data does not enter the CRC.
+    /// Appends a sync point, which marks everything before it as durable: a CRC record whose data is its own offset in
+    /// the segment.
     pub(crate) fn sync_point(&mut self, offset: u64) {
+        self.crc_with(&offset.to_le_bytes());
+    }
+
+    /// Appends a record that stores the segment file's length, so that a reader can detect truncation. It is a CRC record
+    /// whose data is the length, followed by its bitwise complement.
+    pub(crate) fn length_note(&mut self, bytes: u64) {
+        self.crc_with([bytes.to_le_bytes(), (!bytes).to_le_bytes()].as_flattened());
+    }
+
+    /// Appends a CRC record that carries `data`. As in every CRC record, the data does not enter the running CRC.
+    fn crc_with(&mut self, data: &[u8]) {
         let start = self.pending.len();
         self.pending.resize(start + PREFIX_MAX, 0);
         let prefix = self.prefix(start, Kind::Crc);
         self.pending.truncate(start + FRAME_BYTES + prefix);
 
-        self.pending.extend_from_slice(&[TAG_DATA, size_of::<u64>() as u8]);
-        self.pending.extend_from_slice(&offset.to_le_bytes());
+        self.pending.extend_from_slice(&[TAG_DATA, data.len() as u8]);
+        self.pending.extend_from_slice(data);
         self.frame(start, self.pending.len() - start - FRAME_BYTES);
     }
 
@@ -141,8 +153,9 @@ impl Encoder {
         start
     }
 
-    /// Checksums the data at the buffer's end and fills in the header. If the CRC's varint is shorter than the room
-    /// that `begin` left, moves the data up to the header.
+    /// Completes the record that starts at `start`, whose data is at the end of the buffer: computes its CRC and fills in
+    /// its header. `begin` left room for the longest possible header, so if the CRC's varint is shorter, the data is moved
+    /// to close the gap.
     fn finish(&mut self, start: usize, kind: Kind, data_len: usize) {
         let data_at = start + PREFIX_MAX + 1 + varint_len(data_len as u64);
         assert_eq!(
@@ -194,15 +207,10 @@ fn varint_len(value: u64) -> usize {
 }
 
 /// Writes `value` as a varint at the beginning of `to`, and returns the number of bytes written.
-fn put_varint(to: &mut [u8], mut value: u64) -> usize {
-    let mut at = 0;
-    while value >= 0x80 {
-        to[at] = value as u8 | 0x80;
-        value >>= 7;
-        at += 1;
-    }
-    to[at] = value as u8;
-    at + 1
+fn put_varint(mut to: &mut [u8], value: u64) -> usize {
+    let room = to.len();
+    prost::encoding::encode_varint(value, &mut to);
+    room - to.len()
 }
 
 #[cfg(test)]
@@ -278,7 +286,8 @@ mod tests {
             prop_assert_eq!(encoder.pending(), &expected[..]);
         }
 
-        /// Covers every varint length of the CRC, and so every width of the gap that `finish` closes.
+        /// The encoder leaves room for the longest CRC varint, and moves the data if the CRC turns out shorter. This test
+        /// covers every varint length.
         #[test]
         fn short_crcs_leave_no_gap(bits in 0u32..33, data in prop::collection::vec(any::<u8>(), 1..40)) {
             let wanted = if bits == 0 { 0 } else { u32::MAX >> (32 - bits) };

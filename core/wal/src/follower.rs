@@ -1,8 +1,8 @@
 //! Reads a log while a member appends to it.
 //!
-//! A follower takes no lock and keeps no file open between reads, so the member can purge any segment. Each read begins
-//! by decoding the previous read's last record again. The running CRC covers the whole history, so a log that was
-//! replaced meanwhile cannot pass for the old one.
+//! A [`Follower`] takes no lock and keeps no file open between reads, so the member can purge any segment. Each read
+//! begins by decoding the previous read's last record again. The running CRC covers all earlier records, so a log that
+//! was replaced meanwhile is detected.
 
 use crate::{
     Error, Result,
@@ -16,26 +16,28 @@ use proto::etcdserverpb::Metadata;
 use std::{io::ErrorKind, path::Path};
 use units::{Index, Term};
 
-/// How a read has ended.
+/// Why [`Follower::read`] has returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Followed {
     /// All records that were complete when the read began have been returned.
     ToEnd,
-    /// The read has stopped at its limit.
+    /// The read has reached its `bytes_max`; more records may follow.
     ToLimit,
-    /// The last record that was returned is gone: its segment was purged, or the log was replaced.
+    /// Reading cannot continue, because the last record that was returned is gone: its segment was purged, or the log was
+    /// replaced.
     Lost,
 }
 
-/// A place in a growing log.
+/// A reader that tails a WAL while a member appends to it, like `tail -f`. It is unrelated to a raft follower.
 #[derive(Clone, Debug)]
 pub struct Follower {
     segment: SegmentName,
-    /// The last record that was read from `segment`.
+    /// The position of the last record that was read from `segment`.
     last: Option<Bookmark>,
     /// The running CRC after the last record that was read; 0 before the first.
     crc: u32,
-    /// The term of the last hard state, and the first metadata. They reveal a record whose type is damaged.
+    /// The term of the last hard state read. No CRC covers a record's type, so a corrupt type is detected by comparing
+    /// later records with this term and with `metadata`, the first metadata read.
     term: Term,
     metadata: Option<Metadata>,
 }
@@ -48,8 +50,8 @@ struct Bookmark {
 }
 
 impl Follower {
-    /// Starts at the beginning of the segment after which the entry `index` was last written. Returns `None` if that
-    /// segment has been purged.
+    /// Creates a reader that will reach the entry `index`: it starts at the last segment whose first index is at most
+    /// `index`. Returns `None` if that segment has been purged.
     ///
     /// # Errors
     /// `dir` cannot be listed, or holds no segment.
@@ -81,7 +83,7 @@ impl Follower {
             let next = names.iter().find(|name| Some(name.seq) == self.segment.seq.checked_add(1));
             match (self.read_segment(disk, dir, &mut bytes_left, records), next) {
                 (Err(error), _) if is_missing(&error) => return Ok(Followed::Lost),
-                // The successor's first record repeats the running CRC, which proves that no record was left out.
+                // Go on to the next segment. Its first record repeats the running CRC, which proves that no record was skipped.
                 (Ok(Followed::ToEnd), Some(next)) => {
                     self.segment = *next;
                     self.last = None;
@@ -103,8 +105,8 @@ impl Follower {
         let start = self.last.unwrap_or(Bookmark { offset: 0, crc: self.crc });
         let mut decoder = Decoder::resume(&segments, start.offset, start.crc)?;
 
-        // The first record must continue the previous read: it is that read's last record, or the CRC record that
-        // begins a segment.
+        // Check that the log has not been replaced since the previous read. The first record decoded here must be the last
+        // record of that read again, or the CRC record that begins a segment, and its CRC must match.
         match decoder.next_of_any_kind() {
             Ok(Some(_)) if self.last.is_some() && decoder.crc() == self.crc => {}
             Ok(Some(record)) if self.last.is_none() => {

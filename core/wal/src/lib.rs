@@ -11,7 +11,10 @@
 //! - Records are durable once [`Wal::sync`] returns. A crash preserves a prefix of the records appended after that.
 //! - Only zeroes follow the last record of the tail segment, so a later torn write cannot combine with old bytes.
 //! - A *sync point* is a CRC record whose data is its own offset. Everything before it was durable when it was
-//!   written, so a gap before a sync point is damage and not a torn write. Go etcd reads it as any CRC record.
+//!   written, so a gap before a sync point is corruption and not a torn write. Go etcd reads it as any CRC record.
+//! - A *length note* is a CRC record that states a durable length of its segment file, up to the segment size. One is
+//!   written after the first sync point of each segment, and one after the first sync point since the log was opened. A
+//!   file that is shorter than its last length note has been truncated.
 //! - Entry indexes may step back, when a new leader overwrites entries, but never leave a gap.
 //!
 //! Limits: a new segment is started once the current one has reached [`SEGMENT_BYTES`]; a decoded record is no larger
@@ -65,19 +68,26 @@ pub enum Error {
     FileNotFound,
     #[error("wal: {0}")]
     Corrupt(String),
-    /// Damage whose place is known.
+    /// Corruption, with the segment and the offset at which it begins.
     #[error("{damage}: {place}")]
     At { damage: Box<Error>, place: Place },
 }
 
 impl Error {
-    /// Adds the place at which the damage begins.
+    /// Adds the segment and the offset at which the corruption begins.
     pub fn at(self, place: Place) -> Error {
         Error::At { damage: Box::new(self), place }
     }
 }
 
-/// A byte of the log.
+/// Describes a segment file that has been truncated: its length, and the greater length that the log recorded for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shrinkage {
+    pub bytes: u64,
+    pub former_bytes: u64,
+}
+
+/// A position in the log: a segment and a byte offset in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// The name of the segment.

@@ -52,7 +52,9 @@ fn delete(disk: &dyn Disk, dir: &Path, names: &[String], keep: usize, is_log: bo
         // Hold the lock until the file is removed, so that no other process starts using it in between.
         let file = match lock(disk, &path) {
             Ok(None) => break,
-            // The lock of another user's file cannot be tested. A log releases its segments in order, so a later one tells.
+            // A file that belongs to another user cannot be opened to test its lock. Delete it anyway, unless it is a WAL
+            // segment that may be in use. A member unlocks its segments oldest first, so this segment is unused if a later
+            // one is unlocked.
             Err(error)
                 if error.kind() == io::ErrorKind::PermissionDenied
                     && (!is_log || has_released(disk, dir, &names[at + 1..])) =>
@@ -64,7 +66,7 @@ fn delete(disk: &dyn Disk, dir: &Path, names: &[String], keep: usize, is_log: bo
 
         let file = match file.and_then(|file| disk.remove_file(&path).map(|()| file)).inspect_err(warn) {
             Ok(file) => file,
-            // A log with a missing segment cannot be opened.
+            // Stop here: deleting a later segment would leave a gap, and a log with a gap cannot be opened.
             Err(_) if is_log => break,
             Err(_) => continue,
         };
@@ -72,7 +74,8 @@ fn delete(disk: &dyn Disk, dir: &Path, names: &[String], keep: usize, is_log: bo
         // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one.
         disk.sync_dir(dir)?;
         if let Some(file) = file {
-            // Some file systems cannot truncate when they are full. Closing the file frees the rest.
+            // Free the deleted file's space gradually, and ignore errors: some file systems cannot truncate when they are
+            // full, and closing the file frees the rest anyway.
             _ = shrink(&*file);
         }
         deleted.push(name.clone());
@@ -90,7 +93,7 @@ fn lock(disk: &dyn Disk, path: &Path) -> io::Result<Option<Arc<dyn File>>> {
     Ok(file.try_lock(LockKind::OpenFileDescription)?.then_some(file))
 }
 
-/// True if the first of `names` that can be opened is not in use.
+/// Finds the first file in `names` that can be opened, and returns true if nobody holds its lock.
 fn has_released(disk: &dyn Disk, dir: &Path, names: &[String]) -> bool {
     names.iter().find_map(|name| lock(disk, &dir.join(name)).ok()).is_some_and(|file| file.is_some())
 }

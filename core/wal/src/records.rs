@@ -61,7 +61,7 @@ pub(crate) fn typed(record: decoder::Record, crc: u32) -> Result<Record> {
     })
 }
 
-/// Returns the IDs from the newest segment in `dir` whose first records are intact.
+/// Returns the member and cluster IDs from the newest segment in `dir` whose first records are intact.
 pub fn find_metadata(disk: &dyn Disk, dir: &Path) -> Option<etcdserverpb::Metadata> {
     segment::list(disk, dir).ok()?.into_iter().rev().find_map(|name| {
         let segments = open_for_reading(disk, dir, vec![name]).ok()?;

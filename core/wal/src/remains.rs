@@ -1,7 +1,8 @@
 //! Examines the bytes after the last valid record, to tell a torn last write from a hole inside the log.
 //!
-//! A torn write may reach the disk in any order, so intact records behind a gap prove nothing by themselves. A sync
-//! point does, and so do records further away than one write reaches.
+//! The sectors of a torn write may reach the disk in any order, so intact records after a gap do not prove corruption by
+//! themselves. Two things do: a sync point (a record that marks everything before it as durable), and records that lie
+//! further from the gap than one write can reach.
 
 use crate::{
     Error, Place, Result,
@@ -13,7 +14,9 @@ use disk::File;
 use prost::Message;
 use proto::walpb;
 
-/// In a log without sync points, as Go etcd writes it, one unsynced write is taken to have at most this many bytes.
+/// The assumed maximum size of one unsynced WAL write. If intact records lie more than this many bytes after a gap in the
+/// log, the gap is corruption and not a torn write. For a WAL that Go etcd wrote, this is the only way to tell the two
+/// apart, because Go etcd does not record which bytes were synced.
 const WRITE_BYTES_MAX: u64 = 32 << 20;
 
 /// The contents of the last segment after its last valid record.
@@ -24,18 +27,20 @@ pub enum Remains {
     Nothing,
     /// Bytes that hold no verifiable record.
     Fragments,
-    /// Intact records, which one torn write may have left.
+    /// Intact records after a gap. One torn write may have left them, because its sectors can reach the disk in any order.
     Records,
 }
 
-/// The end of a parsed record. A record that begins there is intact if it continues the CRC.
+/// The end offset and the CRC of a parsed record. They are used to verify the record that begins at that offset, because
+/// each record's CRC is seeded with the CRC of the one before it.
 #[derive(Clone, Copy)]
 struct RecordEnd {
     at: usize,
     crc: u32,
 }
 
-/// Examines `file` from `end` on. Fails if the bytes there show that the log went on.
+/// Classifies the bytes of `file` after `end`, the end of the last valid record. Fails if they contain records from a later
+/// write than the one that broke off at `end`, because the log then has a hole rather than a torn tail.
 pub(crate) fn examine(file: &dyn File, end: &Place) -> Result<Remains> {
     let bytes = read_used(file, end.offset)?;
     let mut remains = if bytes.is_empty() { Remains::Nothing } else { Remains::Fragments };
@@ -62,11 +67,13 @@ pub(crate) fn examine(file: &dyn File, end: &Place) -> Result<Remains> {
             remains = Remains::Records;
         }
 
-        // A frame inside the previous record may be only a part of that record's data.
+        // Remember this record for verifying the next one, unless it starts inside the previously parsed record. In that
+        // case it may be only payload bytes that look like a record.
         if previous.is_none_or(|previous| previous.at <= at) {
             previous = Some(RecordEnd { at: at + frame_bytes, crc: record.crc() });
         }
-        // Skip only a verified record. The length of any other may be wrong, and hide the records after it.
+        // Jump to the end of this record only if its CRC was verified. Otherwise its length may be wrong, and the jump
+        // could miss real records, so try the next aligned offset.
         at += if is_intact { frame_bytes } else { ALIGN_BYTES };
     }
     Ok(remains)
@@ -86,7 +93,8 @@ fn parse_frame(bytes: &[u8]) -> Option<(walpb::Record, usize)> {
     Some((walpb::Record::decode(body).ok()?, frame_bytes))
 }
 
-/// Reads from `from` to the end of the last chunk that is not all zero, and one chunk more, in which a record may end.
+/// Reads the file from the offset `from`, leaving out most of its trailing zeroes. One chunk (1 MiB) of those zeroes is
+/// included, because the last record may itself end in zero bytes.
 fn read_used(file: &dyn File, from: u64) -> Result<Vec<u8>> {
     let len = file.len()?;
     let zeroes = vec![0; CHUNK_BYTES.min(len.saturating_sub(from) as usize)];

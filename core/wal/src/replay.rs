@@ -5,7 +5,7 @@
 //! record discards all entries read so far.
 
 use crate::{
-    Error, Place, Result,
+    Error, Place, Result, Shrinkage,
     decoder::{Decoder, Record, Segment, Stop},
     encoder::Kind,
     remains::{self, Remains},
@@ -18,7 +18,8 @@ use proto::{etcdserverpb, raftpb, walpb};
 use std::path::Path;
 use units::{Index, Term};
 
-/// How often a log that another process may be writing is read again when it seems damaged.
+/// Maximum number of times that a log is read again when it seems corrupt. Another process may be appending to it, which
+/// can look like corruption.
 const READS_MAX: usize = 4;
 
 /// The contents of a log after the snapshot at which it was opened.
@@ -31,10 +32,13 @@ pub struct Replay {
     pub entries: Vec<raftpb::Entry>,
     /// True if a torn last write was erased. The damaged segment was first copied to `*.broken`, if the disk had space.
     pub repaired: bool,
-    /// The place after the last valid record.
+    /// The position after the last valid record.
     pub end: Place,
-    /// The bytes that followed `end` in the last segment.
+    /// What the last segment held after its last valid record: only zeroes, fragments, or intact records.
     pub remains: Remains,
+    /// Set if the last segment's file has been truncated: it is shorter than the length that the WAL stored for it. A crash
+    /// never causes that, but a WAL repair by Go etcd does.
+    pub shrinkage: Option<Shrinkage>,
 }
 
 /// Builds a [`Replay`], and collects the state that the writer needs to continue the log.
@@ -46,11 +50,12 @@ pub(crate) struct Replayer<'a> {
     pub(crate) metadata: Option<Bytes>,
     /// Index of the last entry, or of a snapshot record if that is higher. The next segment's name has this index + 1.
     pub(crate) last_index: Index,
-    /// The offset of the last segment's last sync point, or 0.
+    /// The offset in the last segment before which all records are known to be durable. It is the offset of the last sync
+    /// point (a record that is written after an fdatasync), or 0 if the segment has none.
     pub(crate) synced_offset: u64,
-    /// Whether the snapshot record for `start` was found.
+    /// Whether the WAL has a record of the snapshot from which the replay starts.
     matched: bool,
-    /// Term of the entry last written at the index of `start`.
+    /// The term of the entry that was last written at the index of the snapshot from which the replay starts, if there is one.
     start_term: Option<Term>,
 }
 
@@ -88,13 +93,14 @@ impl<'a> Replayer<'a> {
 
         let last = segments.last().expect("selection is never empty");
         let end = Place { file: last.name.to_string(), offset: decoder.offset() };
-        // A segment gets its name only after its first records are durable.
+        // A new segment is renamed into place only after its first records are durable, so a crash cannot leave it empty.
         if end.offset == 0 && last.name.seq > 0 {
             return Err(Error::Corrupt("the segment has lost its first records".into()).at(end));
         }
 
         self.replay.remains = remains::examine(&*last.file, &end)?;
         self.replay.end = end;
+        self.replay.shrinkage = decoder.shrinkage();
         self.synced_offset = decoder.synced_offset();
         Ok(decoder.crc())
     }
@@ -181,8 +187,8 @@ impl<'a> Replayer<'a> {
     }
 }
 
-/// No CRC covers a record's type, and one bit tells an entry from a hard state. An entry that is read as a hard state has
-/// its type, 0 or 1, in place of the term.
+/// Fails if a hard state record has a lower term than the one before it. That detects an entry record whose type a flipped
+/// bit has changed to hard state; no CRC covers a record's type. The entry's own type, 0 or 1, is then decoded as the term.
 pub(crate) fn check_state_type(state: &raftpb::HardState, term_before: Term) -> Result<()> {
     if state.raft_term() < term_before {
         return Err(Error::Corrupt(format!("the term falls from {term_before} to {}", state.raft_term())));
@@ -190,7 +196,8 @@ pub(crate) fn check_state_type(state: &raftpb::HardState, term_before: Term) -> 
     Ok(())
 }
 
-/// A hard state that is read as an entry has its term in place of the type, and no data.
+/// Fails if an entry looks like a configuration change without data. That detects a hard state record whose type a flipped
+/// bit has changed to entry; no CRC covers a record's type. The term is then decoded as the entry's type.
 pub(crate) fn check_entry_type(entry: &raftpb::Entry) -> Result<()> {
     if entry.r#type.unwrap_or(0) != raftpb::EntryType::EntryNormal as i32 && entry.data().is_empty() {
         return Err(Error::Corrupt("a configuration change without data".into()));
@@ -212,7 +219,8 @@ pub(crate) fn open_for_reading(disk: &dyn Disk, dir: &Path, names: Vec<SegmentNa
 
 /// Reads a log from `snapshot` without locking or repairing it; a torn tail is left out.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<Replay> {
-    // If a member appends meanwhile, its new records look like records behind a hole. A real hole stays in its place.
+    // Records that a member appends during the read can look like records after a hole. So read again: real corruption is
+    // reported at the same position twice.
     let mut suspect = None;
     for _ in 0..READS_MAX {
         match read_once(disk, dir, snapshot) {
@@ -228,7 +236,7 @@ fn read_once(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<
     let mut replayer = Replayer::new(snapshot);
     replayer.read(&open_for_reading(disk, dir, names)?)?;
 
-    // A torn last write was only left out, not erased.
+    // This read-only replay skips a torn last write but does not erase it, so it must not report a repair.
     replayer.replay.repaired = false;
     if !replayer.matched {
         return Err(Error::SnapshotNotFound);

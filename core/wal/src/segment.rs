@@ -11,7 +11,8 @@ pub const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 /// Bytes per read or write call when a whole file is zeroed, scanned or copied.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
-/// The directory, inside a log or snapshot directory, in which a repair keeps the damaged files.
+/// The name of the subdirectory, inside a WAL or snapshot directory, into which corrupt files are moved when a member is
+/// repaired.
 pub const DAMAGED_DIR: &str = "damaged";
 
 const DIGITS: usize = 16;
@@ -55,7 +56,7 @@ pub(crate) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
     list_with(disk, dir, |name| log::warn!(path:% = name; "ignored file in WAL directory"))
 }
 
-/// Like [`list`], for callers that list again and again, and so must not log each foreign file.
+/// Like [`list`], but does not warn about files that are not segments. It suits callers that list the directory repeatedly.
 pub(crate) fn list_quietly(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
     list_with(disk, dir, |_| {})
 }

@@ -30,7 +30,7 @@ pub fn encode(snapshot: &raftpb::Snapshot) -> Vec<u8> {
     snappb::Snapshot { crc: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
 }
 
-/// Like [`save`], with the `content` that [`encode`] has made.
+/// Like [`save`], for a caller that has already encoded the snapshot: `content` must be the result of [`encode`].
 pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, content: &[u8]) -> Result<()> {
     let (term, index) = position(snapshot);
     if index == Index::ZERO {
@@ -56,11 +56,11 @@ fn write(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Loads the newest intact snapshot that matches one of `records`. Damaged files are renamed to `*.broken` and
-/// skipped.
+/// Loads the newest intact `.snap` file whose term and index match one of `records`, the snapshot records of the WAL.
+/// Damaged files are renamed to `*.broken` and skipped.
 ///
 /// # Errors
-/// Fails if the directory cannot be listed or the file of a record cannot be read.
+/// Fails if the directory cannot be listed, or if a file that one of `records` names cannot be read.
 pub fn load_newest(
     disk: &dyn Disk,
     dir: &Path,
@@ -73,7 +73,8 @@ pub fn load_newest(
         let path = dir.join(name);
         let decoded = match read_file(disk, &path) {
             Ok(bytes) => decode(bytes),
-            // The file may be intact, as when the error is transient, or when the file belongs to another user.
+            // Fail rather than fall back to an older snapshot. The file may be intact: the error may be transient, or the
+            // file may belong to another user.
             Err(error)
                 if records
                     .iter()
@@ -105,7 +106,7 @@ pub fn load_newest(
     Ok(None)
 }
 
-/// Why a snapshot file is set aside.
+/// Why a snapshot file is invalid, and is renamed to `*.broken`.
 #[derive(Debug, thiserror::Error)]
 enum Broken {
     #[error(transparent)]

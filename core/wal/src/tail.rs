@@ -30,7 +30,7 @@ pub(crate) fn repair(
     }
     disk.sync_dir(dir)?;
 
-    // Erase only now that the copy, if there is one, is durable.
+    // Erase the torn write only after the `.broken` copy, if there is one, is durable.
     zero(&*segment.file, end, segment_bytes)?;
     log::info!(path:% = path.display(), error = "unexpected EOF"; "repaired");
     Ok(())

@@ -24,10 +24,11 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
-use units::{Index, Term};
+use units::{Index, MemberId, Term};
 use zeroing::{PAGE_BYTES, Zeroing};
 
-/// The names that Go etcd gives a segment until its first records are durable. Only the first is used here.
+/// The file names that Go etcd gives a new segment until its first records are durable. Quorate creates only `0.tmp`, but
+/// removes leftovers of both.
 const TEMPORARY_NAMES: [&str; 2] = ["0.tmp", "1.tmp"];
 
 /// An open log, positioned for appending.
@@ -45,12 +46,15 @@ pub struct Wal {
     encoder: Encoder,
     /// The segments whose file locks are held, oldest first. Never empty; records are appended to the last.
     segments: Vec<Segment>,
-    /// The offset in the last segment at which the pending bytes will be written.
+    /// The offset in the last segment at which the buffered records will be written.
     offset: u64,
     /// The value of `offset` at the last fdatasync.
     synced_offset: u64,
     zeroing: Zeroing,
-    /// True until [`Wal::reserve_spare`] has been tried for the next segment.
+    /// The durable length of the last segment's file, while it has yet to be stored in a WAL record; `None` afterwards.
+    /// [`Wal::append_sync_point`] stores it, so that a replay can detect that the file was truncated.
+    unnoted_bytes: Option<u64>,
+    /// True if the file for the next segment has yet to be preallocated. [`Wal::reserve_spare`] tries that once per segment.
     wants_spare: bool,
     /// The first failure, after which the state on disk is unknown.
     failure: Option<Failure>,
@@ -86,8 +90,8 @@ impl Wal {
         Wal::open_if(disk, dir, snapshot, segment_bytes, |_| Ok(()))
     }
 
-    /// Like [`Wal::open_sized`], but changes no segment unless `accept` agrees with the log as it was found. The caller
-    /// may know that the log must be longer.
+    /// Like [`Wal::open_sized`], but first passes the replayed log to `accept`, and changes no segment if `accept` fails. A
+    /// caller that knows that the log is missing entries can thus keep its corrupt end from being erased as a torn write.
     ///
     /// # Errors
     /// As [`Wal::open`], or the error of `accept`.
@@ -104,7 +108,8 @@ impl Wal {
             segments.push(lock(&*disk, &dir.join(name.to_string()), name)?);
         }
 
-        // Remove an earlier process's spare segments, which may occupy the last free space on the disk.
+        // Remove the files that an earlier process preallocated for its next segment. They may occupy the last free space
+        // on the disk.
         remove_spares(&*disk, dir)?;
 
         let mut replayer = Replayer::new(snapshot);
@@ -114,7 +119,8 @@ impl Wal {
 
         let last = segments.last().expect("selection is never empty");
         let offset = replayer.replay.end.offset;
-        // Intact records behind the end are a torn write too, so a copy is kept before they are erased.
+        // A torn write can also leave intact records after a gap. Handle them like any torn write: `tail::repair` saves a
+        // copy of the segment, and then erases them.
         replayer.replay.repaired |= replayer.replay.remains == Remains::Records;
         if replayer.replay.repaired {
             tail::repair(&*disk, dir, last, offset, segment_bytes)?;
@@ -125,12 +131,14 @@ impl Wal {
         // An earlier process may have left unsynced file names, and records that are unsynced or whose sync has failed.
         // Make them durable before relying on them.
         disk::rewrite(&*last.file, replayer.synced_offset..offset)?;
-        // If this sync fails, the next start must not trust the zeroes in the cache either.
+        // If this sync fails, evict the file from the page cache. Otherwise the next start would read from the cache the
+        // zeroes that erased a torn write, although they never reached the disk.
         last.file.sync_data().inspect_err(|_| _ = last.file.uncache())?;
         disk.sync_dir(dir)?;
         disk::ancestors::sync(&*disk, dir, 1)?;
 
         let zeroing = Zeroing::new(&*last.file, offset)?;
+        let unnoted_bytes = Some(last.file.len()?);
         let wal = Wal {
             disk,
             dir: dir.to_path_buf(),
@@ -143,6 +151,7 @@ impl Wal {
             offset,
             synced_offset: offset,
             zeroing,
+            unnoted_bytes,
             wants_spare: true,
             failure: None,
         };
@@ -179,32 +188,52 @@ impl Wal {
         self.encoder.written
     }
 
-    /// Records that everything appended so far is durable. Does nothing if that is not so.
+    /// Appends a sync point: a record that marks everything before it as durable, so that a replay can tell corruption
+    /// from a torn write. Does nothing if some records are not synced yet.
     pub fn append_sync_point(&mut self) {
-        if self.is_synced() {
-            self.encoder.sync_point(self.offset);
+        if !self.is_synced() {
+            return;
+        }
+
+        self.encoder.sync_point(self.offset);
+        // Store the file's length in the log, so that a replay can detect truncation. Cap it at the segment size: when a
+        // segment is full, we truncate it ourselves to the end of its records, but never below that size.
+        if let Some(bytes) = self.unnoted_bytes.take() {
+            self.encoder.length_note(bytes.min(self.segment_bytes));
         }
     }
 
-    /// Encodes an entry into the pending buffer.
+    /// Appends an entry to the in-memory buffer. It is durable after the next [`Wal::sync`].
     pub fn append_entry(&mut self, entry: &raftpb::Entry) {
+        // The first entry may have any index, because the WAL that a snapshot restore creates need not start at 1.
+        let is_first = self.last_index == Index::ZERO;
+        assert!(is_first || entry.raft_index() <= self.last_index + 1, "an entry leaves no gap in the log");
         self.encoder.message(Kind::Entry, entry);
         self.last_index = entry.raft_index();
         self.spill();
     }
 
-    /// Encodes a hard state into the pending buffer, unless the state is empty. Each new segment repeats the latest
-    /// state.
+    /// Appends a hard state to the in-memory buffer, unless the state is empty. Each new segment repeats the latest state.
     pub fn append_state(&mut self, state: &raftpb::HardState) {
         if state.is_empty() {
             return;
         }
+
+        let before = self.state;
+        assert!(state.raft_term() >= before.raft_term(), "the term never falls");
+        let has_voted = state.raft_term() == before.raft_term() && before.voted_for() != MemberId::NONE;
+        assert!(
+            !has_voted || state.voted_for() == before.voted_for(),
+            "a vote never changes within its term"
+        );
+        assert!(state.commit_index() <= self.last_index, "the commit index does not pass the last entry");
+
         self.state = *state;
         self.encoder.message(Kind::State, state);
         self.spill();
     }
 
-    /// Encodes a snapshot record into the pending buffer. Its `.snap` file must be durable already.
+    /// Appends a snapshot record to the in-memory buffer. Its `.snap` file must be durable already.
     pub fn append_snapshot(&mut self, snapshot: &walpb::Snapshot) {
         self.encoder.message(Kind::Snapshot, snapshot);
         self.last_index = self.last_index.max(snapshot.raft_index());
@@ -222,7 +251,8 @@ impl Wal {
         }
     }
 
-    /// Writes the pending buffer in one call and makes it durable with one fdatasync. Cuts the segment if it is full.
+    /// Writes the buffered records in one call and makes them durable with one fdatasync. Starts a new segment if the
+    /// current one is full.
     ///
     /// # Errors
     /// Any I/O error. The log is unusable afterwards.
@@ -250,8 +280,9 @@ impl Wal {
         Ok(())
     }
 
-    /// Allocates the space of the next segment, once for each. The next start frees it, and so has room on a disk that has
-    /// filled up meanwhile. The log also works without it.
+    /// Preallocates a spare file for the next segment; only the first call per segment has an effect. A restarting member
+    /// deletes that file, which gives it free space even if the disk has filled up. A failure is only logged, because the
+    /// log works without the spare file.
     pub fn reserve_spare(&mut self) {
         if !std::mem::take(&mut self.wants_spare) {
             return;
@@ -265,7 +296,7 @@ impl Wal {
         }
     }
 
-    /// For a log that will never fill its segment.
+    /// Makes [`Wal::reserve_spare`] skip the next segment's preallocation. Use it for a log that will never fill its segment.
     pub fn forgo_spare(&mut self) {
         self.wants_spare = false;
     }
@@ -276,9 +307,12 @@ impl Wal {
         disk::lost::check(&*self.disk, &self.dir.join(name.to_string()), &**file)
     }
 
-    /// After the loss of the open segment: whether the directory may hold other segments of this log, or a copy of it.
+    /// Call this after [`Wal::check_file`] has found that the open segment was deleted, moved or replaced. Returns true if
+    /// the WAL directory may still hold other segments of this log, or a copy of it, which a restart could mistake for the
+    /// whole log.
     ///
-    /// The log of a restore is neither. It has other IDs, or it has no vote and no leader's entry, even while it is still being written.
+    /// Returns false if the directory holds a new log that a snapshot restore has written. Such a log can be recognized
+    /// even while it is incomplete: it has other member or cluster IDs, or no record from after the first election.
     pub fn may_remain(&self) -> bool {
         let disk = &*self.disk;
         let is_empty = segment_names(disk, &self.dir).is_ok_and(|names| names.is_empty());
@@ -288,7 +322,7 @@ impl Wal {
         !(is_empty || has_other_ids || precedes_elections(disk, &self.dir))
     }
 
-    /// Syncs the log, and removes the spare segment.
+    /// Syncs the log, and removes the file that was preallocated for the next segment.
     pub fn close(mut self) -> Result<()> {
         self.sync()?;
         Ok(remove_spares(&*self.disk, &self.dir)?)
@@ -311,7 +345,8 @@ impl Wal {
             Some(Failure { kind, message: format!("an earlier write of the log failed: {error}") });
     }
 
-    /// Writes the pending buffer out when it is full. If the write fails, the next [`Wal::sync`] returns the error.
+    /// Writes the buffered records to the file, without a sync, if the buffer is full. If the write fails, the next
+    /// [`Wal::sync`] returns the error.
     fn spill(&mut self) {
         if self.encoder.pending().len() < PENDING_MAX_BYTES || self.failure.is_some() {
             return;
@@ -328,7 +363,8 @@ impl Wal {
         }
 
         let end = self.offset + pending.len() as u64;
-        // Write a new page whole. For a partial write, the kernel would first read the page's zeroes from the disk.
+        // If the write reaches a new 4 KiB page of the file, pad it with zeroes to the end of that page. To write only a
+        // part of a page, the kernel would first read the page from the disk.
         if end > self.offset.next_multiple_of(PAGE_BYTES) {
             let page_end = end.next_multiple_of(PAGE_BYTES).min(self.segment_bytes);
             self.encoder.pad(page_end.saturating_sub(end) as usize);
@@ -357,7 +393,8 @@ impl Wal {
     /// Truncates the current segment to its exact length and starts the next.
     fn cut(&mut self) -> Result<()> {
         assert!(self.is_synced(), "a segment is cut after a sync");
-        // Later checks see only the new segment.
+        // Check that nobody has deleted or replaced the segment that is being closed. This is the last chance, because
+        // `check_file` looks only at the newest segment.
         self.check_file().map_err(io::Error::from)?;
 
         let old = self.tail();
@@ -370,7 +407,7 @@ impl Wal {
 
         let name = SegmentName { seq: old.name.seq + 1, index: self.last_index + 1 };
         let temporary = self.dir.join(TEMPORARY_NAMES[0]);
-        // A file of this name is the spare, which holds only zeroes.
+        // If the temporary file exists, `reserve_spare` has preallocated it for this new segment, and it holds only zeroes.
         segment::reserve(&*self.disk.open(&temporary, OpenMode::Create)?, self.segment_bytes)?;
         let new = lock(&*self.disk, &temporary, name)?;
 
@@ -385,9 +422,10 @@ impl Wal {
         self.offset = self.encoder.pending().len() as u64;
         self.synced_offset = self.offset;
         self.zeroing = Zeroing::new(&*new.file, self.offset)?;
+        self.unnoted_bytes = Some(new.file.len()?);
         self.encoder.clear();
 
-        // Rename only now: a replay takes a segment without its first records for damage.
+        // Rename the segment only after its first records are durable, because a replay treats a segment without them as corrupt.
         let path = self.dir.join(name.to_string());
         self.disk.rename(&temporary, &path)?;
         self.disk.sync_dir(&self.dir)?;
@@ -398,7 +436,8 @@ impl Wal {
     }
 }
 
-/// A restore writes term 1, and the first election has term 2. Reading stops there, because the member's exit waits for it.
+/// True if the log in `dir` is readable and has no term above 1. A snapshot restore writes term 1, and the first election
+/// has term 2. Reading stops at the first higher term, because the member waits for the result before it exits.
 fn precedes_elections(disk: &dyn Disk, dir: &Path) -> bool {
     let read = visit_records::<Option<Error>>(disk, dir, |record| match record {
         Record::Entry(entry) if entry.raft_term() > Term(1) => Err(None),

@@ -42,6 +42,11 @@ impl Failure {
     }
 }
 
+/// The failure of a command that has not changed any data yet.
+pub fn refused(cause: impl std::fmt::Display) -> Failure {
+    Failure::new(ERROR, format!("nothing was changed: {cause}"))
+}
+
 /// A failure with the exit code [`BAD_ARGS`].
 pub fn bad_args(message: impl Display) -> Failure {
     Failure::new(BAD_ARGS, message)

@@ -37,6 +37,7 @@ pub fn topic<A>(program: &Program<A>, words: &[Arg]) -> Outcome {
         Err((_, error)) if program.root.strict => {
             return Err(Failure::new(program.root.usage_code, error.trim_end()));
         }
+        Err((group, _)) if group.commands.len() > 1 => return write_out(help(program, &group).as_bytes()),
         Err((root, _)) => root,
     };
 
@@ -58,7 +59,7 @@ fn usage_with<A>(program: &Program<A>, path: &Path<A>, flags: impl Iterator<Item
     }
 
     if !command.example.is_empty() {
-        let example = command.example.replace("PROGRAM", program.root.name());
+        let example = command.example;
         out.push_str(&format!("\n\nExamples:\n{example}"));
     }
     push_children(&mut out, program, path);

@@ -2,7 +2,7 @@
 //!
 //! A program is a table of commands and flags ([`spec::Program`]), from which parsing, help and completion are derived.
 //! They match cobra exactly, because scripts depend on it: an unambiguous prefix selects a subcommand, flags and
-//! arguments can be mixed, and `--` ends the flags.
+//! arguments can be mixed, and `--` ends the flags. Unlike in cobra, an unknown subcommand fails at every level.
 //!
 //! Start at [`main`].
 

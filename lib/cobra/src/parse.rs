@@ -7,6 +7,12 @@ use crate::flag::{Flag, Flags};
 /// Arguments are bytes: keys and values need not be UTF-8.
 pub type Arg = Vec<u8>;
 
+/// Converts an argument to a string, replacing invalid UTF-8, which protobuf strings cannot hold.
+#[must_use]
+pub fn text(arg: &Arg) -> String {
+    String::from_utf8_lossy(arg).into_owned()
+}
+
 /// Why the flags cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ParseError {

@@ -1,6 +1,7 @@
 //! Finds the command that a command line selects, as cobra does, and parses its flags.
 
 use notation::quote;
+use strsim::levenshtein;
 
 use crate::flag::{Flag, Flags};
 use crate::parse::{Arg, parse, unknown_flag};
@@ -86,8 +87,14 @@ pub fn resolve<A>(root: &'static Command<A>, args: &[Arg]) -> Resolved<A> {
         Err(error) => return Resolved::BadUsage(path, error),
     };
 
-    if flags.bool("help") || path.command().action.is_none() {
+    if flags.bool("help") {
         return Resolved::Help(path);
+    }
+    if path.command().action.is_none() {
+        // The search for a subcommand does not see an empty word, or one after `--`.
+        let Some(word) = positional.first() else { return Resolved::Help(path) };
+        let error = unknown_command(&path, word);
+        return Resolved::UnknownCommand(path, error);
     }
     match check_positional(&path, &positional).and_then(|()| check_required(&flags)) {
         Ok(()) => Resolved::Run(Invocation { path, flags, args: positional }),
@@ -98,8 +105,8 @@ pub fn resolve<A>(root: &'static Command<A>, args: &[Arg]) -> Resolved<A> {
 /// Returns the selected command, and the arguments without the command names.
 ///
 /// # Errors
-/// The first word is not a subcommand of the root, or under a [strict](Command::strict) root, a later word is not one of
-/// its parent. The message matches cobra's.
+/// A word is not a subcommand of the group before it. cobra has this error only at the root. Below the root it prints the
+/// group's help and succeeds, so that a script would take a misspelled command for done.
 #[allow(clippy::type_complexity)]
 pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<Arg>), (Path<A>, String)> {
     let mut path = Path { commands: vec![root] };
@@ -108,8 +115,7 @@ pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<
         let flags = search_flags(&path);
         let Some(at) = first_word(&rest, &flags) else { return Ok((path, rest)) };
         let Some(child) = child_named(path.command(), &rest[at], root.strict) else {
-            let unknown = (root.strict || path.commands.len() == 1) && !path.command().children.is_empty();
-            if unknown {
+            if !path.command().children.is_empty() {
                 let error = unknown_command(&path, &rest[at]);
                 return Err((path, error));
             }
@@ -207,7 +213,7 @@ fn unknown_command<A>(path: &Path<A>, word: &[u8]) -> String {
         .iter()
         .filter(|child| !child.hidden)
         .map(Command::name)
-        .filter(|name| distance(&word, name) <= SUGGESTION_DISTANCE || name.starts_with(&word))
+        .filter(|name| levenshtein(&word, name) <= SUGGESTION_DISTANCE || name.starts_with(&word))
         .collect();
 
     text + &suggestion(&near)
@@ -226,13 +232,13 @@ fn similar_flags<A>(path: &Path<A>, typed: &str) -> Vec<String> {
     // Two edits turn a very short word into any other, and one letter is a part of most names.
     let edits_max = SUGGESTION_DISTANCE.min(typed.len() / 2);
     let is_similar = |name: &&str| {
-        distance(&typed, name) <= edits_max
+        levenshtein(&typed, name) <= edits_max
             || typed.len() > 1 && (name.starts_with(&typed) || name.split('-').any(|word| word == typed))
     };
 
     let listed = path.local_flags().chain(path.inherited_flags()).filter(|flag| !flag.hidden);
     let mut names: Vec<&str> = listed.map(|flag| flag.name).filter(is_similar).collect();
-    names.sort_by_key(|name| (distance(&typed, name), *name));
+    names.sort_by_key(|name| (levenshtein(&typed, name), *name));
     names.dedup();
     names.iter().take(SUGGESTED_FLAGS_MAX).map(|name| format!("--{name}")).collect()
 }
@@ -247,29 +253,3 @@ fn suggestion(names: &[impl AsRef<str>]) -> String {
 const SUGGESTION_DISTANCE: usize = 2;
 /// An error suggests at most this many flags. A longer list is no easier to read than the help.
 const SUGGESTED_FLAGS_MAX: usize = 3;
-
-/// The Levenshtein distance between two words, in bytes.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, y) in b.bytes().enumerate() {
-            let replaced = diagonal + usize::from(x != y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[b.len()]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn edit_distances() {
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("gett", "get"), 1);
-    }
-}

@@ -39,8 +39,8 @@ pub struct Command<A: 'static> {
     /// The action to run. A command without one prints its help.
     pub action: Option<A>,
     pub positional: Positional,
-    /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, an unknown subcommand or
-    /// help topic is an error, and an unknown flag gets a suggestion instead of the usage.
+    /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, an unknown help topic is an
+    /// error, and an unknown flag gets a suggestion instead of the usage.
     pub strict: bool,
     /// A hidden command is not listed or completed, and cannot be abbreviated.
     pub hidden: bool,
@@ -80,6 +80,19 @@ impl<A> Command<A> {
     #[must_use]
     pub fn name(&self) -> &'static str {
         self.usage.split(' ').next().unwrap_or("")
+    }
+
+    /// A command without subcommands.
+    pub const fn leaf(
+        usage: &'static str,
+        short: &'static str,
+        flags: &'static [Flag],
+        action: A,
+    ) -> Command<A>
+    where
+        A: Copy,
+    {
+        Command { usage, short, flags, action: Some(action), ..Command::NONE }
     }
 
     /// The subcommand with exactly this name.

@@ -11,7 +11,7 @@ use super::{
 };
 use notation::quote;
 use std::{
-    fs::OpenOptions,
+    fs::{self, OpenOptions},
     io::{self, Write},
     path::Path,
     sync::{Arc, OnceLock},
@@ -124,8 +124,13 @@ impl Sink {
         }
 
         let failed = |reason| SinkError::Name { name: name.to_string(), reason };
-        if let Some(rotation) = rotation {
-            let file = RotatedFile::new(name.into(), rotation.clone());
+        // A directory, a pipe or a device is opened as without rotation. Behind a link, the file is rotated, and not the link.
+        let is_special = fs::metadata(name).is_ok_and(|found| !found.is_file());
+        if let Some(rotation) = rotation
+            && !is_special
+        {
+            let path = if Path::new(name).is_symlink() { fs::canonicalize(name).ok() } else { None };
+            let file = RotatedFile::new(path.unwrap_or(name.into()), rotation.clone());
             return file.map(Sink::Rotated).map_err(|error| failed(error.to_string()));
         }
 
@@ -199,6 +204,25 @@ mod tests {
             let error = Outputs::open(&[name.to_string()], None).expect_err(name);
             assert_eq!(error.to_string(), text);
         }
+    }
+
+    #[test]
+    fn rotation_moves_neither_a_directory_nor_a_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let rotation =
+            Rotation { bytes_max: 4, age_max: None, files_max: None, local_time: false, compress: false };
+        let open = |path: &Path| Sink::open(path.to_str().unwrap(), Some(&rotation));
+        assert!(open(dir.path()).is_err_and(|error| error.to_string().contains("is a directory")));
+
+        let [link, file] = ["link", "file"].map(|name| dir.path().join(name));
+        fs::write(&file, "old").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        let Ok(Sink::Rotated(mut rotated)) = open(&link) else { panic!("a file is rotated") };
+        rotated.write(b"new").unwrap();
+
+        assert!(link.is_symlink());
+        assert_eq!(fs::read_to_string(&link).unwrap(), "new");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);
     }
 
     #[test]

@@ -89,9 +89,14 @@ impl RotatedFile {
         self.rotate()
     }
 
-    /// Renames any existing file to a backup, and creates a new one with the same mode and owner.
+    /// Renames any existing file to a backup, and creates a new one with the same mode and owner. Anything but a
+    /// regular file stays where it is.
     fn rotate(&mut self) -> io::Result<FollowedFile> {
-        let previous = match fs::metadata(&self.path) {
+        let previous = match fs::symlink_metadata(&self.path) {
+            Ok(metadata) if !metadata.is_file() => {
+                let opened = FollowedFile::open(&self.path, OpenOptions::new().create(true).mode(FILE_MODE));
+                return opened.map_err(failed("open", &self.path));
+            }
             Ok(metadata) => {
                 fs::rename(
                     &self.path,

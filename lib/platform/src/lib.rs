@@ -30,3 +30,7 @@ pub fn describe_panic(panic: &PanicHookInfo) -> String {
     let name = thread.name().unwrap_or("<unnamed>");
     format!("\nthread '{name}' {panic}\nstack backtrace:\n{}", Backtrace::force_capture())
 }
+
+pub fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}

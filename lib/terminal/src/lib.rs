@@ -11,7 +11,7 @@ mod progress;
 pub mod screen;
 
 pub use colour::{Colour, Palette, is_capable};
-pub use columns::{Align, Columns, counted, grouped};
+pub use columns::{Align, Columns, counted, grouped, span};
 pub use escape::{argument, line, name};
 pub use json::{Raw, json};
 pub use progress::Progress;

@@ -20,8 +20,9 @@ use crate::endpoint::Endpoint;
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 /// The factor by which the delay grows after each further failure, as in gRPC.
 const BACKOFF_FACTOR: f64 = 1.6;
-/// The longest delay between attempts to connect, as in gRPC.
-const BACKOFF_MAX: Duration = Duration::from_secs(120);
+/// The longest delay between attempts to connect. With gRPC's two minutes, one connection of the proxy could grant a lease
+/// long before another can renew it.
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// A connected endpoint as [`Balancer::pick`] returns it.
 #[derive(Debug)]

@@ -25,6 +25,9 @@ pub(crate) enum Failure {
     /// The server has declared that it did not process the request (RFC 9113, section 8.7), so even a write can be sent again.
     #[error("the connection is draining")]
     Unprocessed,
+    /// Like [`Failure::Unprocessed`], but the server has ended the connection for an error. This request may be the cause.
+    #[error("the server has closed the connection with error code: {0:?}")]
+    Expelled(Reason),
     #[error("stream terminated by RST_STREAM with error code: {0:?}")]
     Reset(Reason),
     #[error("error reading from server: EOF")]
@@ -40,9 +43,11 @@ impl Failure {
     /// Classifies an error that has come before any response.
     fn of_request(error: &hyper::Error) -> Failure {
         // h2 gives the server's GOAWAY only to the streams beyond its last one. The others see the end of the connection.
-        let is_unprocessed = from_server(error)
-            .is_some_and(|error| error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM));
-        if is_unprocessed { Failure::Unprocessed } else { Failure::of_response(error) }
+        match from_server(error).and_then(|error| Some((error.is_go_away(), error.reason()?))) {
+            Some((true, Reason::NO_ERROR) | (false, Reason::REFUSED_STREAM)) => Failure::Unprocessed,
+            Some((true, reason)) => Failure::Expelled(reason),
+            _ => Failure::of_response(error),
+        }
     }
 
     fn of_response(error: &hyper::Error) -> Failure {
@@ -68,12 +73,13 @@ pub(crate) struct Channel {
     pub(crate) sender: SendRequest<Body>,
     /// The scheme and the authority of each request.
     pub(crate) origin: Uri,
+    pub(crate) trust: Arc<crate::trust::Trust>,
 }
 
 impl Channel {
     /// True once the connection takes no further calls. Calls that have begun may still go on.
     pub(crate) fn is_closed(&self) -> bool {
-        self.sender.is_closed()
+        self.sender.is_closed() || self.trust.is_withdrawn()
     }
 
     pub(crate) fn into_grpc(self) -> Grpc<Channel> {

@@ -2,7 +2,7 @@
 //!
 //! A write must not be applied twice. So at first a request is only sent again if no server can have processed it: its
 //! connection broke before taking it, or the server refused the stream, or ended the connection below it. This holds for
-//! every kind of call, and cannot be switched off.
+//! every kind of call, and cannot be switched off. [`token`] has the one exception.
 //!
 //! Beyond that, [`retry`] decides. A call makes up to [`MAX_ATTEMPTS`] attempts, each on the next connected endpoint, and
 //! sleeps for [`RETRY_PAUSE`] whenever it has tried a quorum of endpoints.
@@ -35,6 +35,7 @@ use crate::method::{self, Bidirectional, Rpc, ServerStreaming, Unary};
 use crate::raw::Raw;
 use crate::retry::{self, Retry};
 use crate::stream::{Receiver, Sender, removal};
+use crate::token;
 use crate::unsent::Unsent;
 
 /// The maximum number of attempts for one unary call.
@@ -92,6 +93,22 @@ impl Client {
     #[must_use]
     pub fn with_token(&self, token: Option<AsciiMetadataValue>) -> Client {
         Client { inner: Arc::clone(&self.inner), token }
+    }
+
+    /// Returns a client with the same settings, login and current endpoints, but with connections of its own.
+    #[must_use]
+    pub fn with_new_connections(&self) -> Client {
+        let config = self.inner.config.clone();
+        let balancer = Balancer::new(&config);
+        balancer.set_endpoints(&self.current_endpoints());
+        let token = Mutex::new(lock(&self.inner.token).clone());
+        Client { inner: Arc::new(Inner { config, balancer, token }), token: self.token.clone() }
+    }
+
+    /// The number of other clients that share this one's connections.
+    #[must_use]
+    pub fn sharers(&self) -> usize {
+        Arc::strong_count(&self.inner) - 1
     }
 
     /// The configured endpoints, unparsed.
@@ -249,7 +266,7 @@ impl Client {
 
     fn attempt(&self, at: &'static str, call: CallOptions, request: Raw) -> Boxed<'_, Raw> {
         Box::pin(async move {
-            self.check_size(&request)?;
+            self.check_size(request.encoded_len())?;
 
             let unary = |mut grpc: Grpc<Channel>, request, _| async move {
                 grpc.client_streaming(
@@ -275,6 +292,10 @@ impl Client {
     where
         F: Future<Output = Result<T, Status>>,
     {
+        let token = self.token();
+        let token = token.as_ref().map_or(&[][..], AsciiMetadataValue::as_bytes);
+        token::check(token)?;
+
         let mut failures = 0;
         loop {
             let Picked { channel, is_removed } = call.bound(self.inner.balancer.pick()).await?;
@@ -287,8 +308,13 @@ impl Client {
 
             // Withdraw the message after any error, so that the connection cannot send it later.
             let was_withdrawn = unsent.withdraw().is_some();
-            let is_unprocessed = Failure::behind(&status)
-                .is_some_and(|failure| was_withdrawn || failure == Failure::Unprocessed);
+            let is_unprocessed = match Failure::behind(&status) {
+                Some(Failure::Expelled(reason)) => {
+                    token::check_after_goaway(token, reason)?;
+                    true
+                }
+                failure => failure.is_some_and(|failure| was_withdrawn || failure == Failure::Unprocessed),
+            };
             failures += 1;
             if !is_unprocessed || failures == MAX_ATTEMPTS {
                 return Err(call.error(&status));
@@ -321,8 +347,11 @@ impl Client {
         request
     }
 
-    fn check_size(&self, request: &Raw) -> Result<(), Error> {
-        let size = request.encoded_len();
+    /// Checks the size of a request message against the configured limit.
+    ///
+    /// # Errors
+    /// The message is too large.
+    pub fn check_size(&self, size: usize) -> Result<(), Error> {
         let limit = self.inner.config.send_limit();
         if size > limit {
             return Err(Error::Status {

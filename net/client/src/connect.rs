@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use tokio::sync::oneshot;
 use crate::channel::Channel;
 use crate::config::Config;
 use crate::endpoint::{Address, Endpoint};
-use crate::transport::{Protocol, Transport, open};
+use crate::transport::{Protocol, Transport, open, secure};
+use crate::trust::Trust;
 
 /// Bounds one attempt to connect, as gRPC's minimum connect timeout does.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -42,24 +44,37 @@ pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Chan
         .map_err(|error| format!("invalid target address {name}, {error}"))?;
 
     let attempt = async {
-        let protocol = Protocol::Http2 { ping_timeout: config.keepalive().map(|pings| pings.timeout) };
-        let stream = open(endpoint.address.clone(), endpoint.host().to_owned(), config.tls.clone(), protocol);
-        let stream = stream.await.map_err(|error| dial_text(&endpoint.address, &error))?;
+        let (stream, trust) =
+            dial(endpoint, config).await.map_err(|error| dial_text(&endpoint.address, &error))?;
 
         let (first_read, preface) = oneshot::channel();
-        let stream = TokioIo::new(PrefaceReporter { stream, first_read: Some(first_read) });
+        let stream =
+            TokioIo::new(PrefaceReporter { stream, trust: trust.clone(), first_read: Some(first_read) });
         let handshake = builder(config).handshake(stream).await;
         let (sender, connection) = handshake.map_err(|error| dial_text(&endpoint.address, &error))?;
         tokio::spawn(connection);
 
         let result = preface.await.unwrap_or_else(|_| Err("EOF".to_owned()));
         result.map_err(|text| format!("error reading server preface: {text}"))?;
-        Ok(Channel { sender, origin })
+        Ok(Channel { sender, origin, trust })
     };
     match tokio::time::timeout(CONNECT_TIMEOUT, attempt).await {
         Ok(connected) => connected,
         Err(_) => Err(format!("transport: Error while dialing: dial tcp {}: i/o timeout", endpoint.address)),
     }
+}
+
+async fn dial(endpoint: &Endpoint, config: &Config) -> io::Result<(Box<dyn Transport>, Arc<Trust>)> {
+    let protocol = Protocol::Http2 { ping_timeout: config.keepalive().map(|pings| pings.timeout) };
+    let stream = open(endpoint.address.clone(), endpoint.host().to_owned(), None, protocol).await?;
+    let Some(tls) = &config.tls else { return Ok((stream, Arc::default())) };
+
+    let mut pass = tls.connector.pass();
+    let stream = secure(stream, endpoint.host(), tls, protocol).await?;
+    if let Some(pass) = &mut pass {
+        pass.admit(stream.get_ref().1.peer_certificates());
+    }
+    Ok((Box::new(stream), Trust::follow(pass)))
 }
 
 /// Sets each limit of hyper and h2 whose default does not serve. These defaults do:
@@ -89,8 +104,10 @@ fn builder(config: &Config) -> Builder<TokioExecutor> {
 }
 
 /// Wraps a connection and reports the result of its first read, which is the start of the server's preface.
+/// Reads and writes fail once the trust in the server has ended.
 struct PrefaceReporter {
     stream: Box<dyn Transport>,
+    trust: Arc<Trust>,
     first_read: Option<oneshot::Sender<Result<(), String>>>,
 }
 
@@ -111,6 +128,7 @@ impl AsyncRead for PrefaceReporter {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.trust.check()?;
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
 
@@ -138,6 +156,7 @@ fn check_preface(first_bytes: &[u8]) -> Result<(), String> {
 
 impl AsyncWrite for PrefaceReporter {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.trust.check()?;
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.defer_error(written, || bytes.len())
     }
@@ -148,6 +167,7 @@ impl AsyncWrite for PrefaceReporter {
         cx: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.trust.check()?;
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, parts);
         self.defer_error(written, || parts.iter().map(|part| part.len()).sum())
     }

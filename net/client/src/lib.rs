@@ -31,7 +31,9 @@ mod raw;
 mod retry;
 mod server_stream;
 mod stream;
+mod token;
 mod transport;
+mod trust;
 mod unsent;
 pub mod watch;
 
@@ -40,6 +42,7 @@ pub use client::{Client, MAX_ATTEMPTS};
 pub use config::{Config, DEFAULT_LOGGER, Login, Tls};
 pub use dns::{host::LookupError, srv};
 pub use error::{Error, EtcdError, code_name};
+pub use proto::keys::prefix_range_end;
 pub use proto::method;
 pub use raw::Raw;
 pub use server_stream::ServerStream;
@@ -48,30 +51,3 @@ pub use tonic::Code;
 
 /// The API version this client announces in the `client-api-version` metadata of every call.
 pub const API_VERSION: &str = "3.7";
-
-/// Returns the range end for a prefix: increments the last byte below 0xff and drops the bytes after it. Returns `\0`,
-/// which means no upper bound, if there is no such byte.
-#[must_use]
-pub fn prefix_range_end(prefix: &[u8]) -> Vec<u8> {
-    match prefix.iter().rposition(|byte| *byte < 0xff) {
-        Some(last) => {
-            let mut end = prefix[..=last].to_vec();
-            end[last] += 1;
-            end
-        }
-        None => vec![0],
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::prefix_range_end;
-
-    #[test]
-    fn prefix_ends_where_the_next_prefix_begins() {
-        assert_eq!(prefix_range_end(b"foo"), b"fop");
-        assert_eq!(prefix_range_end(b"a\xff\xff"), b"b");
-        assert_eq!(prefix_range_end(b"\xff"), b"\0");
-        assert_eq!(prefix_range_end(b""), b"\0");
-    }
-}

@@ -3,13 +3,11 @@
 //! The oldest key is the head; the owners of the others wait until all older keys are deleted. Each key has the form
 //! `<name>/<lease in hexadecimal>`, so a lease has at most one position. The caller must keep the lease alive.
 
+use bytes::Bytes;
 use proto::etcdserverpb as pb;
-use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::response_op::Response;
 use proto::mvccpb::KeyValue;
 use proto::mvccpb::event::EventType;
+use proto::queue;
 
 use crate::call::CallOptions;
 use crate::client::Client;
@@ -18,13 +16,16 @@ use crate::method;
 use crate::prefix_range_end;
 use crate::watch::Watcher;
 
+/// Pause after a failed read or watch of a ticket's own key.
+const RETRY_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
+
 /// A position in the queue.
 #[derive(Debug, Clone)]
 pub struct Ticket {
     client: Client,
     /// The prefix of all keys in the queue: `<name>/`.
-    prefix: Vec<u8>,
-    pub key: Vec<u8>,
+    prefix: Bytes,
+    pub key: Bytes,
     /// Create revision of the key.
     pub revision: i64,
 }
@@ -45,29 +46,15 @@ impl Ticket {
     /// # Errors
     /// The server returns an error, or the connection is lost.
     pub async fn enqueue(client: &Client, name: &[u8], lease: i64, value: &[u8]) -> Result<Ticket, Error> {
-        let prefix = [name, b"/"].concat();
-        let key = [prefix.as_slice(), format!("{lease:x}").as_bytes()].concat();
-
-        let put = pb::PutRequest {
-            key: key.clone().into(),
-            value: value.to_vec().into(),
-            lease,
-            ..pb::PutRequest::default()
-        };
-        let get = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
-        let request = pb::TxnRequest {
-            compare: vec![created_at(&key, 0)],
-            success: vec![operation(Request::RequestPut(put))],
-            failure: vec![operation(Request::RequestRange(get))],
-        };
+        let key = queue::key(name, lease);
+        let request = queue::enter(&key, value.to_vec().into(), lease, None);
         let response = client.call(&method::TXN, CallOptions::default(), request).await?;
-
-        let revision = match response.responses.first().and_then(|part| part.response.as_ref()) {
-            // The lease already has a key in this queue, and keeps that position.
-            Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.create_revision),
-            _ => response.header.unwrap_or_default().revision,
-        };
-        Ok(Ticket { client: client.clone(), prefix, key, revision })
+        Ok(Ticket {
+            client: client.clone(),
+            prefix: queue::prefix(name),
+            key,
+            revision: queue::create_revision(&response),
+        })
     }
 
     /// Waits until the ticket is first in the queue. Returns `None` if the ticket's key was deleted in the meantime. A
@@ -77,9 +64,9 @@ impl Ticket {
     /// The server refused, or the watch on an older key ended.
     pub async fn wait_for_head(&self) -> Result<Option<Head>, Error> {
         let waited = self.wait_for_older_keys().await?;
-        let request = pb::RangeRequest { key: self.key.clone().into(), ..pb::RangeRequest::default() };
+        let request = queue::get(&self.key);
         let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
-        let queued = response.kvs.first().is_some_and(|kv| kv.create_revision == self.revision);
+        let queued = queue::has_kept_place(&response, self.revision);
         let revision = if waited { response.header.unwrap_or_default().revision } else { self.revision };
         Ok(queued.then_some(Head { revision, response }))
     }
@@ -89,16 +76,7 @@ impl Ticket {
         let mut waited = false;
         loop {
             // Watch only the next older key, so that a deletion wakes one waiter and not all of them.
-            let request = pb::RangeRequest {
-                max_create_revision: self.revision - 1,
-                ..first_by_creation(&self.prefix, SortOrder::Descend)
-            };
-            // Do not send a `max_create_revision` of 0, which the server reads as no limit. The ticket then has
-            // revision 1, so no key is older.
-            if request.max_create_revision == 0 {
-                return Ok(waited);
-            }
-
+            let request = queue::predecessor(&self.prefix, self.revision);
             let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
             let Some(older) = response.kvs.into_iter().next() else { return Ok(waited) };
             waited = true;
@@ -126,18 +104,28 @@ impl Ticket {
         Err(Error::Plain("lost watcher waiting for delete".to_owned()))
     }
 
+    /// Returns once the ticket's key is known to be deleted. It outlasts errors, so the caller must also watch the lease.
+    pub async fn lost(&self) {
+        loop {
+            let request = queue::get(&self.key);
+            if let Ok(response) = self.client.call(&method::RANGE, CallOptions::default(), request).await {
+                let Some(kv) = response.kvs.first().filter(|kv| kv.create_revision == self.revision) else {
+                    return;
+                };
+                if self.wait_for_deletion(kv, response.header.unwrap_or_default().revision).await.is_ok() {
+                    return;
+                }
+            }
+            tokio::time::sleep(RETRY_WAIT).await;
+        }
+    }
+
     /// Deletes the ticket's key, unless it has since been deleted and created again.
     ///
     /// # Errors
     /// As [`Ticket::enqueue`].
     pub async fn leave(&self) -> Result<(), Error> {
-        let delete =
-            pb::DeleteRangeRequest { key: self.key.clone().into(), ..pb::DeleteRangeRequest::default() };
-        let request = pb::TxnRequest {
-            compare: vec![created_at(&self.key, self.revision)],
-            success: vec![operation(Request::RequestDeleteRange(delete))],
-            failure: vec![],
-        };
+        let request = queue::leave(&self.key, self.revision);
         self.client.call(&method::TXN, CallOptions::default(), request).await.map(drop)
     }
 }
@@ -145,7 +133,7 @@ impl Ticket {
 /// Follows the head of a queue.
 pub struct Observer {
     client: Client,
-    prefix: Vec<u8>,
+    prefix: Bytes,
     /// The watch on the current head's key.
     head: Option<Watcher>,
     /// Responses that `next` has not returned yet.
@@ -155,7 +143,7 @@ pub struct Observer {
 impl Observer {
     #[must_use]
     pub fn new(client: &Client, name: &[u8]) -> Observer {
-        let prefix = [name, b"/"].concat();
+        let prefix = queue::prefix(name);
         Observer { client: client.clone(), prefix, head: None, ready: std::collections::VecDeque::new() }
     }
 
@@ -191,7 +179,7 @@ impl Observer {
     }
 
     async fn find_head(&mut self) -> Result<(), Error> {
-        let request = first_by_creation(&self.prefix, SortOrder::Ascend);
+        let request = queue::owner(&self.prefix);
         let response = self.client.call(&method::RANGE, CallOptions::default(), request).await?;
         let header = response.header.unwrap_or_default();
         let (header, kv) = match response.kvs.into_iter().next() {
@@ -216,7 +204,7 @@ impl Observer {
     async fn first_put(&self, header: pb::ResponseHeader) -> Result<(pb::ResponseHeader, KeyValue), Error> {
         let mut watcher = Watcher::without_leader(&self.client);
         let request = pb::WatchCreateRequest {
-            key: self.prefix.clone().into(),
+            key: self.prefix.clone(),
             range_end: prefix_range_end(&self.prefix).into(),
             start_revision: header.revision,
             ..pb::WatchCreateRequest::default()
@@ -245,31 +233,4 @@ fn watch_lost() -> Error {
 
 fn range_response(header: pb::ResponseHeader, kv: KeyValue) -> pb::RangeResponse {
     pb::RangeResponse { header: Some(header), kvs: vec![kv], ..pb::RangeResponse::default() }
-}
-
-fn operation(request: Request) -> pb::RequestOp {
-    pb::RequestOp { request: Some(request) }
-}
-
-/// Compares the key's create revision with `revision`; 0 means that the key does not exist.
-fn created_at(key: &[u8], revision: i64) -> pb::Compare {
-    pb::Compare {
-        result: CompareResult::Equal as i32,
-        target: CompareTarget::Create as i32,
-        key: key.to_vec().into(),
-        target_union: Some(TargetUnion::CreateRevision(revision)),
-        ..pb::Compare::default()
-    }
-}
-
-/// Builds a request for the oldest (ascending) or newest (descending) key under a prefix.
-fn first_by_creation(prefix: &[u8], order: SortOrder) -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: prefix.to_vec().into(),
-        range_end: prefix_range_end(prefix).into(),
-        limit: 1,
-        sort_order: order as i32,
-        sort_target: SortTarget::Create as i32,
-        ..pb::RangeRequest::default()
-    }
 }

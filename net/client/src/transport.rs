@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::config::Tls;
 use crate::dial::{self, Profile};
@@ -58,13 +58,21 @@ pub(crate) async fn open_resolved(
         (None, Address::Unix(path)) => Box::new(UnixStream::connect(path).await?),
     };
     let Some(tls) = tls else { return Ok(stream) };
+    Ok(Box::new(secure(stream, &host, &tls, protocol).await?))
+}
 
-    let name = tls.connector.name_of(&host).map_err(io::Error::other)?;
+/// Performs the client's side of the TLS handshake.
+pub(crate) async fn secure(
+    stream: Box<dyn Transport>,
+    host: &str,
+    tls: &Tls,
+    protocol: Protocol,
+) -> io::Result<TlsStream<Box<dyn Transport>>> {
+    let name = tls.connector.name_of(host).map_err(io::Error::other)?;
     let mut config = tls.connector.config();
     if protocol == Protocol::Http1 {
         // The connector offers `h2`, which the server must not select for this connection.
         Arc::make_mut(&mut config).alpn_protocols.clear();
     }
-    let connector = TlsConnector::from(config);
-    Ok(Box::new(connector.connect(name, stream).await?))
+    TlsConnector::from(config).connect(name, stream).await
 }

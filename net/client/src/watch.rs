@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use prost::Message;
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use proto::mvccpb::Event;
 use tokio::sync::mpsc;
@@ -173,9 +174,21 @@ impl Watcher {
     pub fn insert(&mut self, number: WatchNumber, request: pb::WatchCreateRequest) {
         assert!(number >= self.next_number, "the numbers of watches ascend");
         self.next_number = number + 1;
+        let size = self.client.check_size(request.encoded_len());
         self.watches.insert(number, Watch { request, id: None });
+        if let Err(error) = size {
+            return self.refuse(number, error);
+        }
+
         self.waiting.insert(number);
         self.send_next();
+    }
+
+    /// Ends one watch that could not be created or resumed, unless it was cancelled meanwhile.
+    fn refuse(&mut self, number: WatchNumber, error: Error) {
+        if self.watches.remove(&number).is_some() {
+            self.ready.push_back((number, Notification { is_refused: true, ..Notification::closed(error) }));
+        }
     }
 
     /// Ends a watch, if it is still live.
@@ -258,12 +271,7 @@ impl Watcher {
         let Some(number) = self.creating.take() else { return };
         let id = response.watch_id;
         if response.canceled {
-            let error = Error::from_reason(None, &response.cancel_reason);
-            if self.watches.remove(&number).is_some() {
-                self.ready
-                    .push_back((number, Notification { is_refused: true, ..Notification::closed(error) }));
-            }
-            return;
+            return self.refuse(number, Error::from_reason(None, &response.cancel_reason));
         }
 
         let Some(watch) = self.watches.get_mut(&number) else {
@@ -357,12 +365,17 @@ impl Watcher {
     fn handle_stream_error(&mut self, error: &Error) {
         self.link = Link::Closed;
         self.backoff = self.backoff.mul_f64(BACKOFF_FACTOR).clamp(BACKOFF_FIRST, BACKOFF_MAX);
-        self.creating = None;
+        let creating = self.creating.take();
         self.active.clear();
 
         // The round robin leads the next stream away from a learner.
         let can_move = error.is(EtcdError::NotForLearner) && self.client.current_endpoints().len() > 1;
-        if (error.is_halt() && !can_move) || error.is(EtcdError::NoLeader) {
+        if let Some(number) = creating
+            && error.is_too_large()
+        {
+            // A member ends the whole stream for one create request that is too large. The other watches resume.
+            self.refuse(number, error.clone());
+        } else if (error.is_halt() && !can_move) || error.is(EtcdError::NoLeader) {
             for number in std::mem::take(&mut self.watches).into_keys() {
                 self.ready.push_back((number, Notification::closed(error.clone())));
             }

@@ -59,7 +59,7 @@ fn confirm_absent(host: &str) -> Result<(), String> {
 
     let configuration = with_implicit_search(
         &read("/etc/resolv.conf")?,
-        &read("/proc/sys/kernel/hostname").unwrap_or_default(),
+        &platform::host_name(),
         env::var("LOCALDOMAIN").ok().as_deref(),
     );
     let servers = query::name_servers(&configuration);
@@ -73,7 +73,7 @@ fn confirm_absent(host: &str) -> Result<(), String> {
 fn lacks_upstream(servers: &[SocketAddr], upstream: &str) -> bool {
     servers.iter().any(|server| server.ip() == query::RESOLVED_STUB)
         && !upstream.is_empty()
-        && !upstream.lines().any(|line| line.starts_with("nameserver"))
+        && query::parse(upstream).nameservers.is_empty()
 }
 
 /// Reads a file of the resolver. A missing file counts as empty.
@@ -94,7 +94,7 @@ fn uses_only_local_names(switch: &str) -> bool {
 /// Adds the search domains of resolv.conf(5) that are not in the file. The host's own domain is the default, and
 /// `LOCALDOMAIN` overrides the file.
 fn with_implicit_search(configuration: &str, own_name: &str, local_domain: Option<&str>) -> String {
-    let own_domain = own_name.trim().split_once('.').map_or("", |(_, domain)| domain);
+    let own_domain = own_name.split_once('.').map_or("", |(_, domain)| domain);
     let last_line = local_domain.map(|domains| format!("search {domains}")).unwrap_or_default();
     format!("search {own_domain}\n{configuration}\n{last_line}")
 }

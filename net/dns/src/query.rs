@@ -3,7 +3,6 @@
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, rdata::RData};
 use std::{
     fs,
-    hash::{BuildHasher, Hasher, RandomState},
     io::{self, Read, Write},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket},
     time::Duration,
@@ -26,11 +25,14 @@ pub(crate) fn configuration() -> String {
     String::from_utf8_lossy(&fs::read("/etc/resolv.conf").unwrap_or_default()).into_owned()
 }
 
+/// Skips what it does not understand, as the system's resolver does.
+pub(crate) fn parse(configuration: &str) -> resolv_conf::Config {
+    resolv_conf::Config::parse_with_errors(configuration.as_bytes()).0
+}
+
 pub(crate) fn name_servers(configuration: &str) -> Vec<SocketAddr> {
-    let listed = configuration.lines().filter_map(|line| {
-        let address = line.trim_start().strip_prefix("nameserver")?.split_whitespace().next()?;
-        Some(SocketAddr::new(address.parse().ok()?, PORT))
-    });
+    let listed =
+        parse(configuration).nameservers.into_iter().map(|address| SocketAddr::new(address.into(), PORT));
     let servers: Vec<_> = listed.take(SERVERS_MAX).collect();
     if servers.is_empty() { vec![(Ipv4Addr::LOCALHOST, PORT).into()] } else { servers }
 }
@@ -43,24 +45,12 @@ pub(crate) fn candidates(name: &str, configuration: &str) -> Vec<String> {
         return vec![absolute.to_owned()];
     }
 
-    let mut names = Vec::new();
-    let mut ndots = 1;
-    for mut words in configuration.lines().map(str::split_whitespace) {
-        match words.next() {
-            // In resolv.conf(5), the last of these lines replaces the earlier ones.
-            Some("search" | "domain") => {
-                let domains =
-                    words.map(|domain| domain.trim_end_matches('.')).filter(|domain| !domain.is_empty());
-                names = domains.map(|domain| format!("{name}.{domain}")).collect();
-            }
-            Some("options") => {
-                ndots = words.find_map(|word| word.strip_prefix("ndots:")?.parse().ok()).unwrap_or(ndots);
-            }
-            _ => {}
-        }
-    }
+    let configuration = parse(configuration);
+    let domains = configuration.get_last_search_or_domain().map(|domain| domain.trim_end_matches('.'));
+    let mut names: Vec<String> =
+        domains.filter(|domain| !domain.is_empty()).map(|domain| format!("{name}.{domain}")).collect();
 
-    let at = if name.matches('.').count() >= ndots { 0 } else { names.len() };
+    let at = if name.matches('.').count() >= configuration.ndots as usize { 0 } else { names.len() };
     names.insert(at, name.to_owned());
     names
 }
@@ -101,7 +91,7 @@ pub(crate) fn answer(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<A
 /// Returns `None` if the response is malformed, does not match the query, reports a server failure, or is a referral.
 fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec<RData<'static>>>> {
     // A random ID makes a response hard to forge.
-    let mut request = Packet::new_query(RandomState::new().build_hasher().finish() as u16);
+    let mut request = Packet::new_query(getrandom::u32().map_err(io::Error::other)? as u16);
     request.set_flags(PacketFlag::RECURSION_DESIRED);
     let owner = Name::new(name).map_err(io::Error::other)?;
     request.questions.push(Question::new(owner, kind.into(), CLASS::IN.into(), false));

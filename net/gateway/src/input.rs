@@ -67,6 +67,10 @@ impl Input {
         };
 
         let value = self.text.split_to(end).freeze();
+        if end > self.text.len() {
+            // The rest would keep the value's buffer alive for as long as the stream is open.
+            self.text = BytesMut::from(&self.text[..]);
+        }
         self.charge.set(self.text.len());
         self.scanner = Scanner::default();
         self.scanned = 0;

@@ -20,6 +20,7 @@ mod response;
 mod routes;
 mod schema;
 mod socket;
+mod streams;
 
 pub use calls::{Gateway, Limits, Turn};
 pub use routes::streaming_paths;

@@ -1,4 +1,6 @@
 //! A blocking connection, with or without TLS. The socket's timeouts limit every read and write.
+//!
+//! Reads and writes fail once the other side's certificate has lost its trust.
 
 use crate::session::{self, HandshakeError, Progress, Session};
 use socket2::Socket;
@@ -7,6 +9,7 @@ use std::{
     net::{Shutdown, TcpStream},
     time::{Duration, Instant},
 };
+use tls::Standing;
 
 #[derive(Debug)]
 pub struct Blocking {
@@ -34,7 +37,7 @@ impl Blocking {
         host: &str,
         deadline: Instant,
     ) -> Result<Blocking, String> {
-        let pass = connector.settings().pass();
+        let pass = connector.pass();
         let mut connection = session::new_client(connector, host)?;
 
         loop {
@@ -70,6 +73,15 @@ impl Blocking {
         }
         self.socket.shutdown(Shutdown::Write)
     }
+
+    fn check_standing(&mut self) -> io::Result<()> {
+        match self.session.as_mut().map(|session| session.standing(Instant::now())) {
+            Some(Standing::Ended) => {
+                Err(io::Error::new(io::ErrorKind::PermissionDenied, "its certificate is no longer trusted"))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 impl From<TcpStream> for Blocking {
@@ -87,6 +99,7 @@ impl From<Socket> for Blocking {
 
 impl Read for Blocking {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.check_standing()?;
         match &mut self.session {
             Some(session) => session.read_some(&mut self.socket, buffer),
             None => self.socket.read(buffer),
@@ -97,6 +110,7 @@ impl Read for Blocking {
 impl Write for Blocking {
     /// After `WouldBlock`, the caller must retry with the same bytes.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.check_standing()?;
         match &mut self.session {
             Some(session) => session.write(&mut self.socket, bytes),
             None => self.socket.write(bytes),

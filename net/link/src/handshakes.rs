@@ -27,7 +27,7 @@ use std::{
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
-use tls::{Origin, Refused, Subject, secret::Pass};
+use tls::{Origin, Pass, Refused, Subject};
 
 /// etcd's time limit for one handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -356,8 +356,8 @@ impl Worker {
 
     fn begin(&mut self, handshake: Handshake) {
         let pass = match &handshake.side {
-            Side::Accept { acceptor, .. } => acceptor.settings().pass(),
-            Side::Connect { connector, .. } => connector.settings().pass(),
+            Side::Accept { acceptor, .. } => acceptor.pass(),
+            Side::Connect { connector, .. } => connector.pass(),
         };
         let phase = match &handshake.side {
             Side::Accept { plain: true, .. } => Ok(Phase::FirstByte),

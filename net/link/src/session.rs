@@ -6,7 +6,7 @@ use std::{
     io::{self, ErrorKind, Read, Write},
     time::Instant,
 };
-use tls::secret::{Pass, Standing};
+use tls::{Pass, Standing};
 
 /// `read_all` yields to other connections once it has read this many bytes of TLS overhead (socket bytes minus
 /// plaintext). The overhead can be large, because a sender may put every byte
@@ -24,7 +24,7 @@ pub struct Session {
     unflushed: usize,
     /// True if input or a TLS close may be pending that no readiness event will announce.
     more: bool,
-    /// `None` unless a secret has admitted the connection.
+    /// `None` if the other side is not verified.
     pass: Option<Pass>,
 }
 
@@ -54,10 +54,8 @@ impl<S: Read> Read for Metered<'_, S> {
 impl Session {
     /// `more` is true if application data or EOF arrived together with the end of the handshake.
     pub(crate) fn new(connection: Connection, more: bool, mut pass: Option<Pass>) -> Session {
-        match (&mut pass, connection.peer_certificates()) {
-            (Some(pass), Some([leaf, ..])) => pass.certify(leaf),
-            (Some(pass), _) => pass.leave_uncertified(),
-            (None, _) => {}
+        if let Some(pass) = &mut pass {
+            pass.admit(connection.peer_certificates());
         }
         Session { connection, unflushed: 0, more, pass }
     }

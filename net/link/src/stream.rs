@@ -11,7 +11,7 @@ use std::{
     net::Shutdown,
     time::Instant,
 };
-use tls::secret::Standing;
+use tls::Standing;
 
 #[derive(Debug)]
 pub struct Stream {

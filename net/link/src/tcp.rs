@@ -25,7 +25,7 @@ pub enum Profile {
     Go,
     /// etcd's package `transport`: the listeners of a member and of the gRPC proxy, dials of peers, and HTTP requests.
     Etcd,
-    /// A dial of grpc-go, which leaves the timing of the probes to the system's settings.
+    /// A dial of grpc-go. That leaves the timing of the probes to the system, which waits for two hours. Here it is that of [`Profile::Go`].
     Grpc {
         /// The time that the connection's pings wait for an answer; `None` without pings. Data that stays unacknowledged
         /// for this long ends the connection too (`TCP_USER_TIMEOUT`).
@@ -49,8 +49,26 @@ impl Profile {
             Profile::Go => socket.set_tcp_keepalive(&probes.with_time(GO_IDLE)),
             Profile::Etcd => socket.set_tcp_keepalive(&probes.with_time(ETCD_IDLE)),
             Profile::Grpc { ping_timeout } => {
-                socket.set_keepalive(true)?;
+                socket.set_tcp_keepalive(&probes.with_time(GO_IDLE))?;
                 socket.set_tcp_user_timeout(ping_timeout)
+            }
+        }
+    }
+}
+
+/// Accepts the next connection on an event loop of tokio, and sets its options. An error usually means that the file
+/// descriptors are used up, so it is followed by a pause.
+pub async fn accept(listener: &tokio::net::TcpListener, profile: Profile) -> tokio::net::TcpStream {
+    const PAUSE: Duration = Duration::from_millis(100);
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => {
+                profile.apply(&stream);
+                return stream;
+            }
+            Err(error) => {
+                log::warn!(error = notation::os_error(&error); "failed to accept a connection");
+                tokio::time::sleep(PAUSE).await;
             }
         }
     }
@@ -71,15 +89,14 @@ mod tests {
     }
 
     #[test]
-    fn each_profile_has_the_values_of_go() {
+    fn each_profile_probes_within_seconds() {
         let open = || Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        let system = timing(&open());
         let ping_timeout = Some(Duration::from_secs(6));
         for (profile, expected, user_timeout) in [
             (Profile::Go, [15, 15, 9], None),
             (Profile::Etcd, [30, 15, 9], None),
-            (Profile::Grpc { ping_timeout: None }, system, None),
-            (Profile::Grpc { ping_timeout }, system, ping_timeout),
+            (Profile::Grpc { ping_timeout: None }, [15, 15, 9], None),
+            (Profile::Grpc { ping_timeout }, [15, 15, 9], ping_timeout),
         ] {
             let socket = open();
             profile.apply(&socket);

@@ -143,9 +143,9 @@ pub enum Event {
     RoundTrip { id: MemberId, smoothed: Duration },
     /// A peer reports that the local member was permanently removed from the cluster. Reported once.
     Removed,
-    /// A caller with the local cluster ID has asked for a stream, but is no member. `urls` are the peer URLs that it
-    /// claims. At most a few calls per second are reported.
-    UnknownCaller { id: MemberId, urls: Vec<String> },
+    /// A caller has asked for a stream, but is no member. `urls` are the peer URLs that it claims. A caller with another
+    /// cluster ID `is_foreign`, and is reported only to a member without peers. At most a few calls per second are reported.
+    UnknownCaller { id: MemberId, urls: Vec<String>, is_foreign: bool },
     /// The peer with this ID has become active: a stream, POST request or snapshot transfer to it succeeded.
     Active(MemberId),
     /// The peer `id` is no longer active: a stream, POST request or snapshot transfer to it failed, or it was removed.

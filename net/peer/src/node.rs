@@ -60,7 +60,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tls::secret::Standing;
+use tls::Standing;
 use units::MemberId;
 use writer::Writers;
 
@@ -435,7 +435,7 @@ impl Node {
         self.run_tasks();
     }
 
-    /// Follows a change of the secrets. Streams are replaced before a peer stops trusting them, so a rotation loses no message.
+    /// Follows a reload of certificates or secrets. Streams are replaced before a peer stops trusting them, so a rotation loses no message.
     fn review_connections(&mut self) {
         for key in self.cx.connections.keys() {
             let cx = &mut self.cx;
@@ -443,7 +443,7 @@ impl Node {
                 None | Some(Standing::Current) => {}
                 Some(Standing::Outdated | Standing::Withdrawn) => self.readers.replace(cx, key),
                 Some(Standing::Ended) => {
-                    cx.close(key, CloseReason::Error("its secret is no longer trusted".into()))
+                    cx.close(key, CloseReason::Error("its certificate is no longer trusted".into()))
                 }
             }
             self.run_tasks();

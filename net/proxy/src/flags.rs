@@ -325,6 +325,27 @@ mod tests {
     }
 
     #[test]
+    fn a_ca_or_a_revocation_list_must_apply_to_the_clients() {
+        for (flags, removed) in [
+            ("--listen-addr=:1 --client-crl-file=a", Some("--client-crl-file")),
+            ("--listen-addr=:1 --client-crl-file=a --auto-tls", Some("--client-crl-file")),
+            ("--listen-addr=:1 --client-crl-file=a --cert-file=b --key-file=c", Some("--client-crl-file")),
+            ("--trusted-ca-file=a --auto-tls", Some("--trusted-ca-file")),
+            ("--listen-addr=:1 --client-crl-file=a --cert-file=b --key-file=c --trusted-ca-file=d", None),
+            ("--listen-addr=localhost:1 --client-crl-file=a --auto-tls", None),
+        ] {
+            let line: Vec<_> =
+                format!("etcd grpc-proxy start {flags}").split(' ').map(String::from).collect();
+            let Ok(Parsed::GrpcProxy { settings, .. }) = read(&line) else { panic!("{flags}") };
+            let error = settings.check().err().map(|error| format!("{error:?}"));
+            assert_eq!(error.is_some(), removed.is_some(), "{flags}");
+            if let Some((error, flag)) = error.zip(removed) {
+                assert!(error.contains(&format!("or remove {flag}")), "{error}");
+            }
+        }
+    }
+
+    #[test]
     fn pings_have_a_minimum_interval_and_a_default_timeout() {
         let line =
             ["etcd", "grpc-proxy", "start", "--grpc-keepalive-interval=1ns", "--grpc-keepalive-timeout=0"];

@@ -14,6 +14,7 @@ mod namespace;
 mod route;
 mod settings;
 mod store;
+mod txn;
 mod upstream;
 mod watch;
 mod web;
@@ -89,7 +90,8 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
             "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS certificates. This option should be enabled only for testing purposes."
         );
     }
-    if config.tls.is_some() {
+    if let Some(Tls { connector }) = config.tls.clone() {
+        serve::follow_files(Arc::new(move |now| connector.refresh(now)));
         log::info!("tls-info" = settings::describe(&settings.members_tls()?); "gRPC proxy client TLS");
     }
 

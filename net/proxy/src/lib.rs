@@ -8,7 +8,6 @@ mod flags;
 mod l4;
 mod l7;
 mod metrics;
-mod random;
 mod serve;
 mod task;
 
@@ -67,6 +66,7 @@ pub fn run(arguments: &[String], process: Process) -> ExitCode {
 fn start(proxy: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
+        .thread_stack_size(proto::txn::STACK_BYTES)
         .build()
         .map_err(notation::os_context("start the event loop"))
         .map_err(Failure::error)?;

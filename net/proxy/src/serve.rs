@@ -16,13 +16,21 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
-use link::tcp::Profile;
+use link::tcp::{Profile, accept};
 use notation::os_error;
-use std::{convert::Infallible, io, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    io,
+    pin::pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tls::{Pass, Standing};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    time::timeout,
+    task::spawn_blocking,
+    time::{sleep, timeout},
 };
 use tokio_rustls::{LazyConfigAcceptor, rustls};
 use tonic::body::Body;
@@ -36,8 +44,6 @@ pub type Handler = Arc<dyn Fn(Request) -> BoxFuture<Response> + Send + Sync>;
 trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
-/// The delay after a failed accept, which usually means that file descriptors are exhausted.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a client may take for its TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an HTTP/1.1 client may take to send the headers of a request.
@@ -77,24 +83,12 @@ pub fn listen(address: &str) -> Result<TcpListener, Failure> {
         .map_err(|error| Failure::error(format!("listen tcp {address}: bind: {}", os_error(&error))))
 }
 
-/// Accepts the next connection, retrying after errors.
-pub async fn accept(listener: &TcpListener, profile: Profile) -> TcpStream {
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => {
-                profile.apply(&stream);
-                return stream;
-            }
-            Err(error) => {
-                log::warn!(error = os_error(&error); "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
-}
-
 /// Serves connections until the process ends, calling `handler` for each request.
 pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: Handler) {
+    if let Some(tls) = options.tls.clone() {
+        follow_files(Arc::new(move |now| tls.refresh(now)));
+    }
+
     let options = Arc::new(options);
     loop {
         let stream = accept(&listener, Profile::Etcd).await;
@@ -103,9 +97,11 @@ pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: H
 
         task::spawn(async move {
             match &options.tls {
-                None => serve_connection(Box::new(stream), &options, handler).await,
+                None => serve_connection(Box::new(stream), None, &options, handler).await,
                 Some(tls) => match timeout(HANDSHAKE_TIMEOUT, secure(stream, tls)).await {
-                    Ok(Ok(stream)) => serve_connection(Box::new(stream), &options, handler).await,
+                    Ok(Ok((stream, pass))) => {
+                        serve_connection(Box::new(stream), pass, &options, handler).await
+                    }
                     Ok(Err(error)) => log::debug!(error:% = error; "rejected connection"),
                     Err(_) => log::debug!("rejected connection: the handshake took too long"),
                 },
@@ -114,14 +110,34 @@ pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: H
     }
 }
 
+/// Starts a task that calls `refresh`, which reloads changed certificates and reviews those of the open connections.
+pub fn follow_files(refresh: Arc<dyn Fn(Instant) -> bool + Send + Sync>) {
+    task::spawn(async move {
+        loop {
+            let refresh = refresh.clone();
+            if spawn_blocking(move || refresh(Instant::now())).await.is_err_and(|error| error.is_cancelled())
+            {
+                return;
+            }
+            sleep(tls::REFRESH_INTERVAL).await;
+        }
+    });
+}
+
 /// Performs the server's side of the TLS handshake.
 async fn secure(
     stream: TcpStream,
     tls: &tls::Acceptor,
-) -> io::Result<tokio_rustls::server::TlsStream<TcpStream>> {
+) -> io::Result<(tokio_rustls::server::TlsStream<TcpStream>, Option<Pass>)> {
     let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
+    let mut pass = tls.pass();
     let config = tls.config(&start.client_hello());
-    start.into_stream(config).await.map_err(tls::with_go_error_text)
+    let stream = start.into_stream(config).await.map_err(tls::with_go_error_text)?;
+
+    if let Some(pass) = &mut pass {
+        pass.admit(stream.get_ref().1.peer_certificates());
+    }
+    Ok((stream, pass))
 }
 
 /// Sets each limit of hyper and h2 whose default does not serve. These defaults do:
@@ -131,7 +147,12 @@ async fn secure(
 ///   for [`ERROR_RESETS_MAX`].
 /// - A connection may carry 100 empty DATA frames that end no call. gRPC clients send none.
 /// - As in Go, a client may stay silent from the start. TCP's keep-alive notices if its host is gone.
-async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOptions, handler: Handler) {
+async fn serve_connection(
+    stream: Box<dyn Transport>,
+    pass: Option<Pass>,
+    options: &ConnectionOptions,
+    handler: Handler,
+) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     builder
@@ -152,9 +173,22 @@ async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOption
         let response = handler(request);
         async move { Ok::<_, Infallible>(response.await) }
     });
-    if let Err(error) =
-        after_ready_tasks(builder.serve_connection(TokioIo::new(Gathering::new(stream)), service)).await
-    {
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(Gathering::new(stream)), service));
+    let ended = match pass {
+        None => after_ready_tasks(connection).await,
+        Some(mut pass) => loop {
+            if let Ok(ended) = timeout(tls::REFRESH_INTERVAL, after_ready_tasks(connection.as_mut())).await {
+                break ended;
+            }
+            match pass.standing(Instant::now()) {
+                Standing::Current | Standing::Outdated => {}
+                Standing::Withdrawn => connection.as_mut().graceful_shutdown(),
+                Standing::Ended => break Err("its certificate is no longer trusted".into()),
+            }
+        },
+    };
+
+    if let Err(error) = ended {
         log::debug!(error:% = error; "a client's connection ended");
     }
 }

@@ -22,7 +22,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tls::secret::Standing;
+use tls::Standing;
 
 /// Time that a client has to send enough bytes for protocol detection, or to complete an HTTP/1.1 head or body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);

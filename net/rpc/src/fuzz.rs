@@ -116,7 +116,11 @@ fn track(event: &Event, open: &mut HashSet<CallId>) {
         }
         Event::Closed { id } => assert!(open.remove(id), "{id:?} gone and not open"),
         Event::Message { .. } | Event::HalfClose { .. } | Event::HttpBody { .. } => {}
-        Event::Sent { .. } | Event::Congestion { .. } | Event::Woken => {
+        Event::Sent { .. }
+        | Event::Congestion { .. }
+        | Event::Connected { .. }
+        | Event::Disconnected { .. }
+        | Event::Woken => {
             panic!("no event of a session: {event:?}")
         }
     }

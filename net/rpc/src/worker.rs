@@ -261,6 +261,7 @@ impl ConnectionWorker {
             return;
         }
 
+        self.events.push(Event::Connected { connection: id, peer: connection.peer() });
         if connection.stream.has_more() {
             // Input that arrived with the end of the TLS handshake causes no readiness event.
             self.enqueue(slot);
@@ -366,6 +367,7 @@ impl ConnectionWorker {
             self.events.push(Event::Closed { id });
         }
         connection.release_holdings(&mut self.events);
+        self.events.push(Event::Disconnected { connection: connection.id });
         connection.stream.deregister(self.poll.registry());
         self.recycle(std::mem::take(&mut connection.out));
 

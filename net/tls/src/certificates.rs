@@ -9,8 +9,9 @@ use crate::{
         signature::PublicKey,
     },
 };
+use pem::Pem;
 use rustls::{crypto::CryptoProvider, pki_types::CertificateDer, sign::CertifiedKey};
-use std::{fs, mem::discriminant, path::Path};
+use std::{env, fs, mem::discriminant, path::Path};
 
 const NO_PEM: &str = "tls: failed to find any PEM data in certificate input";
 
@@ -42,15 +43,17 @@ pub(crate) fn key_pair(pair: &KeyPairFiles, provider: &CryptoProvider) -> Result
 /// Returns the parsed leaf and all blocks labelled `CERTIFICATE`.
 pub(crate) fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDer<'static>>), String> {
     let (chain, others): (Vec<_>, Vec<_>) =
-        pem_blocks::parse(file).into_iter().partition(|block| block.label == "CERTIFICATE");
+        pem_blocks::parse(file)?.into_iter().partition(|block| block.tag() == "CERTIFICATE");
     if let Some(leaf) = chain.first() {
-        return Ok((
-            Certificate::parse(&leaf.der)?,
-            chain.into_iter().map(|block| block.der.into()).collect(),
-        ));
+        let leaf = Certificate::parse(leaf.contents())?;
+        // The other side judges the further certificates, but no side can read one that has lost a line.
+        if let Some(index) = chain.iter().position(|block| Reader(block.contents()).sequence().is_none()) {
+            return Err(format!("x509: malformed certificate (certificate {})", index + 1));
+        }
+        return Ok((leaf, chain.into_iter().map(|block| block.into_contents().into()).collect()));
     }
 
-    let labels: Vec<&str> = others.iter().map(|block| block.label.as_str()).collect();
+    let labels: Vec<&str> = others.iter().map(Pem::tag).collect();
     Err(match labels[..] {
         [] => NO_PEM.into(),
         [label] if label.ends_with("PRIVATE KEY") => {
@@ -66,21 +69,20 @@ pub(crate) fn parse_chain(file: &[u8]) -> Result<(Certificate, Vec<CertificateDe
     })
 }
 
-/// Loads the root certificates of a CA file, or the system's roots if `path` is `None`. As in etcd, every PEM block of
-/// the file must be a certificate, whatever its label.
+/// Loads the root certificates of a CA file, or the system's roots if `path` is `None`. As in etcd, a certificate counts
+/// whatever its label is. Other blocks are skipped, unless their label says that they are certificates.
 pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, String> {
-    let Some(path) = path else {
-        let system = rustls_native_certs::load_native_certs().certs;
-        return Ok(system.iter().filter_map(|der| Certificate::parse(der).ok()).collect());
-    };
+    let Some(path) = path else { return Ok(system_roots()) };
 
     load(path, |file| {
         let mut roots = Vec::new();
-        for (number, block) in (1..).zip(pem_blocks::parse(file)) {
-            let root = Certificate::parse(&block.der)
-                .map_err(|cause| format!("{cause} (PEM block {number}, {:?})", block.label))?;
-            if !roots.contains(&root) {
-                roots.push(root);
+        for (number, block) in (1..).zip(pem_blocks::parse(file)?) {
+            match Certificate::parse(block.contents()) {
+                Ok(root) if !roots.contains(&root) => roots.push(root),
+                Err(cause) if block.tag().ends_with("CERTIFICATE") => {
+                    return Err(format!("{cause} (PEM block {number}, {:?})", block.tag()));
+                }
+                _ => {}
             }
         }
 
@@ -88,6 +90,19 @@ pub(crate) fn authorities(path: Option<&Path>) -> Result<Vec<Certificate>, Strin
         // replace the roots in use.
         if roots.is_empty() { Err(NO_PEM.into()) } else { Ok(roots) }
     })
+}
+
+/// As in Go, unusable certificates of the system are skipped.
+fn system_roots() -> Vec<Certificate> {
+    let system = rustls_native_certs::load_native_certs().certs;
+    let mut roots: Vec<_> = system.iter().flat_map(|der| Certificate::parse(der)).collect();
+
+    // People write the file of this variable, and the library above misses a block that does not begin a line.
+    let blocks = env::var_os("SSL_CERT_FILE").and_then(|path| load(path.as_ref(), pem_blocks::parse).ok());
+    for block in blocks.iter().flatten().filter(|block| block.tag() == "CERTIFICATE") {
+        roots.extend(Certificate::parse(block.contents()).ok().filter(|root| !roots.contains(root)));
+    }
+    roots
 }
 
 /// Loads a revocation list file, which holds either one list in DER, or any number of lists in PEM that are merged.
@@ -100,20 +115,14 @@ pub(crate) fn revoked(path: &Path) -> Result<RevocationList, String> {
 
 fn parse_pem_lists(file: &[u8]) -> Result<RevocationList, String> {
     let blocks: Vec<_> =
-        pem_blocks::parse(file).into_iter().filter(|block| block.label == "X509 CRL").collect();
-
-    // Refuse a file with a damaged list. The PEM parser would skip that list, and its revoked certificates would be
-    // accepted. A skipped block shows as extra labels, beyond the two (BEGIN and END) of each parsed block.
-    if String::from_utf8_lossy(file).matches(" X509 CRL-").count() != 2 * blocks.len() {
-        return Err("a PEM block \"X509 CRL\" is damaged or incomplete".into());
-    }
+        pem_blocks::parse(file)?.into_iter().filter(|block| block.tag() == "X509 CRL").collect();
     if blocks.is_empty() {
         return Err("the file is PEM, but has no block \"X509 CRL\"".into());
     }
 
     let mut merged = RevocationList::default();
     for (number, block) in (1..).zip(blocks) {
-        let list = revocation::parse(&block.der).map_err(|cause| format!("{cause} (list {number})"))?;
+        let list = revocation::parse(block.contents()).map_err(|cause| format!("{cause} (list {number})"))?;
         merged.serials.extend(list.serials);
         merged.next_update = merged.next_update.into_iter().chain(list.next_update).min();
     }

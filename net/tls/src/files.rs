@@ -9,6 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// A long-lived process looks at its files this often, so that a change needs no handshake to take effect.
+pub const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a failed reload. Its cause, such as a lack of file descriptors, can end without a change of the files.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -72,13 +74,18 @@ impl<T> FileCache<T> {
                 Err(error) => {
                     state.retry_at = Some(Instant::now() + RETRY_PAUSE);
                     if has_changed {
-                        log::warn!(error = error; "failed to load changed certificates; keeping the previous ones");
+                        log::warn!(error = error, see = "docs/errors.md"; "failed to load changed certificates; keeping the previous ones");
                     }
                 }
             }
         }
 
         state.value.clone()
+    }
+
+    /// True if the last reload has failed.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).retry_at.is_some()
     }
 }
 

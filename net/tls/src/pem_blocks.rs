@@ -1,55 +1,31 @@
-//! Finds the PEM blocks in a file as Go's `encoding/pem` does: other text and damaged blocks are skipped.
+//! Reads the blocks of a PEM file. Every certificate, key and revocation list in PEM is read here.
+//!
+//! A block may begin anywhere, so a byte order mark or a missing newline hides none. A damaged block fails the whole file:
+//! skipping it would drop a CA or a revocation in silence. No error quotes the file, which may hold a private key.
 
-use base64::{
-    Engine, alphabet,
-    engine::{GeneralPurpose, GeneralPurposeConfig},
-};
+use pem::Pem;
 
-const BASE64: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::STANDARD,
-    GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
-);
+const DAMAGED: &str = "a PEM block is damaged or incomplete";
 
-pub(crate) struct Block {
-    pub label: String,
-    /// True if the block is a key protected by a pass phrase, in PKCS #8 or in OpenSSL's older `DEK-Info` format.
-    pub is_encrypted: bool,
-    pub der: Vec<u8>,
+pub(crate) fn parse(file: &[u8]) -> Result<Vec<Pem>, String> {
+    let text = without_comments_and_gaps(&notation::text::decode_lossy(file));
+    let blocks = pem::parse_many(&text).map_err(|_| DAMAGED)?;
+
+    // The library takes a block that lacks its first or its last line for other text.
+    let is_complete =
+        ["-----BEGIN", "-----END"].iter().all(|mark| text.matches(mark).count() == blocks.len());
+    if is_complete { Ok(blocks) } else { Err(DAMAGED.into()) }
 }
 
-pub(crate) fn parse(file: &[u8]) -> Vec<Block> {
-    let text = String::from_utf8_lossy(file);
-    let mut blocks = Vec::new();
-    let mut open = None;
-
-    for line in text.lines().map(|line| line.trim_end_matches([' ', '\t'])) {
-        if let Some(begin) = line.strip_prefix("-----BEGIN ") {
-            open = Some((begin, Vec::new()));
-        } else if let Some(end) = line.strip_prefix("-----END ") {
-            if let Some((begin, lines)) = open.take()
-                && begin == end
-                && let Some(label) = end.strip_suffix("-----")
-                && let Some(block) = decode(label, &lines)
-            {
-                blocks.push(block);
-            }
-        } else if let Some((_, lines)) = &mut open {
-            lines.push(line);
+/// Removes two kinds of lines that Go ignores and the library does not. The library would find a block that is commented out
+/// with `#`, and it takes any empty line for the end of a block's headers.
+fn without_comments_and_gaps(text: &str) -> String {
+    let mut kept: Vec<&str> = Vec::new();
+    for line in text.lines().map(str::trim) {
+        let follows_header = kept.last().is_some_and(|last| last.contains(':'));
+        if !line.starts_with('#') && (!line.is_empty() || follows_header) {
+            kept.push(line);
         }
     }
-    blocks
-}
-
-fn decode(label: &str, lines: &[&str]) -> Option<Block> {
-    let (headers, body) = lines.split_at(lines.iter().take_while(|line| line.contains(':')).count());
-    if body.is_empty() && !headers.is_empty() {
-        return None;
-    }
-
-    Some(Block {
-        label: label.to_owned(),
-        is_encrypted: label.starts_with("ENCRYPTED")
-            || headers.iter().any(|line| line.starts_with("DEK-Info")),
-        der: BASE64.decode(body.concat().replace([' ', '\t', '\r'], "")).ok()?,
-    })
+    kept.join("\n")
 }

@@ -7,13 +7,12 @@ mod authority;
 mod clients;
 mod identity;
 mod keyring;
-mod pass;
 mod text;
 
 pub use authority::{Authority, Issued, Port, Request, Usage, check_host, fingerprint_in};
 pub use clients::Clients;
+pub(crate) use clients::Counted;
 pub(crate) use identity::{Edition, is_of_tool};
 pub use identity::{Identity, member_clock};
 pub use keyring::{Entry, Keyring, Secrets};
-pub use pass::{Pass, Standing};
 pub use text::{generate, refuse_as_argument};

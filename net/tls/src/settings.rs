@@ -2,7 +2,7 @@
 //!
 //! [`Acceptor`](crate::Acceptor) and [`Connector`](crate::Connector) read and validate the files.
 
-use crate::secret::{Identity, Pass};
+use crate::{record_limit, secret::Identity};
 use rustls::{
     CipherSuite, SupportedCipherSuite, SupportedProtocolVersion,
     crypto::{CryptoProvider, aws_lc_rs},
@@ -131,14 +131,10 @@ impl Settings {
         if self.insecure_skip_verify { None } else { self.identity.as_ref() }
     }
 
-    /// Returns the pass for a handshake that is about to begin, if a secret guards it.
-    pub fn pass(&self) -> Option<Pass> {
-        self.verifying_identity().cloned().map(Pass::new)
-    }
-
     /// Returns a provider restricted to `cipher_suites`. As in Go, the list does not apply to TLS 1.3.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
-        let mut provider = aws_lc_rs::default_provider();
+        let mut provider =
+            CryptoProvider { cipher_suites: record_limit::SUITES.clone(), ..aws_lc_rs::default_provider() };
         if !self.cipher_suites.is_empty() {
             let chosen: Vec<CipherSuite> =
                 self.cipher_suites.iter().filter_map(|name| suite(name)).map(|suite| suite.suite()).collect();

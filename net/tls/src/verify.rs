@@ -11,9 +11,7 @@ use crate::{
     files::StrictFile,
     secret::{self, Identity},
     x509::{
-        self, Certificate, ChainError, Purpose, Timestamp,
-        der::hex,
-        hostname,
+        self, Certificate, ChainError, Period, Purpose, Timestamp, hostname,
         revocation::RevocationList,
         signature::{Algorithm, Curve, Hash, KeyKind, RSA_BITS_MAX},
     },
@@ -41,7 +39,7 @@ const SCHEMES: [(SignatureScheme, Algorithm); 10] = [
     (SignatureScheme::ECDSA_NISTP521_SHA512, Algorithm::Ecdsa(Hash::Sha512)),
 ];
 
-/// The error for a client that is refused because a certificate of its chain is revoked, or because the revocation list
+/// The error for a client or a peer that is refused because a certificate of its chain is revoked, or because the revocation list
 /// cannot be read.
 #[derive(Debug)]
 pub struct Refused {
@@ -66,8 +64,8 @@ impl Refused {
 }
 
 /// The side that sent a certificate.
-#[derive(Clone, Copy)]
-enum Sender {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sender {
     Client,
     Server,
 }
@@ -135,7 +133,7 @@ fn is_allowed_in_tls13(key: KeyKind, algorithm: Algorithm) -> bool {
 /// The trusted roots and the allowed names. A leaf must have one of `common_names` or be valid for one of `hosts`. If
 /// both lists are empty, every name is allowed.
 #[derive(Debug)]
-struct Trust {
+pub(crate) struct Trust {
     /// Set if the roots come from a secret.
     identity: Option<Arc<Identity>>,
     roots: Vec<Certificate>,
@@ -144,7 +142,7 @@ struct Trust {
 }
 
 impl Trust {
-    fn load(settings: &Settings) -> Result<Trust, String> {
+    pub(crate) fn load(settings: &Settings) -> Result<Trust, String> {
         let mut roots = match &settings.identity {
             Some(identity) => identity.roots()?,
             None => certificates::authorities(settings.ca_file.as_deref())?,
@@ -168,7 +166,7 @@ impl Trust {
         purpose: Purpose,
         now: UnixTime,
     ) -> Result<(), Error> {
-        x509::verify(leaf, others, &self.roots, purpose, now.into()).map_err(|error| {
+        x509::verify(leaf, others, &self.roots, purpose, Period::at(now.into())).map_err(|error| {
             match (&self.identity, purpose) {
                 (Some(identity), _) if matches!(error, ChainError::UnknownAuthority) => {
                     bad_certificate(format!("tls: {}", identity.explain_unknown(leaf)))
@@ -177,13 +175,54 @@ impl Trust {
                 (_, Purpose::Server { .. } | Purpose::AnyServer) => bad_certificate(unverified(&error)),
             }
         })?;
+        self.check_name(leaf).map_err(bad_certificate)
+    }
 
+    /// Verifies a chain outside a handshake. A server may have any name unless `host` is given.
+    pub(crate) fn check_chain(
+        &self,
+        chain: &[CertificateDer],
+        sender: Sender,
+        host: Option<&str>,
+        period: Period,
+    ) -> Result<(), String> {
+        let (leaf, others) = chain.split_first().ok_or("no certificate")?;
+        let (leaf, others) = sender.parse_chain(leaf, others).map_err(|error| crate::error_text(&error))?;
+        x509::verify(&leaf, &others, &self.roots, self.purpose(sender, host), period)
+            .map_err(|error| error.to_string())?;
+        self.check_name(&leaf)
+    }
+
+    pub(crate) fn has_roots_of(&self, other: &Trust) -> bool {
+        self.roots == other.roots
+    }
+
+    fn purpose<'a>(&self, sender: Sender, host: Option<&'a str>) -> Purpose<'a> {
+        match (sender, host) {
+            (Sender::Client, _) => Purpose::Client,
+            // Only the cluster's members have server certificates from its secret, and each could issue any name.
+            (Sender::Server, Some(host)) if self.identity.is_none() => Purpose::Server { host },
+            (Sender::Server, _) => Purpose::AnyServer,
+        }
+    }
+
+    fn check_name(&self, leaf: &Certificate) -> Result<(), String> {
         let allows_any_name = self.common_names.is_empty() && self.hosts.is_empty();
         let allowed = allows_any_name
             || self.common_names.contains(&leaf.subject.common_name)
             || self.hosts.iter().any(|host| hostname::verify(leaf, host).is_ok());
-        if allowed { Ok(()) } else { Err(bad_certificate("client certificate authentication failed".into())) }
+        if allowed { Ok(()) } else { Err("client certificate authentication failed".into()) }
     }
+}
+
+/// A revocation list, if one is configured. While it cannot be read, every handshake is refused.
+type Revoked = Option<Arc<StrictFile<RevocationList>>>;
+
+fn check_revocation(revoked: &Revoked, leaf: &Certificate, others: &[Certificate]) -> Result<(), Error> {
+    let Some(file) = revoked else { return Ok(()) };
+    file.current(certificates::revoked)
+        .and_then(|list| list.check(std::iter::once(leaf).chain(others)))
+        .map_err(|reason| OtherError(Arc::new(Refused { subject: Subject::new(leaf), reason })).into())
 }
 
 /// Converts an error in a client's chain into a rustls error, which determines the alert sent to the client. As in Go,
@@ -205,30 +244,25 @@ fn with_alert_for_client(error: &ChainError, time: UnixTime) -> Error {
 /// Verifies the clients and members that connect to us.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    trust: Trust,
+    trust: Arc<Trust>,
     /// The subjects of the CA file's certificates, which are sent to a client so that it can select its certificate.
     /// Empty for the system's roots. Also empty for a secret: Go's client would hide a certificate of another
     /// secret, and the log could not name that cause.
     hints: Vec<DistinguishedName>,
-    /// While this list cannot be read, every client is refused. It reloads by itself, so that an unusable key of the
-    /// server cannot hold a revocation back.
-    revoked: Option<StrictFile<RevocationList>>,
+    revoked: Revoked,
     expiring: Option<ExpiringClients>,
 }
 
 impl ClientVerifier {
-    pub(crate) fn load(settings: &Settings) -> Result<ClientVerifier, String> {
-        let trust = Trust::load(settings)?;
+    pub(crate) fn new(settings: &Settings, trust: Arc<Trust>, revoked: Revoked) -> ClientVerifier {
         let announced = if settings.ca_file.is_some() { &trust.roots[..] } else { &[] };
         let hints = announced.iter().map(|root| root.subject.der.clone().into()).collect();
-        let revoked = settings.crl_file.clone().map(StrictFile::new);
-        Ok(ClientVerifier { trust, hints, revoked, expiring: settings.expiring_clients.clone() })
+        ClientVerifier { trust, hints, revoked, expiring: settings.expiring_clients.clone() }
     }
 
     fn check(&self, leaf: &Certificate, others: &[Certificate], now: UnixTime) -> Result<(), Error> {
         self.trust.check(leaf, others, Purpose::Client, now)?;
-        self.check_revocation(leaf, others)
-            .map_err(|reason| OtherError(Arc::new(Refused { subject: Subject::new(leaf), reason })).into())
+        check_revocation(&self.revoked, leaf, others)
     }
 
     /// Notes a certificate that is accepted, or would have been in its last second.
@@ -245,17 +279,6 @@ impl ClientVerifier {
         let has_only_expired = || end < now && self.check(leaf, others, end).is_ok();
         if is_accepted || has_only_expired() {
             expiring.note(&leaf.subject.common_name, validity, is_of_secret, Timestamp::from(now).0);
-        }
-    }
-
-    /// Fails if any certificate that the client sent is revoked. As in etcd, only serial numbers are compared, not
-    /// issuers.
-    fn check_revocation(&self, leaf: &Certificate, others: &[Certificate]) -> Result<(), String> {
-        let Some(file) = &self.revoked else { return Ok(()) };
-        let revoked = file.current(certificates::revoked)?;
-        match std::iter::once(leaf).chain(others).find(|sent| revoked.serials.contains(&sent.serial)) {
-            Some(sent) => Err(format!("transport: certificate serial {} revoked", hex(&sent.serial))),
-            None => Ok(()),
         }
     }
 }
@@ -304,18 +327,13 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-/// Verifies the servers that we connect to. As in etcd, the revocation list does not apply to them.
+/// Verifies the servers that we connect to. Unlike in etcd, the revocation list applies to them: members exchange all their
+/// data over the connections of either direction.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     /// `None` if every well-formed certificate is accepted.
-    trust: Option<Trust>,
-}
-
-impl ServerVerifier {
-    pub(crate) fn load(settings: &Settings) -> Result<ServerVerifier, String> {
-        let trust = if settings.insecure_skip_verify { None } else { Some(Trust::load(settings)?) };
-        Ok(ServerVerifier { trust })
-    }
+    pub trust: Option<Arc<Trust>>,
+    pub revoked: Revoked,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -329,11 +347,8 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let (leaf, others) = Sender::Server.parse_chain(leaf, others)?;
         if let Some(trust) = &self.trust {
-            // Only the cluster's members have server certificates from its secret, and each could issue any name.
-            let host = &name.to_str();
-            let purpose =
-                if trust.identity.is_some() { Purpose::AnyServer } else { Purpose::Server { host } };
-            trust.check(&leaf, &others, purpose, now)?;
+            trust.check(&leaf, &others, trust.purpose(Sender::Server, Some(&name.to_str())), now)?;
+            check_revocation(&self.revoked, &leaf, &others)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -383,7 +398,7 @@ mod tests {
             hosts: vec![],
         };
         let expiring = Some(ExpiringClients::default());
-        (ClientVerifier { trust, hints: vec![], revoked: None, expiring }, leaf)
+        (ClientVerifier { trust: trust.into(), hints: vec![], revoked: None, expiring }, leaf)
     }
 
     fn refusal(verifier: &ClientVerifier, leaf: &[u8], seconds: u64) -> Option<Error> {
@@ -419,16 +434,16 @@ mod tests {
     #[test]
     fn clients_receive_gos_alerts() {
         let (mut verifier, leaf) = trusted();
-        verifier.trust.common_names.push("b".into());
+        Arc::get_mut(&mut verifier.trust).unwrap().common_names.push("b".into());
         assert_eq!(refusal(&verifier, &leaf, VALID[0]).map(alert), Some(AlertDescription::BadCertificate));
-        verifier.trust.roots.clear();
+        Arc::get_mut(&mut verifier.trust).unwrap().roots.clear();
         assert_eq!(refusal(&verifier, &leaf, VALID[0]).map(alert), Some(AlertDescription::UnknownCA));
     }
 
     #[test]
     fn a_missing_revocation_list_refuses_every_client() {
         let (mut verifier, leaf) = trusted();
-        verifier.revoked = Some(StrictFile::new("missing.crl".into()));
+        verifier.revoked = Some(StrictFile::new("missing.crl".into()).into());
         let error = refusal(&verifier, &leaf, VALID[0]).unwrap();
         assert_eq!(crate::error_text(&error), "open missing.crl: no such file or directory");
         assert_eq!(Refused::of(&error).unwrap().subject.hosts, ["a"]);

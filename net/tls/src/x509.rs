@@ -16,7 +16,7 @@
 //! | policies | all but the root | some policy holds for all of them, if a certificate requires that | `policies` |
 //! | extended key usage | whole chain | if usages are listed, they include the purpose or "any" | `chain` |
 //! | name constraints | all below the CA | DNS names, addresses, URIs and mailboxes are permitted | `constraints` |
-//! | revocation | all that a client sends | the serial is not listed | `revocation` |
+//! | revocation | all that a client or a peer sends | the serial is not listed | `revocation` |
 //!
 //! The whole chain includes the root. The input is untrusted: parsing does not recurse, rustls limits a chain to 64
 //! KiB, and `chain` limits the search. Policies and name constraints are evaluated only for chains that reach a trusted
@@ -39,5 +39,5 @@ pub(crate) mod summary;
 mod timestamp;
 
 pub(crate) use certificate::Certificate;
-pub(crate) use chain::{ChainError, Purpose, verify};
+pub(crate) use chain::{ChainError, Period, Purpose, verify};
 pub(crate) use timestamp::Timestamp;

@@ -1,4 +1,4 @@
-# Complete values for a new cluster. docs/kubernetes.md shows how to make the Secret.
+# Complete values for a new cluster. docs/helm.md shows how to make the Secret.
 # `founding` is unset, so empty pods may found a cluster only until it has first run.
 complete: true
 

@@ -1,5 +1,5 @@
 {{/*
-All that the chart guesses or generates. It serves first tries, and values that were written for earlier charts. With `complete: true`,
+All that the chart guesses or generates. It serves first tries, and values that were written for Bitnami's chart. With `complete: true`,
 nothing in this file runs. Do not add to it: a new fact needs a value.
 
 Each template takes the root context, `top`, the values, `v`, the settings, `s`, and what is installed, `live`.
@@ -29,8 +29,8 @@ Each template takes the root context, `top`, the values, `v`, the settings, `s`,
 {{- if and $v.persistence.enabled (or $live.isMigration $live.hasQuorum (eq $live.founding "false")) }}
   {{- include "quorate.fill" (list $v "founding" false) }}
 {{- end }}
-{{- /* The members' account may be what grants the image. A pinned image may predate the flag that a Deployment needs. */}}
-{{- $_ = set .s "recorder" (dict "pullSecrets" $live.pullSecrets "isJob" (or $v.image.tag $v.image.digest)) }}
+{{- /* The members' account may be what grants the image. */}}
+{{- $_ = set .s "recorder" (dict "pullSecrets" $live.pullSecrets) }}
 
 {{- /* An inherited token is replaced in the first upgrade in which that is safe. */}}
 {{- if not (include "quorate.mayChangeToken" .) }}

@@ -2,7 +2,6 @@
 {{- $v := .Values }}
 {{- $c := dict "s" $s "v" $v.AsMap }}
 {{- $name := print $s.name "-founded" }}
-{{- $isJob := ($s.recorder).isJob }}
 {{- if ne $s.founding "true" }}
 # Only the recorder writes here. The chart states no data, so neither an upgrade nor a rollback takes the record back.
 apiVersion: v1
@@ -24,9 +23,7 @@ metadata: {{- include "quorate.metadata" (dict "s" $s "name" $name) | nindent 2 
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $s.name }}], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}], verbs: [patch]}
-  {{- if not $isJob }}
   - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [{{ $name }}], verbs: [patch]}
-  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -35,16 +32,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $s.namespace }}}]
 ---
 {{- $selector := dict "quorate/recorder" $s.name }}
-{{- $pod := include "quorate.recorder" (merge (dict "account" $name "isJob" $isJob "selector" $selector) $c) }}
-{{- if $isJob }}
-apiVersion: batch/v1
-kind: Job
-{{- /* A Job's pod cannot be changed, so other values need another Job. */}}
-metadata: {{- include "quorate.metadata" (dict "s" $s "name" (printf "%.48s-founded-%.6s" $s.name (sha256sum $pod))) | nindent 2 }}
-spec:
-  # Evictions count as failures.
-  backoffLimit: 1000
-{{- else }}
+{{- $pod := include "quorate.recorder" (merge (dict "account" $name "selector" $selector) $c) }}
 # The recorder never becomes ready. It scales this Deployment to zero once the record exists, and only then is the Deployment healthy.
 # So each tool that waits at all waits for the record. The chart states no number of replicas, so that no sync undoes this.
 apiVersion: apps/v1
@@ -54,7 +42,6 @@ spec:
   strategy: {type: Recreate}
   revisionHistoryLimit: 0
   selector: {matchLabels: {{ toJson $selector }}}
-{{- end }}
   template: {{- nindent 4 $pod }}
 {{- end }}
 
@@ -62,16 +49,11 @@ spec:
 metadata: {{- merge (dict "labels" (deepCopy .selector)) .s.jobMetadata | toYaml | nindent 2 }}
 spec:
   {{- include "quorate.pod" . | nindent 2 }}
-  {{- if .isJob }}
-  restartPolicy: OnFailure
-  {{- else }}
   readinessGates: [{conditionType: quorate/founding-recorded}]
-  {{- end }}
   containers:
     - name: record
       {{- include "quorate.container" . | nindent 6 }}
-      command: [quorate, pod, end-founding, --stateful-set={{ .s.name }}, --config-map={{ .s.name }}-founded
-        {{- if not .isJob }}, --deployment={{ .s.name }}-founded{{ end }}]
+      command: [quorate, pod, end-founding, --stateful-set={{ .s.name }}, --config-map={{ .s.name }}-founded, --deployment={{ .s.name }}-founded]
       {{- if not .v.readinessProbe.enabled }}
       # A pod is ready once it has started, and every founder must start with the permission.
       args: [--ready={{ .v.replicaCount }}]

@@ -88,13 +88,11 @@ pub(super) fn apply_defaults(
     }
 
     if !flags.is_given("name") || flags.text("name").is_empty() {
-        let name = fs::read_to_string("/proc/sys/kernel/hostname")
-            .or_else(|error| refuse(format!("cannot read the host name ({error}); set --name")))?;
         // The default data directory keeps its name, so that a renamed host still finds its data.
         if flags.text("data-dir").is_empty() {
             flags.put(table::find("data-dir"), Value::Text(format!("{}.etcd", flags.text("name"))));
         }
-        flags.put(table::find("name"), Value::Text(name.trim().to_owned()));
+        flags.put(table::find("name"), Value::Text(platform::host_name()));
     }
     Ok(())
 }
@@ -184,8 +182,7 @@ pub fn read_cluster_size(path: &Path) -> io::Result<usize> {
         return Err(invalid());
     }
 
-    // An editor may have put a byte order mark first.
-    let size = String::from_utf8_lossy(&fs::read(path)?).trim_start_matches('\u{feff}').trim().parse();
+    let size = notation::text::decode(&fs::read(path)?).map_err(io::Error::other)?.trim().parse();
     size.ok().filter(|size| *size > 0).ok_or_else(invalid)
 }
 

@@ -9,6 +9,8 @@ const PING_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Upper bound on `--max-request-bytes`, so that the sizes derived from the flag cannot overflow. No request can be
 /// larger anyway, because a gRPC message has a 32-bit length.
 const REQUEST_BYTES_MAX: usize = u32::MAX as usize;
+/// The time between two commits of the database. The value is etcd's.
+const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 const TOKEN_TTL_SECONDS_DEFAULT: u64 = 300;
 /// The longest token lifetime (136 years), so that a deadline cannot overflow.
 const TOKEN_TTL_SECONDS_MAX: u64 = u32::MAX as u64;
@@ -45,7 +47,6 @@ pub(super) fn build(
         features: features(flags.gates()),
         logging,
         audit,
-        missed_protection: None,
         flags,
     }
 }
@@ -160,7 +161,7 @@ fn storage(flags: &Flags) -> Storage {
         no_fsync: flags.bool("unsafe-no-fsync"),
         batch_interval: Some(flags.duration("backend-batch-interval"))
             .filter(|given| given.0 != 0)
-            .map(|given| given.to_std()),
+            .map_or(BATCH_INTERVAL, |given| given.to_std()),
         batch_changes_max: match flags.int("backend-batch-limit") {
             0 => backend::BATCH_CHANGES_MAX,
             given => usize::try_from(given).unwrap_or(0).max(1),
@@ -213,6 +214,11 @@ fn observe(flags: &Flags) -> Observe {
 fn http(flags: &Flags, logging: &Settings) -> Http {
     Http {
         cors: flags.texts("cors").iter().cloned().collect(),
+        advertised_hosts: flags
+            .urls("advertise-client-urls")
+            .iter()
+            .map(|url| url.host().to_owned())
+            .collect(),
         host_whitelist: flags.texts("host-whitelist").iter().cloned().collect(),
         gateway: flags.bool("enable-grpc-gateway"),
         pprof_enabled: flags.bool("enable-pprof"),

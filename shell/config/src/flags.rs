@@ -18,8 +18,11 @@ pub use value::Value;
 
 use gates::Gates;
 use notation::{GoDuration, Url};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use table::Row;
+
+/// The paths of keys in the configuration file that set nothing, each with the items of its value.
+type IgnoredKeys = BTreeMap<String, Vec<String>>;
 
 /// A value for every flag, and the set of flags that the user gave explicitly. Only the `config` module can look flags
 /// up by name.
@@ -28,8 +31,9 @@ pub struct Flags {
     /// One value per flag, in the order of [`table::rows`].
     values: Vec<Value>,
     given: BTreeSet<&'static str>,
-    /// The paths of the configuration file's keys that set nothing.
-    pub(super) unknown_keys: BTreeSet<String>,
+    pub(super) unknown_keys: IgnoredKeys,
+    /// The keys that a later duplicate has replaced.
+    pub(super) replaced_keys: IgnoredKeys,
     /// The configuration file's durations without a unit that the operator may have meant otherwise, as they were read.
     pub(super) doubtful_durations: Vec<(&'static Row, GoDuration)>,
 }
@@ -40,7 +44,8 @@ impl Default for Flags {
         Flags {
             values,
             given: BTreeSet::new(),
-            unknown_keys: BTreeSet::new(),
+            unknown_keys: BTreeMap::new(),
+            replaced_keys: BTreeMap::new(),
             doubtful_durations: Vec::new(),
         }
     }
@@ -99,6 +104,22 @@ impl Flags {
     /// The value of a flag. Panics for an unknown name; callers pass literals.
     pub(super) fn value(&self, name: &str) -> &Value {
         &self.values[Flags::index(name)]
+    }
+
+    /// The items of a switch, a text or a list of texts. `false` and an empty text have none.
+    pub(super) fn items(&self, name: &str) -> Vec<String> {
+        let items = match self.value(name) {
+            Value::Bool(value) => value.then(|| value.to_string()).into_iter().collect(),
+            Value::Text(value) => vec![value.clone()],
+            Value::Texts(values) => values.clone(),
+            other => panic!("flag {name} is {other:?}"),
+        };
+        items.into_iter().filter(|item| !item.is_empty()).collect()
+    }
+
+    /// True if the flag has [`Flags::items`].
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        !self.items(name).is_empty()
     }
 
     fn index(name: &str) -> usize {

@@ -13,8 +13,10 @@ mod build;
 mod compaction;
 mod discovery;
 pub mod flags;
+mod ignored;
 mod invalid;
-mod misplaced;
+mod port;
+mod protection;
 mod root_password;
 mod secret;
 mod security;
@@ -29,12 +31,11 @@ pub use audit::Audit;
 pub use auto::{Auto, PeerSource, bracketed, read_cluster_size};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
-pub use invalid::Invalid;
-pub use misplaced::Misplaced;
-pub use root_password::{RootPassword, check_password_path};
+pub use invalid::{Invalid, Unprotected};
+pub use root_password::{RootPassword, check_password_path, read_password_file};
 pub use secret::{PlainPeer, Secret};
 pub use security::{Security, TlsConfig};
-pub use source::{Inspection, Whereabouts, configure, inspect, whereabouts};
+pub use source::{Inspection, Whereabouts, check_protections, configure, inspect, whereabouts};
 pub use summary::{log_own_settings, log_summary};
 pub use unusable::Unusable;
 
@@ -80,8 +81,6 @@ pub struct Config {
     pub audit: Option<Audit>,
     pub auth: Auth,
     pub features: Features,
-    /// An ignored setting that was meant to set the secret or the root password. A member without data must not start with it.
-    pub missed_protection: Option<Misplaced>,
     /// The flags as given, for log lines. Private, so that the rest of the server uses the typed fields.
     flags: Flags,
 }
@@ -297,8 +296,8 @@ pub struct Storage {
     /// The quota in status responses and the log; negative for no quota.
     pub quota_reported: i64,
     pub no_fsync: bool,
-    /// The longest time that applied changes wait before they are committed to the database file, if it is given.
-    pub batch_interval: Option<Duration>,
+    /// The longest time that applied changes wait before they are committed to the database file.
+    pub batch_interval: Duration,
     pub batch_changes_max: usize,
     /// `--memory-mlock`: cache the whole database and prevent swapping.
     pub locked: bool,
@@ -328,8 +327,10 @@ pub struct Observe {
 /// Access rules and optional endpoints for plain HTTP.
 #[derive(Clone, Debug, Default)]
 pub struct Http {
-    /// The origins that CORS allows. An empty set or `*` allows every origin.
+    /// The origins of the web pages that may send requests. `*` allows every origin.
     pub cors: BTreeSet<String>,
+    /// The hosts of the advertised client URLs.
+    pub advertised_hosts: BTreeSet<String>,
     /// The `Host` names accepted in requests without TLS. An empty set or `*` accepts every name.
     pub host_whitelist: BTreeSet<String>,
     /// True if the JSON gateway is enabled.

@@ -47,7 +47,7 @@ impl RootPassword {
     /// The text names the source and the cause, and not the password.
     pub fn read(&self) -> Result<String, String> {
         let password = match self {
-            RootPassword::Flag(path) | RootPassword::FileVariable(path) => read_line(path),
+            RootPassword::Flag(path) | RootPassword::FileVariable(path) => read_password_file(path),
             RootPassword::Variable(text) => Ok(text.clone()),
         };
 
@@ -82,13 +82,16 @@ pub fn check_password_path(flags: &Flags, variables: &Variables) -> Result<(), S
 }
 
 /// Returns the only line that is not blank. Spaces in it are part of the password.
-fn read_line(path: &Path) -> Result<String, String> {
+///
+/// # Errors
+/// The text names neither the content nor the path, which may be the password by mistake.
+pub fn read_password_file(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(|error| notation::os_error(&error))?;
-    let text = String::from_utf8(bytes).map_err(|_| "the file is not UTF-8")?;
+    let text = notation::text::decode(&bytes).map_err(|error| error.to_string())?;
 
-    let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty());
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (Some(line), None) => Ok(line.to_owned()),
         (None, _) => Err("the file is empty".into()),

@@ -6,28 +6,14 @@
 use crate::{
     flags::{Flags, Value},
     invalid::{Invalid, refuse},
+    port::{CLIENT, Certificate, PEER, Port},
 };
 use notation::Url;
 use std::path::PathBuf;
 
 pub(super) const FILE: &str = "quorate-secret-file";
 pub(super) const PASSWORD_FILE: &str = "quorate-root-password-file";
-/// Ignoring one of these flags in silence would leave the member open.
-pub(super) const PROTECTING_FLAGS: [&str; 2] = [FILE, PASSWORD_FILE];
 const HOSTS: &str = "quorate-secret-hosts";
-
-/// The names of the flags that configure one port.
-struct PortFlags {
-    /// The prefix of the port's TLS flags.
-    prefix: &'static str,
-    listen: &'static str,
-    advertise: &'static str,
-}
-
-const CLIENT: PortFlags =
-    PortFlags { prefix: "", listen: "listen-client-urls", advertise: "advertise-client-urls" };
-const PEER: PortFlags =
-    PortFlags { prefix: "peer-", listen: "listen-peer-urls", advertise: "initial-advertise-peer-urls" };
 
 #[derive(Clone, Debug)]
 pub struct Secret {
@@ -39,10 +25,10 @@ pub struct Secret {
 /// An `http` URL among the peers of a member whose peer port the secret guards.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "--quorate-secret-file cannot protect the peer URL {0}; use https:// for every member, or see docs/secret.md to convert \
-     a running cluster"
+    "--quorate-secret-file cannot protect the peer URL {0}; either use https:// for every member (docs/secret.md \
+     converts a running cluster), or remove --quorate-secret-file"
 )]
-pub struct PlainPeer(String);
+pub struct PlainPeer(pub(super) String);
 
 impl PlainPeer {
     /// The URLs must be normalized.
@@ -70,26 +56,17 @@ fn given_hosts(flags: &Flags) -> impl Iterator<Item = &str> {
     flags.texts(HOSTS).iter().map(|host| host.trim()).filter(|host| !host.is_empty())
 }
 
-fn peers_url(flags: &Flags) -> Option<Url> {
+pub(super) fn peers_url(flags: &Flags) -> Option<Url> {
     Url::parse(flags.text("quorate-peers-dns")).ok()
-}
-
-/// True if the secret decides who may connect to the port whose flags have this prefix.
-fn guards(flags: &Flags, prefix: &str) -> bool {
-    let lacks = |name: &str| flags.text(&format!("{prefix}{name}")).is_empty();
-    !flags.text(FILE).is_empty()
-        && lacks("cert-file")
-        && lacks("key-file")
-        && !flags.bool(&format!("{prefix}auto-tls"))
 }
 
 /// Turns the default URLs of a guarded port into `https` URLs.
 pub(super) fn apply_defaults(flags: &mut Flags) {
     let secured = |text: &str| text.replace("http://", "https://");
-    for PortFlags { prefix, listen, advertise } in [CLIENT, PEER] {
+    for port @ &Port { listen, advertise, .. } in [&CLIENT, &PEER] {
         let stays_plain =
             flags.is_given(listen) && !flags.urls(listen).iter().any(|url| url.scheme().is_tls());
-        if !guards(flags, prefix) || stays_plain {
+        if port.certificate(flags) != Certificate::Secret || stays_plain {
             continue;
         }
 
@@ -97,47 +74,17 @@ pub(super) fn apply_defaults(flags: &mut Flags) {
             let urls = flags.urls(name).iter().flat_map(|url| Url::parse(&secured(url.as_str()))).collect();
             flags.set_default(name, Value::Urls(urls));
         }
-        if prefix == PEER.prefix {
+        if listen == PEER.listen {
             flags.set_default("initial-cluster", Value::Text(secured(flags.text("initial-cluster"))));
         }
     }
 }
 
-pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
-    if let Some(name) =
-        PROTECTING_FLAGS.iter().find(|name| flags.is_given(name) && flags.text(name).is_empty())
-    {
-        return refuse(format!(
-            "--{name} or its key in the configuration file is empty; give a path, or leave it out"
-        ));
-    }
-
+pub(super) fn check_hosts(flags: &Flags) -> Result<(), Invalid> {
     if flags.text(FILE).is_empty() && given_hosts(flags).next().is_some() {
         return refuse(format!("--{HOSTS} needs --{FILE}"));
     }
     given_hosts(flags)
         .try_for_each(tls::secret::check_host)
-        .or_else(|error| refuse(format!("--{HOSTS}: {error}")))?;
-
-    for prefix in [CLIENT.prefix, PEER.prefix] {
-        if guards(flags, prefix) && !flags.text(&format!("{prefix}trusted-ca-file")).is_empty() {
-            return refuse(format!(
-                "--{FILE} brings its own CA; remove --{prefix}trusted-ca-file, or add --{prefix}cert-file and \
-                 --{prefix}key-file to keep your CA on that port"
-            ));
-        }
-    }
-
-    if !guards(flags, PEER.prefix) {
-        return Ok(());
-    }
-    if !flags.texts("peer-cert-allowed-cn").is_empty() {
-        return refuse(format!(
-            "the members' certificates from --{FILE} have no common name; remove --peer-cert-allowed-cn"
-        ));
-    }
-
-    let urls =
-        flags.urls(PEER.listen).iter().chain(flags.urls(PEER.advertise)).cloned().chain(peers_url(flags));
-    PlainPeer::find(urls.map(|url| url.to_string())).map_or(Ok(()), |plain| refuse(plain.to_string()))
+        .or_else(|error| refuse(format!("--{HOSTS}: {error}")))
 }

@@ -2,9 +2,10 @@
 //! own flags count in all three places. Applies etcd's adjustments before validation.
 
 use super::{
-    Config, Invalid, Misplaced, RootPassword,
+    Config, Invalid, RootPassword, Unprotected,
     flags::{Flags, environment, file, former, table},
-    secret, validate,
+    ignored::Sources,
+    protection, validate,
 };
 use notation::{GoDuration, os_error};
 use std::{
@@ -33,40 +34,30 @@ pub fn configure(
     given: Flags,
     variables: &environment::Variables,
 ) -> Result<Result<Config, Invalid>, environment::Shadowed> {
-    for name in
-        secret::PROTECTING_FLAGS.into_iter().filter(|flag| !given.is_given(flag)).map(table::variable_of)
-    {
-        if variables.iter().any(|(key, value)| *key == name && value.is_empty()) {
-            return Ok(Err(Invalid::Flag(format!("{name} is empty; give a path, or unset it"))));
-        }
+    match file_path(&given, variables) {
+        Some(path) => Ok(from_file(&path, &given, variables)),
+        None => from_command_line(given, variables),
     }
-
-    let mut outcome = match file_path(&given, variables) {
-        Some(path) => from_file(&path, &given, variables),
-        None => from_command_line(given, variables)?,
-    };
-    if let Ok(config) = &mut outcome {
-        if config.auth.root_password.is_none() {
-            config.auth.root_password = RootPassword::from_variables(variables);
-        }
-        config.missed_protection = warn_misplaced(config, variables);
-    }
-    Ok(outcome)
 }
 
-/// Returns the first ignored setting for lack of which the member has no secret, or no root password.
-fn warn_misplaced(config: &Config, variables: &environment::Variables) -> Option<Misplaced> {
-    let keys = config.flags.unknown_keys.iter().filter_map(|path| Misplaced::key(path));
-    let all: Vec<Misplaced> = keys.chain(Misplaced::variables(variables)).collect();
-    for setting in &all {
-        log::warn!("{setting}");
-    }
+/// Validates the final flags, and then checks that they enforce each protection that the `sources` ask for.
+fn complete(flags: Flags, logging: logging::Settings, sources: Sources<'_>) -> Result<Config, Invalid> {
+    let mut config = Config::new(flags, logging)?;
+    protection::check(&config.flags, sources)?;
 
-    all.into_iter().filter(|setting| !setting.may_be_foreign).find(|setting| match setting.meant {
-        Some(secret::FILE) => config.security.secret.is_none(),
-        Some(secret::PASSWORD_FILE) => config.auth.root_password.is_none(),
-        _ => false,
-    })
+    if config.auth.root_password.is_none() {
+        config.auth.root_password = RootPassword::from_variables(sources.variables);
+    }
+    Ok(config)
+}
+
+/// Checks the protections of another process, when only its command line can be seen. The flags need not be complete.
+/// A configuration file counts as empty.
+pub fn check_protections(given: &Flags) -> Result<(), Unprotected> {
+    match file_path(given, &[]) {
+        Some(_) => protection::check(&Flags::default(), Sources { beside_file: Some(given), variables: &[] }),
+        None => protection::check(given, Sources { beside_file: None, variables: &[] }),
+    }
 }
 
 /// Another process's settings, which can be read and ask for no removed feature.
@@ -80,14 +71,16 @@ pub struct Inspection {
 /// Reads another process's settings as [`configure`] does, but opens no log output. `locate` turns that process's path
 /// of a configuration file into one of this process.
 pub fn inspect(
-    mut flags: Flags,
+    given: Flags,
     variables: &environment::Variables,
     locate: impl Fn(&str) -> String,
 ) -> Result<Inspection, Invalid> {
-    if let Some(path) = file_path(&flags, variables) {
-        let given = flags;
+    let path = file_path(&given, variables);
+    let sources = Sources { beside_file: path.is_some().then_some(&given), variables };
+    let mut flags = given.clone();
+    if let Some(path) = path {
         flags = file::parse(&read(&locate(&path)).map_err(Invalid::Flag)?)?;
-        add_own_flags(&mut flags, given, variables)?;
+        add_own_flags(&mut flags, given.clone(), variables)?;
     } else {
         environment::apply(&mut flags, variables).map_err(shadowed)?.map_err(Invalid::Flag)?;
         clear_conflicting_defaults(&mut flags);
@@ -95,7 +88,7 @@ pub fn inspect(
 
     raise_raft_timeouts(&mut flags);
     let former = former::translate(&mut flags).map_err(Invalid::Flag)?;
-    let config = validate::logging_settings(&flags).and_then(|logging| Config::new(flags, logging));
+    let config = validate::logging_settings(&flags).and_then(|logging| complete(flags, logging, sources));
     Ok(Inspection { former, config })
 }
 
@@ -195,7 +188,8 @@ fn from_file(path: &str, given: &Flags, variables: &environment::Variables) -> R
     raise_raft_timeouts(&mut flags);
     warnings.extend(former::translate(&mut flags).map_err(Invalid::Flag)?);
 
-    let config = validate::set_up_log(&flags).and_then(|logging| Config::new(flags, logging));
+    let sources = Sources { beside_file: Some(given), variables };
+    let config = validate::set_up_log(&flags).and_then(|logging| complete(flags, logging, sources));
     match &config {
         Ok(config) => {
             log::info!(
@@ -223,7 +217,7 @@ fn read(path: &str) -> Result<String, String> {
     if bytes.len() > file::BYTES_MAX {
         return Err(format!("read {path}: more than {} bytes", file::BYTES_MAX));
     }
-    file::decode(&bytes)
+    notation::text::decode(&bytes).map_err(|error| format!("read {path}: {error}"))
 }
 
 /// Environment variables set the flags that the command line omits.
@@ -248,8 +242,12 @@ fn from_command_line(
     };
 
     let deprecated = flags.clone();
-    let outcome = Config::new(flags, logging);
+    let outcome = complete(flags, logging, Sources { beside_file: None, variables });
     warn_deprecated(&deprecated, &warnings);
+    // The refusal is logged as a warning, which `--log-level=error` would hide.
+    if let Err(Invalid::Unprotected(_)) = outcome {
+        logging::install(&logging::Settings::default()).unwrap_or_default();
+    }
     Ok(outcome)
 }
 

@@ -23,7 +23,7 @@ fn defaults_are_those_of_etcd() {
     assert_eq!(found.observe.progress_notify_interval, Duration::from_secs(600));
     assert_eq!((found.limits.txn_ops_max, found.limits.request_bytes_max), (128, 1_572_864));
     assert_eq!(found.limits.concurrent_streams_max, u32::MAX);
-    assert_eq!(found.http.cors.iter().collect::<Vec<_>>(), ["*"]);
+    assert!(found.http.cors.is_empty());
 }
 
 #[test]

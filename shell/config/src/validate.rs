@@ -40,7 +40,7 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     mend_own_settings(&mut flags);
 
     security::check(&flags)?;
-    secret::check(&flags)?;
+    secret::check_hosts(&flags)?;
 
     let release = release(&flags)?;
     let audit = Audit::new(&flags)?;
@@ -55,9 +55,7 @@ pub(super) fn warn(flags: &Flags) {
 fn warn_doubtful_durations(flags: &Flags) {
     for (row, duration) in &flags.doubtful_durations {
         let key = row.yaml.unwrap_or(row.name);
-        let advice =
-            if row.is_own() { "add a unit, as in 30s, 5m or 7d" } else { "this key counts nanoseconds" };
-        log::warn!("{key} has no unit, and is taken as {duration}; {advice}");
+        log::warn!("{key} has no unit, and is taken as {duration}; this key counts nanoseconds");
     }
 }
 

@@ -28,6 +28,7 @@ fn host_settings(config: &Config, auto: &Auto) -> auto::Auto {
         name: config.member.name.clone(),
         peer_urls,
         cluster_token: config.cluster.token.clone(),
+        verifies_peers: settings::verifies_peers(config),
         size: auto.size,
         replace_after_ms: auto.replace_after.map(|after| after.as_millis() as u64),
         election_ms: config.timing.election_timeout().as_millis() as u64,

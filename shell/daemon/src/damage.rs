@@ -3,35 +3,43 @@
 //! A fault may strike on any thread, with the state half changed. So a damaged member does not wind down: it marks the
 //! damage and executes itself again, and the next start repairs it.
 
-use crate::os::restart;
+use crate::os::{init::Init, restart};
+use config::ClusterState;
 use disk::Lost;
 use logging::fault;
-use member::log_writer::LogWriter;
+use member::{log_writer::LogWriter, restart::earlier_cluster};
 use notation::hex;
 use server::{Fault, Server};
-use std::sync::Mutex;
+use std::{fs::File, os::unix::fs::MetadataExt, sync::Mutex, thread};
 use telemetry::metrics::Metrics;
 use upkeep::repair::{Files, Progress, Step};
 
+/// The variable that tells the next run of this process which file was lost.
+const LOSS_VARIABLE: &str = "QUORATE_LOST_FILE";
+
 struct Run {
     files: Option<Files>,
+    /// The data directory, kept open to tell later whether it was deleted or only moved.
+    data_dir: Option<File>,
+    /// True under `--initial-cluster-state=new`.
+    bootstraps_when_empty: bool,
     /// True once a stop signal has arrived.
     is_stopping: bool,
 }
 
 /// This run of the member. The lock also lets only one thread handle a fault.
-static RUN: Mutex<Run> = Mutex::new(Run { files: None, is_stopping: false });
+static RUN: Mutex<Run> =
+    Mutex::new(Run { files: None, data_dir: None, bootstraps_when_empty: false, is_stopping: false });
 
 fn lock() -> std::sync::MutexGuard<'static, Run> {
     RUN.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-pub fn set_files(files: Files) {
-    lock().files = Some(files);
-}
-
-pub fn files() -> Option<Files> {
-    lock().files.clone()
+pub fn set_files(files: Files, state: &ClusterState) {
+    let mut run = lock();
+    run.data_dir = File::open(files.layout.data_dir()).ok();
+    run.files = Some(files);
+    run.bootstraps_when_empty = matches!(state, ClusterState::New);
 }
 
 /// From now on, damage is left to the next start that an operator makes.
@@ -43,7 +51,7 @@ pub fn set_stopping() {
 pub fn stop(error: impl Into<Fault>) -> ! {
     let error = error.into();
     let run = lock();
-    let Run { files: Some(files), is_stopping } = &*run else { fault::die(&error) };
+    let Run { files: Some(files), is_stopping, .. } = &*run else { fault::die(&error) };
     let Some(damage) = files.damage(&error) else { fault::die(&error) };
 
     match files.record(damage.clone()) {
@@ -63,13 +71,41 @@ pub fn stop(error: impl Into<Fault>) -> ! {
     }
 }
 
-/// Ends the process, because the open WAL segment is lost. It does not start again by itself, since the files may still
-/// be changing.
-pub fn stop_without_segment(lost: &Lost, log: &LogWriter) -> ! {
+/// Ends this run, because the open WAL segment or the database is lost. The member does not start again by itself, since
+/// the files may still be changing. A supervisor does start it, and must not get an empty cluster.
+pub fn stop_after_loss(lost: &Lost, log: &LogWriter) -> ! {
     let run = lock();
-    match run.files.as_ref().map(|files| files.record_lost_segment(lost, log)) {
-        Some(Err(error)) => fault::die(&format!("{lost}; failed to mark the log as damaged: {error}")),
-        _ => fault::die(lost),
+    let Some(files @ Files { disk, layout }) = &run.files else { fault::die(lost) };
+    if let Err(segment) = log.check_file()
+        && let Err(error) = files.record_lost_segment(&segment, log)
+    {
+        fault::die(&format!("{segment}; failed to mark the log as damaged: {error}"));
+    }
+
+    // A data directory that the operator has moved away must stay free for a restore.
+    let is_deleted = run.data_dir.as_ref().is_some_and(|dir| dir.metadata().is_ok_and(|it| it.nlink() == 0));
+    let may_mark = !run.bootstraps_when_empty || is_deleted || layout.data_dir().is_dir();
+    let is_safe = run.is_stopping || may_mark && earlier_cluster::remember(&**disk, layout, lost).is_ok();
+    if is_safe || !run.bootstraps_when_empty {
+        fault::die(lost);
+    }
+    restart::start_over_with(LOSS_VARIABLE, lost.to_string())
+}
+
+/// Waits for a stop signal if [`stop_after_loss`] could leave no marker.
+pub fn wait_after_loss() {
+    let Ok(error) = std::env::var(LOSS_VARIABLE) else { return };
+    let message = "this member has lost its data directory, and serves nothing until it is restarted";
+    log::error!(
+        error, see = "docs/errors.md",
+        action = "put the data back or restore a backup, and then restart the member. Without data, a restart bootstraps a new, \
+                  empty cluster";
+        "{message}"
+    );
+
+    Init::from_environment().status(message);
+    loop {
+        thread::park();
     }
 }
 

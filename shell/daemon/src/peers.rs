@@ -134,7 +134,7 @@ impl Peers {
 
         let (finder, found) = mpsc::channel();
         let start_lookups =
-            |auto: &Auto| Lookups::start(auto, &config.security, to_main_loop(finder, waker.clone()));
+            |auto: &Auto| Lookups::start(auto, &config.security, true, to_main_loop(finder, waker.clone()));
         let lookups = config.cluster.auto().map(start_lookups).transpose()?;
 
         let (sink, inbox) = mpsc::channel();
@@ -238,7 +238,9 @@ impl Peers {
                 PeerEvent::SnapshotReceived { id: request_id, message, checked: Some(checked) }
             }
             Event::Removed => PeerEvent::Removed,
-            Event::UnknownCaller { id, urls } => PeerEvent::UnknownCaller { id, urls },
+            Event::UnknownCaller { id, urls, is_foreign } => {
+                PeerEvent::UnknownCaller { id, urls, is_foreign }
+            }
             Event::Active(id) => PeerEvent::Connected(id),
             Event::Inactive { id, .. } => PeerEvent::Disconnected(id),
             Event::TermTags { id, honored } => PeerEvent::TermTags { id, honored },

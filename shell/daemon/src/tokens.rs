@@ -7,7 +7,7 @@ pub use error::Error;
 
 use crate::{tokens::jwt::Keys, workers::secrets::SecretSettings};
 use api::auth::tokens::Kind;
-use config::Config;
+use config::{Config, flags::hidden::shown_value};
 use std::{collections::BTreeMap, sync::Arc};
 
 const BCRYPT_COST_MIN: u64 = 4;
@@ -50,7 +50,7 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), Error> {
             Ok((Kind::Signed(keys.clone()), Some(keys)))
         }
         unknown => {
-            log::warn!("type" = unknown, error:% = Error::InvalidOptions; "unknown token type");
+            log::warn!("type" = shown_value("auth-token", unknown), error:% = Error::InvalidOptions; "unknown token type");
             Err(Error::InvalidOptions)
         }
     }
@@ -65,7 +65,7 @@ fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), Error> {
     for part in parts {
         let pair = part.split_once('=').filter(|(_, value)| !value.contains('='));
         if pair.is_none_or(|(name, value)| options.insert(name, value).is_some()) {
-            log::error!(option = text; "invalid token option");
+            log::error!(option = shown_value("auth-token", text); "invalid token option");
             return Err(Error::InvalidOptions);
         }
     }

@@ -73,8 +73,10 @@ impl Web {
         metrics: &Metrics,
         server: &mut ::server::Server,
     ) -> Option<(Deferred, Headers)> {
+        let is_root = request.path.starts_with(http::DEBUG_PREFIX) && server.is_root(origin, request);
+        let arguments = is_root.then_some(&self.arguments[..]);
         let handled =
-            with_member_status(server.member(), server.upkeep().is_outvoted(), &self.arguments, |facts| {
+            with_member_status(server.member(), server.upkeep().is_outvoted(), arguments, |facts| {
                 http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
             });
 
@@ -104,12 +106,10 @@ impl Web {
             };
             let outcomes = ReadResults { serializable: Ok(()), linearizable };
 
-            let response = with_member_status(
-                server.member(),
-                server.upkeep().is_outvoted(),
-                &self.arguments,
-                |facts| plan.answer(&outcomes, facts, metrics),
-            );
+            let response =
+                with_member_status(server.member(), server.upkeep().is_outvoted(), None, |facts| {
+                    plan.answer(&outcomes, facts, metrics)
+                });
             server.outbox().http(call, response);
         }
     }
@@ -118,7 +118,7 @@ impl Web {
 fn with_member_status<R>(
     member: &Member,
     is_outvoted: bool,
-    arguments: &[String],
+    arguments: Option<&[String]>,
     act: impl FnOnce(&MemberStatus<'_>) -> R,
 ) -> R {
     let state = member.state();
@@ -150,6 +150,7 @@ fn with_member_status<R>(
                 .collect(),
             lead_transferee: member.consensus().node().transferee().unwrap_or(MemberId::NONE),
         },
-        arguments,
+        arguments: arguments.unwrap_or_default(),
+        is_root: arguments.is_some(),
     })
 }

@@ -3,7 +3,7 @@
 
 use crate::{Error, is_initialized};
 use config::{Config, RootPassword};
-use std::{fs, net::IpAddr, os::unix::fs::PermissionsExt, path::Path, sync::Arc};
+use std::{net::IpAddr, os::unix::fs::PermissionsExt, path::Path, sync::Arc};
 use tls::{
     Settings,
     secret::{Identity, Keyring, Port, Usage, check_host},
@@ -45,17 +45,6 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
     Ok(Some(keyring))
 }
 
-/// Fails if a setting that was meant to give the secret or the root password is ignored.
-/// A member with data still starts, since its cluster may need it.
-pub fn refuse_unprotected(config: &Config) -> Result<(), Error> {
-    let Some(setting) = &config.missed_protection else { return Ok(()) };
-    if !is_initialized(&config.member) {
-        return Err(Error::Unprotected(setting.clone()));
-    }
-    log::warn!("this member may admit anyone: {setting}");
-    Ok(())
-}
-
 /// Returns the hosts under which others may reach this member.
 fn hosts(config: &Config, further: &[String]) -> Vec<String> {
     let listen = &config.listen;
@@ -72,7 +61,7 @@ fn hosts(config: &Config, further: &[String]) -> Vec<String> {
     // Certificates name IPv6 addresses without their zone.
     let own = urls.into_iter().flatten().filter_map(|url| url.host().split('%').next());
     let mut hosts: Vec<String> = own.map(str::to_owned).chain(further.iter().cloned()).collect();
-    hosts.extend(fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()));
+    hosts.push(platform::host_name());
 
     hosts
         .retain(|host| check_host(host).is_ok() && !host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()));

@@ -2,6 +2,7 @@
 
 use config::Member;
 use logging::{EXIT_FAILURE, EXIT_USAGE, fatal, panic_line};
+use member::restart::markers;
 use notation::{os_error, quote};
 use std::{
     fs, io,
@@ -17,9 +18,8 @@ const FILE_MODE: u32 = 0o600;
 /// The file that is created and removed to test whether a directory is writable.
 const PROBE: &str = ".touch";
 /// Any other entry of the data directory is logged as invalid.
-const KNOWN_NAMES: [&str; 5] = ["member", "proxy", "aside", "lost+found", member::restart::markers::NEWCOMER];
-/// Bitnami's image has this default, so its users mount a volume there and give no `--data-dir`.
-const BITNAMI_DATA_DIR: &str = "/bitnami/etcd/data";
+const KNOWN_NAMES: [&str; 6] =
+    ["member", "proxy", "aside", "lost+found", markers::NEWCOMER, markers::EARLIER_CLUSTER];
 
 /// A system call that has failed on one of the member's directories. The texts are Go's.
 #[derive(Debug, thiserror::Error)]
@@ -81,20 +81,9 @@ pub fn identify_data_dir(dir: &Path) -> Result<DirType, ExitCode> {
         (false, false) => {
             let kind = DirType::Empty.as_str();
             log::info!("data-dir":% = shown, "dir-type" = kind; "Initialize and start etcd server");
-            if may_hold_member(Path::new(BITNAMI_DATA_DIR)) {
-                let action = format!(
-                    "stop this member, and start it with ETCD_DATA_DIR={BITNAMI_DATA_DIR} as the user 1001"
-                );
-                log::warn!("data-dir":% = shown, action; "starting empty, although the data directory of Bitnami's image is present");
-            }
             Ok(DirType::Empty)
         }
     }
-}
-
-/// True if the directory has a member's data, or belongs to another user.
-fn may_hold_member(dir: &Path) -> bool {
-    dir.is_dir() && dir.join("member").try_exists().unwrap_or(true)
 }
 
 /// True if the member has a WAL. The bootstrap flags are then ignored.

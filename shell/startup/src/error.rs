@@ -42,11 +42,19 @@ pub enum Error {
     Tls(String),
     #[error("{0}")]
     RootPassword(String),
-    #[error("this new member would admit anyone: {0}")]
-    Unprotected(config::Misplaced),
 
     #[error(transparent)]
     Directory(#[from] DirError),
+    #[error(
+        "--data-dir is {given:?}, which has no data, but {meant:?} has; nothing was changed. Correct --data-dir. To \
+         bootstrap a new, empty cluster on purpose, move that data away, or give --data-dir another name"
+    )]
+    OtherDataDir { given: PathBuf, meant: PathBuf },
+    #[error(
+        "no data directory is set, but that of Bitnami's image is present; nothing was changed. To use it, start as the \
+         user 1001 with ETCD_DATA_DIR={0}. To bootstrap a new, empty cluster on purpose, set another ETCD_DATA_DIR"
+    )]
+    BitnamiData(&'static str),
     #[error(
         "this data directory is a copy of another running member's; to make this host a member of its own, move {} (and \
          any --wal-dir) aside and run `etcdctl member add`; to use the copy instead of the original, stop the original \
@@ -56,9 +64,9 @@ pub enum Error {
     )]
     Cloned { data_dir: PathBuf, marker: PathBuf },
     #[error(
-        "this member began empty, and founded a cluster of its own, but the cluster with the same ID \
-         still runs on the other members. To rejoin it, move {} (and any --wal-dir) aside, and start with \
-         --initial-cluster-state=existing and all members in --initial-cluster; to keep this data instead, stop the \
+        "this member began empty, and founded a cluster of its own, but a member of an earlier cluster with the same ID \
+         still runs. To rejoin that cluster, move {} (and any --wal-dir) aside, and start with \
+         --initial-cluster-state=existing and all members in --initial-cluster; to keep the new cluster on purpose, stop the \
          other members for good, and start once with --force-new-cluster",
         .data_dir.display()
     )]

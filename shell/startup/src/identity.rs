@@ -1,8 +1,7 @@
 //! Asks the cluster which member this is, when the log has lost that. Blocks for several seconds if no member answers.
 
-use super::joining::same;
+use super::joining::member_at;
 use config::Config;
-use initial_cluster::resolver;
 use member::restart::damaged::Ids;
 use peer::{Dialer, bootstrap};
 use std::{thread, time::Duration};
@@ -32,9 +31,7 @@ pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<I
     };
     let cluster = (0..ROUNDS).find_map(ask_once).ok_or(Obstacle::NoAnswer)?;
 
-    let advertised = &config.advertise.peer_urls;
-    let resolve = resolver();
-    let own = cluster.members.iter().find(|member| same(&member.peer_urls, advertised, &resolve).is_ok());
-    own.map(|member| Ids { member_id: member.id, cluster_id: cluster.id })
+    member_at(&cluster, &config.advertise.peer_urls)
+        .map(|member| Ids { member_id: member.id, cluster_id: cluster.id })
         .ok_or(Obstacle::Unidentified { cluster_id: cluster.id })
 }

@@ -55,8 +55,7 @@ pub(super) fn join(
             difference: difference.into(),
         })?;
 
-    let member_id =
-        known.iter().find(|member| member.name == name).map_or(MemberId::NONE, |member| member.id);
+    let member_id = known.iter().find(|member| member.name == name).expect("all entries are matched").id;
     let others: Vec<&MatchedMember<'_>> = known.iter().filter(|member| member.name != name).collect();
     if !is_compatible(&others, dialer, config.cluster.release, config.timing.request_timeout()) {
         return Err(Refusal::Incompatible);
@@ -68,7 +67,7 @@ pub(super) fn join(
     }
     check_quota(config, &others, dialer)?;
     if lost::has_published(&cluster, member_id) {
-        return Err(Refusal::DataGone(member_id));
+        return Err(restart::Error::DataGone(member_id).into());
     }
 
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
@@ -90,8 +89,7 @@ fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) 
 fn advise_on_members(config: &Config, cluster: &Cluster) {
     let name = &config.member.name;
     let advertised = &config.advertise.peer_urls;
-    let resolve = resolver();
-    let Some(own) = cluster.members.iter().find(|m| same(&m.peer_urls, advertised, &resolve).is_ok()) else {
+    let Some(own) = member_at(cluster, advertised) else {
         let endpoints: Vec<&str> =
             cluster.members.iter().flat_map(|m| &m.client_urls).map(String::as_str).collect();
         let urls: Vec<&str> = advertised.iter().map(Url::as_str).collect();
@@ -128,8 +126,9 @@ fn initial_cluster(cluster: &Cluster, own: Option<(MemberId, &str)>) -> String {
     pairs.join(",")
 }
 
-/// Matches the running members to `--initial-cluster` by peer URLs. Fails if the counts differ or a member has no
-/// match.
+/// Gives each entry of `--initial-cluster` its own running member. Fails if the counts differ or a member has no match.
+///
+/// Equal URLs are matched before any name is resolved, because a stale record can give two names one address.
 fn find_all<'a>(
     cluster: &Cluster,
     members: &'a InitialMembers,
@@ -141,14 +140,19 @@ fn find_all<'a>(
 
     let mut known: Vec<MatchedMember<'a>> =
         members.0.iter().map(|(name, urls)| MatchedMember { name, urls, id: MemberId::NONE }).collect();
+    let mut unequal = Vec::new();
     for running in &cluster.members {
+        match known.iter_mut().find(|known| is_equal(&running.peer_urls, known.urls)) {
+            Some(known) if known.id == MemberId::NONE => known.id = running.id,
+            _ => unequal.push(running),
+        }
+    }
+
+    for running in unequal {
         let mut last = None;
-        let found = known.iter_mut().find(|known| match same(&running.peer_urls, known.urls, &resolve) {
-            Ok(()) => true,
-            Err(error) => {
-                last = Some(error);
-                false
-            }
+        let mut unused = known.iter_mut().filter(|known| known.id == MemberId::NONE);
+        let found = unused.find(|known| {
+            same(&running.peer_urls, known.urls, &resolve).map_err(|it| last = Some(it)).is_ok()
         });
 
         match found {
@@ -161,8 +165,19 @@ fn find_all<'a>(
     Ok(known)
 }
 
+/// Finds the running member with these peer URLs, or else with their addresses.
+pub(super) fn member_at<'a>(cluster: &'a Cluster, urls: &[Url]) -> Option<&'a call::peer::Member> {
+    let resolve = resolver();
+    let equal = cluster.members.iter().find(|member| is_equal(&member.peer_urls, urls));
+    equal.or_else(|| cluster.members.iter().find(|member| same(&member.peer_urls, urls, &resolve).is_ok()))
+}
+
+fn is_equal(running: &[String], given: &[Url]) -> bool {
+    running.iter().map(String::as_str).collect::<BTreeSet<_>>() == given.iter().map(Url::as_str).collect()
+}
+
 /// Checks that a running member's peer URLs refer to the same addresses as the `given` URLs.
-pub(super) fn same(
+fn same(
     running: &[String],
     given: &[Url],
     resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
@@ -303,6 +318,17 @@ mod tests {
             found.iter().map(|k| (k.name, k.id)).collect::<Vec<_>>(),
             [("a", MemberId(4)), ("b", MemberId(3))]
         );
+    }
+
+    #[test]
+    fn a_stale_address_gives_no_entry_to_two_members() {
+        let one_address = |_: &Url| Ok(vec!["10.0.0.1:2380".parse().expect("an address")]);
+        let running =
+            cluster(&[(1, &["http://b:2380"]), (2, &["http://a:2380"]), (3, &["http://alias:2380"])]);
+        let flags = InitialMembers::parse("a=http://a:2380,b=http://b:2380,c=http://c:2380").expect("valid");
+
+        let found = find_all(&running, &flags, one_address).expect("all are there");
+        assert_eq!(found.iter().map(|known| known.id.0).collect::<Vec<_>>(), [2, 1, 3]);
     }
 
     #[test]

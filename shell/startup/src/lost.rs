@@ -9,7 +9,7 @@ pub(super) fn has_published(cluster: &Cluster, id: MemberId) -> bool {
     cluster.members.iter().any(|member| member.id == id && !member.client_urls.is_empty())
 }
 
-/// Logs the `etcdctl` command that replaces the member.
+/// Logs the command that replaces the member.
 pub(super) fn log_replace_command(cluster: &Cluster, id: MemberId) {
     let endpoints =
         cluster.members.iter().filter(|member| member.id != id).flat_map(|member| &member.client_urls);
@@ -19,7 +19,7 @@ pub(super) fn log_replace_command(cluster: &Cluster, id: MemberId) {
 
     log::warn!(
         "local-member-id":% = format!("{id:x}"),
-        run:% = format!("etcdctl --endpoints={} member replace {id:x} --peer-urls={urls}", endpoints.join(","));
+        run:% = format!("quorate --endpoints={} member replace {id:x} --peer-urls={urls}", endpoints.join(","));
         "the data of this member is gone, but its cluster still counts on it; start it with --initial-cluster-state=existing to refill it, or replace it"
     );
 }

@@ -4,14 +4,13 @@
 //! full together. From 8 GiB on, only the table of places still grows.
 
 use config::Config;
+use procfs::{Current, Meminfo, ProcessCGroup};
 use std::{
     fs::read_to_string,
     path::{Path, PathBuf},
     sync::LazyLock,
 };
 
-/// The memory assumed if neither `/proc/meminfo` nor a control group gives a limit.
-const UNKNOWN_BYTES: usize = 4 << 30;
 const MIB: usize = 1 << 20;
 
 /// Read once, so that all parts of the member agree.
@@ -66,23 +65,24 @@ pub fn freed_pages_ms() -> u16 {
 }
 
 fn available() -> usize {
-    let text = |path: &Path| read_to_string(path).unwrap_or_default();
-    let limits = limit_files(&text(Path::new("/proc/self/cgroup")));
-    let limits = limits.iter().filter_map(|file| text(file).trim().parse().ok());
-    limits.chain(machine(&text(Path::new("/proc/meminfo")))).min().unwrap_or(UNKNOWN_BYTES)
+    let groups = procfs::process::Process::myself().and_then(|process| process.cgroups());
+    let files = limit_files(&groups.map_or(Vec::new(), |groups| groups.0));
+    let limits = files.iter().filter_map(|file| read_to_string(file).ok()?.trim().parse().ok());
+    // A container may have a `/proc/meminfo` of its own, as under LXC. `sysinfo` describes the host, but needs no `/proc`.
+    let container = Meminfo::current().map(|info| info.mem_total as usize).ok().filter(|bytes| *bytes > 0);
+    let host = rustix::system::sysinfo();
+    limits.chain(container).fold(host.totalram as usize * host.mem_unit as usize, usize::min)
 }
 
-/// Given the text of `/proc/self/cgroup`, returns the files that may hold a memory limit. These are the cgroup v1 and
-/// v2 files of the process's control group and of all its ancestors. A container may see only the root group's files,
-/// which then hold the container's own limit.
-fn limit_files(groups: &str) -> Vec<PathBuf> {
+/// Returns the files that may hold a memory limit. These are the cgroup v1 and v2 files of the process's control groups and of
+/// all their ancestors. A container may see only the root group's files, which then hold the container's own limit.
+fn limit_files(groups: &[ProcessCGroup]) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    for line in groups.lines() {
-        let [_, controllers, group] = line.splitn(3, ':').collect::<Vec<_>>()[..] else { continue };
-        let (root, names): (&str, &[&str]) = match controllers {
-            // The line of cgroup v2 names no controller.
-            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
-            _ if controllers.split(',').any(|name| name == "memory") => {
+    for ProcessCGroup { controllers, pathname: group, .. } in groups {
+        let (root, names): (&str, &[&str]) = match &controllers[..] {
+            // The group of cgroup v2 names no controller.
+            [] => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
+            _ if controllers.iter().any(|name| name == "memory") => {
                 ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
             }
             _ => continue,
@@ -93,12 +93,6 @@ fn limit_files(groups: &str) -> Vec<PathBuf> {
         }
     }
     files
-}
-
-/// Returns the machine's total memory in bytes, given the text of `/proc/meminfo`.
-fn machine(meminfo: &str) -> Option<usize> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    Some(line.trim().strip_suffix("kB")?.trim().parse::<usize>().ok()? << 10)
 }
 
 #[cfg(test)]
@@ -118,13 +112,6 @@ mod tests {
     }
 
     #[test]
-    fn total_memory_is_parsed() {
-        let meminfo = "MemTotal:       24601232 kB\nMemFree:        22035384 kB\n";
-        assert_eq!(machine(meminfo), Some(24_601_232 << 10));
-        assert_eq!(machine(""), None);
-    }
-
-    #[test]
     fn the_own_control_group_and_those_above_it_count() {
         let expected = [
             "memory/a/memory.limit_in_bytes",
@@ -135,7 +122,13 @@ mod tests {
             "memory.high",
         ];
         assert_eq!(
-            limit_files("5:pids:/x\n4:memory:/a\n0::/b:c\n"),
+            limit_files(
+                &<procfs::ProcessCGroups as procfs::FromRead>::from_read(
+                    &b"5:pids:/x\n4:memory:/a\n0::/b:c\n"[..]
+                )
+                .unwrap()
+                .0
+            ),
             expected.map(|file| Path::new("/sys/fs/cgroup").join(file))
         );
     }

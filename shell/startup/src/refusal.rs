@@ -19,16 +19,11 @@ pub(crate) enum Refusal {
     Membership(#[from] restart::Error),
     #[error("the WAL has disappeared during the start")]
     WalGone,
-    #[error("member {0:x} has already been bootstrapped")]
-    Bootstrapped(MemberId),
     /// With the message of `net/peer`.
     #[error("cannot fetch cluster info from peer urls: {0}")]
     NoAnswer(String),
     #[error("error validating peerURLs {}: {difference}", show(.cluster))]
     OtherMembers { cluster: Cluster, difference: Box<Difference> },
-    /// The member gets its log back by a repair.
-    #[error("member {0:x} has been started before, and its data is gone")]
-    DataGone(MemberId),
     #[error("incompatible with current running cluster")]
     Incompatible,
     #[error(transparent)]

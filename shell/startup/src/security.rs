@@ -143,8 +143,8 @@ fn effective_settings<'a>(
     let directory = config.member.data_dir.join("fixtures").join(name);
     let made = tls::self_signed(&directory, &hosts, config.security.validity)
         .map_err(|error| Error::SelfSigned { side: name, error })?;
-    // As in etcd, automatic TLS keeps only the versions and cipher suites. The settings for verifying the other side's
-    // certificate are discarded.
+    // As in etcd, automatic TLS keeps only the versions and cipher suites. `config` has refused the settings that verify
+    // the other side, if a URL uses TLS.
     let Settings { versions, cipher_suites, .. } = side.settings.clone();
     Ok(Settings { versions, cipher_suites, ..made })
 }

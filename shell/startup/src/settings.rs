@@ -96,7 +96,7 @@ pub fn open(
         let start = match &mut start {
             Some(start) => start,
             none => none.insert(bootstrap::begin(config, dialer).map_err(|refusal| match refusal {
-                Refusal::DataGone(id) => restart::Error::DataGone(id),
+                Refusal::Membership(error) => error,
                 refusal => restart::Error::Bootstrap(refusal.into()),
             })?),
         };
@@ -284,7 +284,7 @@ fn member_settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Set
         entry_keys_max: ENTRY_KEYS_MAX,
         compaction_pause_ms: config.compaction.sleep_interval.as_millis() as u64,
         is_compaction_pause_given: config.compaction.is_pause_given,
-        batch_interval_ms: config.storage.batch_interval.map(|interval| interval.as_millis() as u64),
+        batch_interval_ms: config.storage.batch_interval.as_millis() as u64,
         batch_changes_max: config.storage.batch_changes_max,
         batch_bytes_max: sizes.batch,
         downgrade_check_ms: config.cluster.downgrade_check.map(|interval| interval.as_millis() as u64),
@@ -322,7 +322,7 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
 }
 
 /// True if every caller of the peer port has shown a certificate.
-fn verifies_peers(config: &Config) -> bool {
+pub fn verifies_peers(config: &Config) -> bool {
     let tls = &config.security.members.settings;
     let verifies_with_files = tls.certificate.is_some() && (tls.client_cert_auth || tls.ca_file.is_some());
     let demands_certificates = config.security.guards_peers() || verifies_with_files;

@@ -4,25 +4,26 @@
 //! them without a lock. Families are rendered in name order. A labelled family shows only the label sets that were
 //! used; a family without labels is shown from startup.
 
-mod family;
-mod grpc;
 mod process;
 mod runtime;
-mod value;
 
-pub use family::{Labelled, One};
-pub use grpc::{GrpcMetrics, MethodMetrics};
-pub use process::{Process, TICKS_PER_SECOND};
-pub use value::{Counter, Gauge, Histogram};
+pub use process::Process;
+pub use registry::family::{Labelled, One};
+pub use registry::grpc::{GrpcMetrics, MethodMetrics};
+pub use registry::value::{Counter, Gauge, Histogram};
 
 use config::{flags::gates::Gates, version};
-use family::{Render, counter, gauge, histogram, labelled, labelled_histogram};
+use registry::family::{self, Render, counter, gauge, histogram, labelled, labelled_histogram};
+use registry::value::exponential;
 use std::sync::LazyLock;
 use units::MemberId;
-use value::exponential;
 
 /// The content type of [`Metrics::render`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
+
+/// Services whose series appear only after their first use. etcd behaves this way because it registers these services
+/// after it initializes its counters.
+const SHOWN_WHEN_USED: [&str; 2] = ["v3electionpb.Election", "v3lockpb.Lock"];
 
 /// Generates [`Metrics`], its constructor and its list of families from one `field: type = constructor` line per
 /// family.
@@ -36,7 +37,7 @@ macro_rules! families {
 
         impl Metrics {
             fn empty(extensive: bool) -> Metrics {
-                Metrics { $($field: $family,)* grpc: GrpcMetrics::new(extensive) }
+                Metrics { $($field: $family,)* grpc: GrpcMetrics::new(extensive.then(|| rpc::TIME_BOUNDS.into()), |rpc| SHOWN_WHEN_USED.contains(&rpc.service())) }
             }
             fn families(&self) -> Vec<&dyn Render> {
                 vec![$(&self.$field,)*]
@@ -156,6 +157,8 @@ families! {
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "The number of whole days until the earliest expiry of a certificate in the file. It is negative after the expiry. The label value `client:USER` stands for a client's certificate.", ["file"]),
     certificate_percent_left: Labelled<Gauge, 1> = labelled("quorate_certificate_percent_left", "The time until the same expiry, as a percentage of the certificate's lifetime.", ["file"]),
     secret_uncertified_connections: Labelled<Gauge, 0> = labelled("quorate_secret_uncertified_connections", "On a member with a secret: the open TLS connections of clients that have no certificate.", []),
+    certificate_file_unusable: Labelled<Gauge, 0> = labelled("quorate_certificate_file_unusable", "1 while a certificate, key, CA file or revocation list cannot be loaded.", []),
+    peer_certificate_refused: Labelled<Gauge, 1> = labelled("quorate_peer_certificate_refused", "1 while this member's own peer certificate fails the checks that it applies to its peers. The label has the reason.", ["detail"]),
     secret_signs: Labelled<Gauge, 1> = labelled("quorate_secret_signs", "1 for the secret that signs this member's certificates, and 0 for a secret that the member only trusts.", ["fingerprint"]),
     secret_client_connections: Labelled<Gauge, 1> = labelled("quorate_secret_client_connections", "The open connections of clients whose certificate was issued from this secret.", ["fingerprint"]),
     secret_file_unusable: Labelled<Gauge, 0> = labelled("quorate_secret_file_unusable", "1 while the secret file is missing or invalid, which would make the next start fail.", []),
@@ -164,13 +167,18 @@ families! {
     hash_undecided: Labelled<Gauge, 0> = labelled("quorate_hash_undecided", "1 while the members' keys differ, and no majority agrees.", []),
     strangers: Labelled<Gauge, 0> = labelled("quorate_unknown_callers", "The number of unknown members that keep connecting with this cluster's ID. A value above 0 means that two clusters with the same ID may be serving.", []),
     last_failed_read: Labelled<Gauge, 0> = labelled("quorate_last_failed_read_timestamp_seconds", "After a failed read from the disk, the member restarts and checks its files. This is the Unix time at which it found them intact, or 0 if no read had failed.", []),
-    db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "The number of database pages without a checksum, which Go etcd or an earlier Quorate release wrote. Corruption in these pages can go unnoticed.", []),
+    db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "The number of database pages without a checksum, which Go etcd wrote. Corruption in these pages can go unnoticed.", []),
     db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "The time since the background scrub last finished verifying all database pages. Before the first scrub ends, it is the member's uptime. The value is normally at most 1.5 times `--quorate-scrub-interval`.", []),
     audit_lines_dropped: Labelled<Counter, 0> = labelled("quorate_audit_lines_dropped_total", "The audit log lines that were dropped because the file was slow or could not be written.", []),
     log_lines_dropped: Labelled<Counter, 0> = labelled("quorate_log_lines_dropped_total", "The log lines that were dropped because an output was blocked.", []),
     proposals_repeated: Labelled<Counter, 0> = labelled("quorate_proposals_repeated_total", "The writes that this member has retried because they were lost in a leader change.", []),
     db_part_bytes: Labelled<Gauge, 1> = labelled("quorate_db_part_bytes", "How much of the database file is current data, old revisions or free space. The values for current data and old revisions are 0 until the database reaches 80 % of its quota.", ["part"]),
     db_full_in: Labelled<Gauge, 0> = labelled("quorate_db_full_in_seconds", "The time until the database reaches its quota, if it keeps growing at the current rate and nothing is compacted. It is -1 if the database is not growing.", []),
+    compaction_refused_age: Labelled<Gauge, 0> = labelled("quorate_compaction_refused_age_seconds", "The time since this member last refused a client's compaction for lack of a permission. The series exists only after such a refusal.", []),
+    limit_rules: Labelled<Gauge, 1> = labelled("quorate_limit_rules", "The number of rules for the limits of prefixes that are `enforced`, that the member is still `counting`, or that are `ignored` as invalid. The series exist only while the cluster has a rule.", ["state"]),
+    limit_bytes: Labelled<Gauge, 1> = labelled("quorate_limit_bytes", "The limit of each of the 20 prefixes that use the largest share of theirs.", ["prefix"]),
+    limit_used_bytes: Labelled<Gauge, 1> = labelled("quorate_limit_used_bytes", "The bytes that each of those prefixes stores, including old revisions.", ["prefix"]),
+    limit_refusals: Labelled<Counter, 1> = labelled("quorate_limit_refusals_total", "The writes to each of those prefixes that this member has refused because of the limit.", ["prefix"]),
     aside_bytes: Labelled<Gauge, 0> = labelled("quorate_aside_bytes", "The size of the old data in the directory `aside`.", []),
     disk_free_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_free_bytes", "The free space on the disk of the WAL or of the database.", ["disk"]),
     disk_size_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_size_bytes", "The size of that disk, or 0 if it is unknown.", ["disk"]),

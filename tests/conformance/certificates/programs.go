@@ -17,10 +17,10 @@ import (
 const patience = time.Minute
 
 // stricter matches the cases that docs/differences.md lists as refused.
-var stricter = regexp.MustCompile("rsa1024|p224|too many comparisons")
+var stricter = regexp.MustCompile("rsa1024|p224|too many comparisons|^PEM: (damaged block|open block|unequal labels|unpadded block) first$")
 
-// moreLenient is the case that docs/differences.md lists as accepted.
-const moreLenient = "CRL: PEM"
+// moreLenient matches the cases that docs/differences.md lists as accepted.
+var moreLenient = regexp.MustCompile("^(CRL: PEM|PEM: byte order mark|PEM: key first)$")
 
 func compare() bool {
 	var same, listed, wrong int
@@ -39,7 +39,7 @@ func compare() bool {
 		for role, accepted := range sorted(found) {
 			if accepted == strings.HasPrefix(expected[role], "ok") {
 				same++
-			} else if !accepted && stricter.MatchString(t.name) || accepted && t.name == moreLenient {
+			} else if !accepted && stricter.MatchString(t.name) || accepted && moreLenient.MatchString(t.name) {
 				listed++
 			} else {
 				wrong++

@@ -88,10 +88,8 @@ run_table() {
             timeout -k 1 20 bash -c "$line" >out 2>err </dev/null
             code=$?
             printf '$ %s\n' "$line"
-            # Go's help and suggestions have no `cluster`, `member replace` or `member stoppable`.
-            own='/^(  (cluster|replace|stoppable) +~|\tcluster)$/d'
-            mask <out | order | sed -E "$own; s/^/out| /"
-            mask <err | sed -E "$own; s/^/err| /"
+            mask <out | order | sed -E "s/^/out| /"
+            mask <err | sed -E "s/^/err| /"
             echo "exit $code"
         )
     done <"$2" >"$3"

@@ -30,6 +30,8 @@ while read -r line; do
     diff -U 9 --label "go: $line" --label ours "$work/go.txt" "$work/ours.txt" || status=1
 done <"$here/lines.txt"
 echo "$lines command lines"
+# Go's proxy exits with 0 for an unknown subcommand.
+say "$ours" grpc-proxy foo | grep -x 'exit 1' || status=1
 
 export QUORATE_MEMBER_ETCD=$oracle QUORATE_PROXY_ETCD
 cp "$here/watch.txt" "$work/scripts/"

@@ -50,7 +50,7 @@ mask() {
         -e '/^log info finished defrag/s/("current-db-size[a-z-]*"): ("[^"]*"|[0-9-]+)/\1: <size>/g' \
         -e 's/"took": "[^"]+"/"took": <time>/' -e 's/^([a-z-]+)\t.*/\1\t~/' \
         -e '/^\t.*\.(go|rs):[0-9]+$/d; /^(go\.etcd\.io|github\.com|main\.|runtime\.|utl::)[^ ]*$/d' |
-        awk -f "$here/../usage.awk" | sed -E '/^  tools +~$/d'
+        awk -f "$here/../usage.awk"
 }
 
 # run_table ETCDUTL OUTCOME
@@ -59,7 +59,7 @@ run_table() {
     utl() { "$UTL" "$@"; }
     # Go has a separate program for this. Its protobuf library varies between one and two spaces after a field.
     dump() {
-        if [ "$UTL" = "$ORACLE/etcdutl" ]; then "$ORACLE/etcd-dump-db" "$@"; else utl tools dump-db "$@"; fi | tr -s ' '
+        if [ "$UTL" = "$ORACLE/etcdutl" ]; then "$ORACLE/etcd-dump-db" "$@"; else "$(dirname "$UTL")/quorate" dump-db "$@"; fi | tr -s ' '
     }
     show() { python3 "$SHOW" "$@" && sum "$1/member/snap/db"; }
     # Every bucket, key and value is in the hash.

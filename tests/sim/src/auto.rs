@@ -22,6 +22,7 @@ mod restore;
 mod safety;
 mod scenarios;
 mod source;
+mod strangers;
 mod transport;
 
 pub use scenarios::Scenario;

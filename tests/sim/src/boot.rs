@@ -43,6 +43,8 @@ pub struct Boot {
     pub beginning: Bootstrap,
     /// True if a start with an empty disk finds the member among the started members of a running cluster.
     pub has_lost_data: bool,
+    /// Like `has_lost_data`, for a member that starts with the flags of a founder.
+    pub is_known_as_started: bool,
     /// The advertised peer URLs without `auto`.
     pub peer_urls: Vec<String>,
     /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
@@ -57,11 +59,12 @@ pub struct Boot {
 impl Boot {
     pub fn new(name: String, beginning: Bootstrap, limits: Limits) -> Boot {
         let (ids, seeds, autopilot, corruption_checks, features) = Default::default();
-        let (has_lost_data, peer_urls) = Default::default();
+        let (has_lost_data, is_known_as_started, peer_urls) = Default::default();
         Boot {
             name,
             beginning,
             has_lost_data,
+            is_known_as_started,
             peer_urls,
             ids,
             seeds,

@@ -90,8 +90,13 @@ pub fn of_event(event: mvccpb::Event) -> (i64, Change) {
 
 /// Returns the store's uncompacted changes, starting at revision `from`.
 pub fn history(state: &mut State, from: i64) -> Result<Changes, mvcc::Error> {
+    let from = from.max(state.mvcc().compact_revision().max(1) + 1);
+    stored(state, from)
+}
+
+/// Like [`history`], but also returns the older versions that a compaction has left.
+pub fn stored(state: &mut State, mut from: i64) -> Result<Changes, mvcc::Error> {
     let view = state.view();
-    let mut from = from.max(state.mvcc().compact_revision().max(1) + 1);
     let end = state.revision() + 1;
     let mut all = Vec::new();
     while from < end {

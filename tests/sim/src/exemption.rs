@@ -5,7 +5,7 @@
 pub enum Exemption {
     /// A whole volume went back, and the member votes before it meets anyone who knows better.
     OlderVolume,
-    /// The log's last write is damaged, which looks like a torn end, and the member votes.
+    /// The log's last write is damaged within a file of the same length, which looks like a torn end, and the member votes.
     LastWrite,
     /// A page in use is stale, but has a valid checksum.
     StalePage,
@@ -13,8 +13,6 @@ pub enum Exemption {
     UncheckedMetadata,
     /// A majority of the copies was damaged, and the cluster stays unavailable.
     NoIntactMajority,
-    /// A member that differs only in older writes falls behind, and raft sends it a snapshot before a majority has outvoted it.
-    SnapshotBeforeVerdict,
     /// The source listed enough empty hosts for a second cluster, and none that could know of the first.
     BlindFounding,
     /// As many hosts as a majority vanished before the first election, and the rest waits for an operator.

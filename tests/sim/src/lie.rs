@@ -112,13 +112,19 @@ fn read_range(disk: &SimDisk, path: &Path, range: Range<usize>) -> io::Result<Ve
     Ok(bytes)
 }
 
-/// The offset at which the last write of a segment begins: that of its last sync point.
-fn last_write(segment: &[u8]) -> usize {
+/// The offsets at which the writes of a segment begin: those of its sync points.
+fn writes(segment: &[u8]) -> impl DoubleEndedIterator<Item = usize> {
     let is_sync_point = |at: &usize| {
         let frame = &segment[*at..segment.len().min(at + 32)];
         frame.windows(10).any(|field| field[..2] == [0x1a, 8] && field[2..] == (*at as u64).to_le_bytes())
     };
-    (0..segment.len()).step_by(8).rev().find(is_sync_point).unwrap_or(0)
+    (0..segment.len()).step_by(8).filter(is_sync_point)
+}
+
+/// True if a segment that is cut here still says how long it was. It does so in its first write, if it was preallocated.
+fn shows_cut(segment: &[u8], at: usize) -> bool {
+    let is_preallocated = segment.len() as u64 == boot::layout().segment_bytes;
+    is_preallocated && writes(segment).nth(1).is_some_and(|second| second <= at)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,7 +200,9 @@ pub fn harm_file(
     let unit = if is_database && lie != Lie::ZeroedSector { PAGE_BYTES } else { SECTOR_BYTES };
     let block = at / unit * unit..(at / unit + 1) * unit;
     let last_segment = (segments(disk).last() == Some(&path)).then(|| read(disk, &path)).transpose()?;
-    let last_write = last_segment.map(|segment| last_write(&segment));
+    let is_seen_cut =
+        lie == Lie::Truncated && last_segment.as_ref().is_some_and(|segment| shows_cut(segment, at));
+    let last_write = last_segment.map(|segment| writes(&segment).next_back().unwrap_or(0));
     let before = is_database.then(|| database_content(disk)).flatten();
     let file = disk.open(&path, OpenMode::ReadWrite)?;
     let mut end = block.end;
@@ -230,7 +238,7 @@ pub fn harm_file(
     let is_changed = || database_content(disk).map_or(is_running, |after| Some(after) != before);
     let mut changes_keys = false;
     let exemption = match last_write {
-        Some(start) => (end > start).then_some(Exemption::LastWrite),
+        Some(start) => (end > start && !is_seen_cut).then_some(Exemption::LastWrite),
         None if before.is_some() && is_old_page => is_changed().then_some(Exemption::StalePage),
         None if before.is_some_and(|before| before.has_unchecked_pages) && end > 2 * PAGE_BYTES => {
             changes_keys = is_changed();

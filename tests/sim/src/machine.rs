@@ -5,7 +5,7 @@ use crate::{
     process::Process,
     schedule::Micros,
     stages::DiskPace,
-    unsynced::Unsynced,
+    unsynced::with_unsynced_segments,
 };
 use disk::{
     Disk,
@@ -54,7 +54,7 @@ impl Machine {
     /// Returns the disk for the process to use. With [`Bug::SkippedSync`], that disk ignores syncs of the log.
     pub fn seen_disk(&self) -> Arc<dyn Disk> {
         match self.plant.bug {
-            Some(Bug::SkippedSync) => Arc::new(Unsynced(self.disk.clone())),
+            Some(Bug::SkippedSync) => with_unsynced_segments(&self.disk),
             _ => Arc::new(self.disk.clone()),
         }
     }

@@ -4,8 +4,10 @@
 //! fails. `--lying VOTERS` makes the disks lie. `--liveness` lets faults stay, and demands progress of the healthy
 //! members. `--auto` simulates hosts that found and repair their cluster themselves. `--scenario NAME` plays a script
 //! in place of the random faults, with or without `--auto`. With `--mistakes`, an operator restores or empties members.
-//! `--moments` restores their volumes from different moments. With `--returns`, members go away and return under load.
+//! `--moments` restores their volumes from different moments, and `--emptied` takes their disks away.
+//! With `--returns`, members go away and return under load.
 //! With `--quota`, followers catch up under a tight quota, which must then stop a runaway writer.
+//! With `--limits`, writers run away under limits on their prefixes.
 
 use arguments::{Arguments, Syntax};
 use sim::{Bug, Mode, Print, Report, Scenario, WorldScenario};
@@ -22,7 +24,10 @@ struct Options {
 
 fn options() -> Result<Options, String> {
     let syntax = Syntax {
-        switches: &["trace", "story", "auto", "liveness", "mistakes", "moments", "returns", "quota"],
+        switches: &[
+            "trace", "story", "auto", "liveness", "mistakes", "moments", "emptied", "returns", "quota",
+            "limits",
+        ],
         options: &["jobs", "seed", "seeds", "lying", "bug", "scenario"],
         ..Syntax::default()
     };
@@ -49,8 +54,10 @@ fn mode(given: &Arguments) -> Result<Mode, String> {
         ("liveness", Mode::Liveness),
         ("mistakes", Mode::Mistakes),
         ("moments", Mode::Moments),
+        ("emptied", Mode::Emptied),
         ("returns", Mode::Returns),
         ("quota", Mode::Quota),
+        ("limits", Mode::Limits),
     ];
     let mut modes: Vec<Mode> =
         switches.into_iter().filter(|(name, _)| given.has(name)).map(|(_, mode)| mode).collect();
@@ -62,7 +69,7 @@ fn mode(given: &Arguments) -> Result<Mode, String> {
         [Mode::Lying(voters @ (..3 | 8..))] => Err(format!("--lying takes 3 to 7 voters, not {voters}")),
         [mode] => Ok(mode),
         _ => Err(
-            "--auto, --liveness, --lying, --mistakes, --moments, --quota and --returns exclude each other"
+            "--auto, --emptied, --limits, --liveness, --lying, --mistakes, --moments, --quota and --returns exclude each other"
                 .into(),
         ),
     }

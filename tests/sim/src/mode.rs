@@ -23,10 +23,14 @@ pub enum Mode {
     Mistakes,
     /// The members' volumes are restored from different moments.
     Moments,
+    /// Hosts lose their disks, and restart with their usual flags.
+    Emptied,
     /// Members return after absences of all lengths, while clients write.
     Returns,
     /// Followers fall behind, and catch up under a tight quota. Then a writer must be stopped by it.
     Quota,
+    /// Writers run away under limits on their prefixes.
+    Limits,
     /// The hosts found and repair their cluster themselves. A scenario replaces the random faults.
     Auto(Option<Scenario>),
 }
@@ -46,8 +50,10 @@ impl Mode {
             Mode::Liveness => crate::world::run(seed, |plan, draw| plan.add_liveness(draw), bug, trace),
             Mode::Mistakes => crate::world::run_forked(seed, true, bug, trace),
             Mode::Moments => crate::world::run_forked(seed, false, bug, trace),
+            Mode::Emptied => crate::world::run_emptied(seed, bug, trace),
             Mode::Returns => crate::world::run_returns(seed, bug, trace),
             Mode::Quota => crate::world::run_under_quota(seed, bug, trace),
+            Mode::Limits => crate::world::run_under_limits(seed, bug, trace),
             Mode::Auto(scenario) => crate::auto::run(seed, scenario, bug, trace),
         };
         let panicked = |_| Report { violation: Some("a panic, printed above".into()), ..Report::default() };
@@ -77,8 +83,10 @@ impl fmt::Display for Mode {
             Mode::Liveness => write!(f, " --liveness"),
             Mode::Mistakes => write!(f, " --mistakes"),
             Mode::Moments => write!(f, " --moments"),
+            Mode::Emptied => write!(f, " --emptied"),
             Mode::Returns => write!(f, " --returns"),
             Mode::Quota => write!(f, " --quota"),
+            Mode::Limits => write!(f, " --limits"),
             Mode::Auto(None) => write!(f, " --auto"),
             Mode::Auto(Some(scenario)) => write!(f, " --auto --scenario {scenario:?}"),
         }

@@ -6,9 +6,11 @@ use crate::{listed::listed, rpc::Frame};
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
 use disk::{OpenMode, small_file};
-use member::{Fault, Member, Part, log_writer::LogJob, restart::Opened};
+use member::{
+    Fault, Member, Part, comparison::Continuity, log_writer::LogJob, reader::ReadDone, restart::Opened,
+};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
-use server::{Exit, Server};
+use server::{Exit, JobResult, Server};
 use units::{Index, Term, Time};
 use upkeep::repair::Files;
 use wal::Wal;
@@ -53,8 +55,14 @@ listed! {
         UnverifiedSource,
         /// A member replaces its database when a majority has another hash.
         RepairByVote,
-        /// A member installs a snapshot that lacks its own newest write.
+        /// A member installs a snapshot whose keys differ from its own.
         UncheckedSnapshot,
+        /// A member discards its database for a snapshot that it cannot compare.
+        DiscardedDatabase,
+        /// An empty member forgets that a peer has refused its start.
+        ForgottenRefusal,
+        /// A sole founder serves before a former peer can call it.
+        HastyFounder,
         /// A leader repeats none of a follower's committed entries, so equal terms hide another past.
         NoOverlap,
         /// A follower forwards a proposal again, although the first copy may be committed.
@@ -116,6 +124,9 @@ impl Plant {
                 br#"{"damage":{"part":"log","evidence":"a failed read"},"stage":"found","admission":null}"#;
             _ = small_file::replace(&**disk, &layout.damage_marker(), mark);
         }
+        if self.bug == Some(Bug::ForgottenRefusal) {
+            _ = member::restart::earlier_cluster::forget(&**disk, layout);
+        }
         if self.bug != Some(Bug::HoleTakenForEnd) {
             return;
         }
@@ -125,7 +136,8 @@ impl Plant {
         {
             // The bug also overlooks that the database is ahead of the log.
             let note = layout.snap_dir.with_file_name("applied-ahead");
-            _ = segment.set_len(place.offset).and(small_file::replace(&**disk, &note, b"999999999"));
+            _ = segment.set_len(place.offset).and(segment.set_len(layout.segment_bytes));
+            _ = small_file::replace(&**disk, &note, b"999999999");
         }
     }
 
@@ -137,6 +149,25 @@ impl Plant {
             let logged = &mut opened.log.hard_state;
             logged.commit = Some(logged.commit_index().min(opened.state.consistent_index()).0);
         }
+    }
+
+    pub fn config(&self, config: &mut server::Config) {
+        if self.bug == Some(Bug::HastyFounder) {
+            config.upkeep.process.peer_urls.clear();
+        }
+    }
+
+    pub fn job_result(&self, mut result: JobResult) -> JobResult {
+        if let JobResult::Read(ReadDone::Compared(received)) = &mut result {
+            match (self.bug, received.checked.continuity) {
+                (Some(Bug::UncheckedSnapshot), _)
+                | (Some(Bug::DiscardedDatabase), Some(Continuity::Unknown)) => {
+                    received.checked.continuity = Some(Continuity::Related)
+                }
+                _ => {}
+            }
+        }
+        result
     }
 
     /// Returns the frame to deliver to the client: `frame` itself, a faulty replacement, or `None` to drop it.

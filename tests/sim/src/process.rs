@@ -167,6 +167,9 @@ impl Process {
         let layout = boot::layout();
         let beginning = || match boot.has_lost_data {
             true => Err(member::restart::Error::DataGone(boot.ids.member_id)),
+            false if boot.is_known_as_started => {
+                Err(member::restart::Error::Bootstrapped(boot.ids.member_id))
+            }
             false => Ok(boot.beginning.clone()),
         };
         let files = Files { disk: disk.clone(), layout: layout.clone() };
@@ -191,6 +194,7 @@ impl Process {
         let promise = Promise::of_log(&opened.log);
         let mut config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
         config.upkeep.findings = findings;
+        cx.plant.config(&mut config);
         config.api.unix_origin_ms = clock.unix_ms(cx.now) - clock.ms(cx.now).0;
         // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
         // The simulation has no dialling, so it queues that event here.
@@ -262,7 +266,9 @@ impl Process {
             Due::Turn(_) => return self.turn(cx),
             Due::Log => host.results.push_back(JobResult::Logged(host.log.end()?)),
             Due::Commit => host.results.extend(host.commit.end()?),
-            Due::Read(number) => host.results.push_back(JobResult::Read(host.read.end(number)?)),
+            Due::Read(number) => {
+                host.results.push_back(cx.plant.job_result(JobResult::Read(host.read.end(number)?)))
+            }
             Due::Purge(retention) => host.commit.purge(retention)?,
             Due::Peer(event) => host.peer_events.push(event),
         }

@@ -49,6 +49,12 @@ pub enum Count {
     OtherHistory,
     /// A restored member has exited because other data runs under its cluster's ID.
     RestoreRefused,
+    /// An empty member has not bootstrapped, because a peer had refused an earlier start.
+    RememberedRefusal,
+    /// An emptied founder has exited, because a former peer knows it.
+    Stray,
+    /// A member has installed a snapshot, and has kept the last copy of a write in its old database.
+    KeptDatabase,
     /// The operator has refilled the odd members.
     KeptMajority,
     /// The operator has restored all members from one.
@@ -64,6 +70,9 @@ pub enum Count {
     StoppedWriter,
     /// A follower with a smaller quota than its leader's has raised the alarm.
     StoppedByFollower,
+    /// A member's counts for the limits of prefixes were compared with its rows.
+    Recount,
+    RefusedByLimit,
     AllDisksSlow,
     Login,
     /// The quota has refused the put of a probe.
@@ -78,7 +87,7 @@ pub enum Count {
     StopAllowed,
     StopRefused,
     Recovery,
-    /// An operator has run `etcdctl cluster keep`.
+    /// An operator has run `quorate cluster keep`.
     Kept,
     Step(StepKind),
     Fault(Fault),
@@ -94,6 +103,8 @@ pub enum Measure {
     WaitPercent,
     /// A leader's keys and values, less the writes in flight, in percent of its quota.
     HeldPercent,
+    /// The bytes that puts have stored under a prefix, in percent of its limit.
+    LimitPercent,
     /// Milliseconds from the end of all faults until a write succeeded.
     WritableAfterMs,
     /// Milliseconds from the end of all faults until the cluster had its full size.

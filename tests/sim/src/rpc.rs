@@ -60,8 +60,11 @@ requests! {
     AuthDisable pb::AuthDisableRequest,
     UserAdd pb::AuthUserAddRequest,
     UserGrantRole pb::AuthUserGrantRoleRequest,
+    UserRevokeRole pb::AuthUserRevokeRoleRequest,
+    UserDelete pb::AuthUserDeleteRequest,
     RoleAdd pb::AuthRoleAddRequest,
     RoleGrantPermission pb::AuthRoleGrantPermissionRequest,
+    RoleRevokePermission pb::AuthRoleRevokePermissionRequest,
 }
 
 impl Request {

@@ -56,13 +56,13 @@ pub fn is_accepted(message: &raftpb::Message, image: &[u8]) -> bool {
         && restart::check_received(&disk, path, boot::bolt_options(), &boot::state_options(), message).is_ok()
 }
 
-/// The event for a saved snapshot. No request has the ID 0, so the server's response is dropped.
-pub fn received(disk: &SimDisk, message: raftpb::Message) -> PeerEvent {
+/// The event for a saved snapshot.
+pub fn received(disk: &SimDisk, id: RequestId, message: raftpb::Message) -> PeerEvent {
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let path = saved_path(&boot::layout(), &message);
     let checked =
         restart::check_received(&disk, &path, boot::bolt_options(), &boot::state_options(), &message).ok();
-    PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message), checked }
+    PeerEvent::SnapshotReceived { id, message: Box::new(message), checked }
 }
 
 fn saved_path(layout: &Layout, message: &raftpb::Message) -> PathBuf {

@@ -30,6 +30,14 @@ pub fn login(user: &str) -> Request {
     Request::Authenticate(pb::AuthenticateRequest { name: user.into(), password: password(user) })
 }
 
+pub fn add_user(name: &str) -> Request {
+    Request::UserAdd(pb::AuthUserAddRequest {
+        name: name.into(),
+        password: password(name),
+        ..Default::default()
+    })
+}
+
 /// True for the errors after which clientv3 logs in again.
 pub fn is_refused_token(error: &str) -> bool {
     ["invalid auth token", "user name is empty", "revision of auth store is old"]
@@ -90,10 +98,8 @@ pub struct Administrator {
 impl Administrator {
     pub fn enable_authentication(&mut self) {
         for name in [ROOT, APPLICATION] {
-            let user =
-                pb::AuthUserAddRequest { name: name.into(), password: password(name), ..Default::default() };
             self.script.extend([
-                Request::UserAdd(user),
+                add_user(name),
                 Request::RoleAdd(pb::AuthRoleAddRequest { name: name.into() }),
                 Request::UserGrantRole(pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() }),
             ]);
@@ -111,6 +117,10 @@ impl Administrator {
 
     pub fn disable_authentication(&mut self) {
         self.script.push_back(Request::AuthDisable(pb::AuthDisableRequest {}));
+    }
+
+    pub fn send(&mut self, requests: impl IntoIterator<Item = Request>) {
+        self.script.extend(requests);
     }
 
     /// Returns the request that has not taken effect yet, if there is one.

@@ -3,7 +3,7 @@
 use crate::{
     evidence,
     form::range_end,
-    rpc::{CallId, Request},
+    rpc::{CallId, CallResult, Request},
     scene::{Act, Scene},
     schedule::{Micros, SECOND},
     users,
@@ -36,6 +36,11 @@ pub struct Watcher {
     pub watched: WatchHistory,
     /// Earlier watches that a compaction cancelled. Each is checked separately.
     pub past: Vec<WatchHistory>,
+    /// The user as which the watcher logs in before each stream, as clientv3 does. Without one, it uses root's token.
+    pub user: Option<&'static str>,
+    login: Option<CallId>,
+    /// Set while a script has taken the watcher's permission away, to a revision at or after that change.
+    pub forbidden_after: Option<i64>,
 }
 
 fn request(union: RequestUnion) -> Request {
@@ -47,12 +52,25 @@ impl Watcher {
     pub fn new(id: u64, keys: Keys, start: i64, pause_max: Micros) -> Watcher {
         let name = format!("w{id}");
         let watched = WatchHistory { name, keys, start, received: Vec::new(), through: 0 };
-        Watcher { pause_max, stream: None, next: start, watched, past: Vec::new() }
+        Watcher {
+            pause_max,
+            stream: None,
+            next: start,
+            watched,
+            past: Vec::new(),
+            user: None,
+            login: None,
+            forbidden_after: None,
+        }
     }
 
     /// Returns the first revision that the watcher has not received.
     pub fn next(&self) -> i64 {
         self.next
+    }
+
+    pub fn is_watching(&self) -> bool {
+        self.stream.is_some_and(|stream| stream.reads)
     }
 
     pub fn wake(&mut self, scene: &mut Scene<'_>) {
@@ -82,6 +100,15 @@ impl Watcher {
 
     fn open(&mut self, scene: &mut Scene<'_>) {
         self.stream = None;
+        match self.user {
+            None => self.open_stream(scene),
+            Some(user) => {
+                self.login = scene.any_up().map(|slot| scene.call(slot, users::login(user), SECOND))
+            }
+        }
+    }
+
+    fn open_stream(&mut self, scene: &mut Scene<'_>) {
         let Some(slot) = scene.any_up() else { return };
         let (key, range_end) = range_end(&self.watched.keys);
         let create = pb::WatchCreateRequest {
@@ -97,9 +124,17 @@ impl Watcher {
         self.stream = Some(Stream { call, reads: true });
     }
 
-    /// Forgets a stream that has ended. The watcher opens a new one when it next wakes.
-    pub fn ended(&mut self, call: CallId) {
+    /// Opens a stream after a login. After the end of a stream, the watcher opens a new one when it next wakes.
+    pub fn answered(&mut self, call: CallId, response: &CallResult, scene: &mut Scene<'_>) {
         self.stream.take_if(|stream| stream.call == call);
+        if self.login.take_if(|login| *login == call).is_none() {
+            return;
+        }
+
+        if let Some(pb::AuthenticateResponse { token, .. }) = response.message() {
+            scene.acts.push(Act::LogIn { token, is_root: false });
+        }
+        self.open_stream(scene);
     }
 
     /// Handles a watch response.
@@ -113,7 +148,9 @@ impl Watcher {
             self.next = response.compact_revision + 1;
             let fresh = WatchHistory { start: self.next, received: Vec::new(), ..self.watched.clone() };
             self.past.push(std::mem::replace(&mut self.watched, fresh));
-        } else if response.canceled && users::is_refused_token(&response.cancel_reason) {
+        } else if response.canceled
+            && (self.user.is_some() || users::is_refused_token(&response.cancel_reason))
+        {
             scene.acts.push(Act::HangUp(call));
             self.stream = None;
         } else if response.canceled {
@@ -135,6 +172,12 @@ impl Watcher {
                     .report_violation(format!("{} got a wrong prev_kv: {event:?}", self.watched.name));
             }
             for (revision, change) in response.events.into_iter().map(evidence::of_event) {
+                if self.forbidden_after.is_some_and(|last| revision > last) {
+                    let name = &self.watched.name;
+                    scene
+                        .evidence
+                        .report_violation(format!("{name} got revision {revision} without a permission"));
+                }
                 self.next = self.next.max(revision + 1);
                 self.watched.received.push(Received::Event { revision, change });
             }

@@ -9,6 +9,7 @@ mod duties;
 mod host;
 mod lasting;
 mod lies;
+mod limits;
 mod machines;
 mod mistakes;
 mod plan;
@@ -161,6 +162,17 @@ pub fn run_forked(seed: u64, is_random: bool, bug: Option<Bug>, trace: Trace) ->
     world.env.finish()
 }
 
+/// Runs one seed in which hosts lose their disks beside members that have the data.
+pub fn run_emptied(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_lost_disks(&mut draw);
+
+    let mut world = World::new(plan, bug, draw, trace);
+    world.run_emptied();
+    world.env.finish()
+}
+
 /// Runs one seed in which members go away and return.
 pub fn run_returns(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
     let mut draw = Rng::new(seed);
@@ -180,6 +192,17 @@ pub fn run_under_quota(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
 
     let mut world = World::new(plan, bug, draw, trace);
     world.run_under_quota();
+    world.env.finish()
+}
+
+/// Runs one seed in which writers run away under limits on their prefixes.
+pub fn run_under_limits(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_limits(&mut draw);
+
+    let mut world = World::new(plan, bug, draw, trace);
+    world.run_under_limits();
     world.env.finish()
 }
 
@@ -235,7 +258,8 @@ impl World {
         for slot in 0..self.env.machines.len() {
             self.start(slot);
         }
-        if self.has_users() {
+        // A script enables authentication itself.
+        if self.has_users() && self.plan.scenario.is_none() {
             self.administrator.enable_authentication();
             self.administer();
         }

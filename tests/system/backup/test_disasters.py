@@ -27,7 +27,7 @@ def draw_kinds(site: Site) -> list[str]:
 def live_until(kind: str, site: Site, *, may_differ: bool) -> None:
     day = Day(site)
     if kind in GUIDED:
-        day.draw_fates(needs_survivor=kind == "cluster recover")
+        day.draw_fates(needs_survivor=kind == "restore from survivors")
 
     # A cluster that was taken back and has no write yet is the hardest to tell from its abandoned past.
     is_quiet = kind in GUIDED and site.ledger.history and site.happens(0.12, "no write between two disasters")

@@ -1,6 +1,5 @@
-# Tests of the rules in docs/monitoring, with one sample a minute. "1x9" stands for ten samples of 1, and "0+2x9" for
-# 0, 2, …, 18.
-rule_files: [../../../packaging/helm/alerts/alerts.yaml, ../../../packaging/helm/alerts/backup-alerts.yaml]
+# Tests of the alerting rules, with one sample a minute. "1x9" stands for ten samples of 1, and "0+2x9" for 0, 2, …, 18.
+# test_alerts.py adds the rule files and the expected links.
 evaluation_interval: 1m
 tests:
   - name: three members fail one after the other
@@ -29,12 +28,12 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
       - eval_time: 39m
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
 
   - name: five members tolerate two failures
     interval: 1m
@@ -56,7 +55,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
 
   - name: a spare is no member, whether it runs or has died
     interval: 1m
@@ -100,7 +99,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
 
   - name: a learner has a target, and its death counts only after its promotion
     interval: 1m
@@ -133,7 +132,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
       - eval_time: 16m
         alertname: EtcdHostCannotJoin
         exp_alerts:
@@ -150,7 +149,7 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
 
   - name: a single member fails, then leaves service discovery
     interval: 1m
@@ -163,13 +162,13 @@ tests:
         alertname: EtcdMajorityLost
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "The cluster has lost its quorum, so writes fail."}
       - {eval_time: 19m, alertname: EtcdNotMonitored, exp_alerts: []}
       - eval_time: 23m
         alertname: EtcdNotMonitored
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "Prometheus has no etcd targets, so no other alert can fire."}
+            exp_annotations: {summary: "Prometheus has no targets of the cluster, so no other alert can fire."}
 
   - name: a short election, then no leader
     interval: 1m
@@ -195,13 +194,13 @@ tests:
         alertname: EtcdAlarmActive
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, alarm_type: NOSPACE, server_id: f1}
-            exp_annotations: {summary: "Member f1 has the alarm NOSPACE, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "Member f1 has the alarm NOSPACE, so writes fail."}
       - {eval_time: 10m, alertname: EtcdAlarmActive, exp_alerts: []}
       - eval_time: 20m
         alertname: EtcdAlarmActive
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, alarm_type: CORRUPT, server_id: f1}
-            exp_annotations: {summary: "Member f1 has the alarm CORRUPT, so writes fail. See docs/recovery.md."}
+            exp_annotations: {summary: "Member f1 has the alarm CORRUPT, so writes fail."}
 
   - name: a few leader changes and failed proposals, then many
     interval: 1m
@@ -234,7 +233,7 @@ tests:
       - eval_time: 39m
         alertname: EtcdDiskSlow
         exp_alerts:
-          - exp_labels: {severity: warning, instance: a}
+          - exp_labels: {severity: warning, job: etcd, instance: a}
             exp_annotations: {summary: "The p99 latency of WAL fsyncs on a is 1.0 s."}
 
   - name: one disk fills up, and another has no known size
@@ -309,7 +308,7 @@ tests:
         alertname: EtcdMembersDiffer
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "The keys of a differ from those of 2 of its peers. See docs/recovery.md."}
+            exp_annotations: {summary: "The keys of a differ from those of 2 of its peers."}
       - {eval_time: 2m, alertname: EtcdMembersDiffer, exp_alerts: []}
 
   - name: nobody can tell who is right, and strangers call, for a minute
@@ -324,12 +323,12 @@ tests:
         alertname: EtcdDataUndecided
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd}
-            exp_annotations: {summary: "The members' keys differ, and no majority has the same keys. Delete no data. See docs/recovery.md."}
+            exp_annotations: {summary: "The members' keys differ, and no majority has the same keys. Delete no data."}
       - eval_time: 1m
         alertname: EtcdUnknownCallers
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "Members of another cluster with the same ID are contacting a. This may be a split brain. See docs/recovery.md."}
+            exp_annotations: {summary: "Members of another cluster with the same ID are contacting a. This may be a split brain."}
       - {eval_time: 2m, alertname: EtcdUnknownCallers, exp_alerts: []}
 
   - name: a read fails once
@@ -549,3 +548,44 @@ tests:
           - exp_labels: {severity: warning, job: etcd-backup, instance: a}
             exp_annotations: {summary: "The backup agent on a keeps restarting."}
       - {eval_time: 80m, alertname: EtcdBackupRestarts, exp_alerts: []}
+
+  - name: the database grows slowly, then quickly, and then stops growing
+    interval: 1m
+    input_series:
+      - {series: 'quorate_db_full_in_seconds{job="etcd", instance="a"}', values: 90000x9 3600-60x9 -1x9}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: EtcdDatabaseFillingUp, exp_alerts: []}
+      - eval_time: 15m
+        alertname: EtcdDatabaseFillingUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "At its current rate of growth, the database of a reaches its quota in 55m 0s."}
+      - {eval_time: 29m, alertname: EtcdDatabaseFillingUp, exp_alerts: []}
+
+  - name: one prefix fills up slowly, and another between two scrapes
+    interval: 1m
+    input_series:
+      - {series: 'quorate_limit_bytes{job="etcd", instance="a", prefix="/slow/"}', values: 100x40}
+      - {series: 'quorate_limit_used_bytes{job="etcd", instance="a", prefix="/slow/"}', values: 79x9 85x9 90x9 10x10}
+      - {series: 'quorate_limit_refusals_total{job="etcd", instance="a", prefix="/slow/"}', values: 0x19 7x20}
+      - {series: 'quorate_limit_refusals_total{job="etcd", instance="a", prefix="/sudden/"}', values: _x30 3x10}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: EtcdPrefixNearLimit, exp_alerts: []}
+      - eval_time: 11m
+        alertname: EtcdPrefixNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, prefix: /slow/}
+            exp_annotations: {summary: "The prefix /slow/ is at 85% of its limit. From 90 %, new keys are refused."}
+      - {eval_time: 30m, alertname: EtcdPrefixNearLimit, exp_alerts: []}
+      - {eval_time: 19m, alertname: EtcdPrefixRefusesWrites, exp_alerts: []}
+      - eval_time: 20m
+        alertname: EtcdPrefixRefusesWrites
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, prefix: /slow/}
+            exp_annotations: {summary: "Writes to the prefix /slow/ are refused because of its limit."}
+      - eval_time: 31m
+        alertname: EtcdPrefixRefusesWrites
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, prefix: /sudden/}
+            exp_annotations: {summary: "Writes to the prefix /sudden/ are refused because of its limit."}
+      - {eval_time: 40m, alertname: EtcdPrefixRefusesWrites, exp_alerts: []}

@@ -14,9 +14,12 @@ import subprocess
 from . import scaffolding
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-FOLDERS = (ROOT / "docs", ROOT / "tests/conformance/docs/rehearsals")
+FOLDERS = (ROOT / "docs", ROOT / "docs/reference", ROOT / "tests/conformance/docs/rehearsals")
 # The pages outside docs/ and the root whose links are checked.
-OTHER_PAGES = ("packaging/*.md", "bench/*.md", "core/*/*.md", "tools/*/*.md", "tests/conformance/*.md", "tests/conformance/docs/*.md")
+OTHER_PAGES = (
+    "packaging/*.md", "packaging/*/*.md", "bench/*.md", "core/*/*.md", "lib/*/*.md", "net/*/*.md", "tools/*/*.md",
+    "tests/*.md", "tests/*/*.md", "tests/conformance/docs/*.md",
+)
 PAGE_SECONDS_MAX = 180
 # `set -e` ignores the status of `! command`, so such lines are run through `must_fail`.
 PREPARE = """set -euo pipefail
@@ -26,15 +29,16 @@ must_fail() { if "$@"; then echo "this command should have failed"; exit 1; fi; 
 # A call at the start of a line, of a pipe's stage or of a substitution: the program, its leading options, and the rest.
 CALL = r"(?:^|[|(]|^ *\$ |\btimeout \d+) *(etcd|etcdctl|etcdutl|quorate)((?: --\S+ [^-\s]\S*)*)( [^|)]*|$)"
 LABELS = ("grpc_method", "grpc_code")
-# Some metrics appear only with a peer, a certificate or an alarm. The quota of one byte raises the alarm.
+# Some metrics appear only with a peer, a certificate, a limit or an alarm. A value above the quota raises the alarm.
 SCRAPE = """
 for n in 1 2; do
-    etcd --name $n --initial-cluster 1=https://127.0.0.1:2380,2=https://127.0.0.2:2380 --quota-backend-bytes 1 \\
+    etcd --name $n --initial-cluster 1=https://127.0.0.1:2380,2=https://127.0.0.2:2380 --quota-backend-bytes 500000 \\
         --initial-advertise-peer-urls https://127.0.0.$n:2380 --listen-peer-urls https://127.0.0.$n:2380 --peer-auto-tls \\
         --advertise-client-urls http://127.0.0.$n:2379 --listen-client-urls http://127.0.0.$n:2379 --initial-cluster-state auto 2>$n.log &
 done
 until etcdctl get a; do sleep 1; done
-must_fail etcdctl put a b
+quorate limit set b 1MiB
+head -c 600000 /dev/zero | must_fail etcdctl put a
 until curl -s http://127.0.0.1:2379/metrics >metrics && grep -q round_trip metrics; do sleep 1; done
 quorate backup run --data-dir 1.etcd --to backups --listen-metrics 127.0.0.1:2382 2>backup.log &
 until curl -s http://127.0.0.1:2382/metrics >>metrics; do sleep 1; done
@@ -111,16 +115,20 @@ def prose(path):
     return re.sub(r"^ *```.*?^ *```", "", path.read_text(), flags=re.M | re.S)
 
 
+def check_link(path, link):
+    name, _, anchor = link.partition("#")
+    target = path.parent / name if name else path
+    if not target.exists():
+        yield f"{label(path)}: the link {link} leads to no file"
+    elif anchor:
+        headings = re.findall(r"^#+ (.*)", prose(target), re.M)
+        if anchor not in (re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings):
+            yield f"{label(path)}: the link {link} leads to no heading"
+
+
 def check_links(path):
     for link in re.findall(r"\]\(([^):]+)\)", prose(path)):
-        name, _, anchor = link.partition("#")
-        target = path.parent / name if name else path
-        if not target.exists():
-            yield f"{label(path)}: the link {link} leads to no file"
-        elif anchor:
-            headings = re.findall(r"^#+ (.*)", prose(target), re.M)
-            if anchor not in (re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings):
-                yield f"{label(path)}: the link {link} leads to no heading"
+        yield from check_link(path, link)
 
 
 def help_texts(programs, *command):
@@ -161,7 +169,7 @@ def check_commands(path, helps):
 
 def check_messages():
     """Checks that for each message of errors.md, one source file has all its fixed parts."""
-    paths = (path for top in ("bin", "cli", "core", "lib", "net", "shell") for path in (ROOT / top).glob("*/src/**/*.rs"))
+    paths = (path for top in ("bin", "cli", "core", "lib", "net", "shell", "tools") for path in (ROOT / top).glob("*/src/**/*.rs"))
     sources = [re.sub(r"\\\n\s*", "", path.read_text()) for path in paths]
     for cell in re.findall(r"^\| (`.*?) \|", prose(ROOT / "docs/errors.md"), re.M):
         for message in re.findall(r"`([^`]+)`", cell):
@@ -183,8 +191,8 @@ def check_prose(pages, programs):
     helps["quorate"] += helps["etcd"]
     for path in [*pages, *ROOT.glob("*.md"), *(path for pattern in OTHER_PAGES for path in ROOT.glob(pattern))]:
         yield from check_links(path)
-    # These two pages quote the flags of other programs.
-    for path in [*pages, ROOT / "SECURITY.md"]:
-        if path.name not in ("conformance.md", "performance.md"):
+    for path in [*pages, ROOT / "SECURITY.md", ROOT / "packaging/aws.md", ROOT / "packaging/bitnami/README.md"]:
+        # This page quotes the flags of other programs.
+        if path.name != "performance.md":
             yield from check_commands(path, helps)
     yield from check_messages()

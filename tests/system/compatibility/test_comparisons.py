@@ -105,8 +105,8 @@ def test_earlier_flags(host, programs, release, command):
 
 
 def test_gateway(host, programs):
-    """The JSON gateway responds as Go etcd's does."""
-    host.members(oracle("etcd"), port=PORT)
+    """The JSON gateway responds as Go etcd's does, if it has Go's default for `--cors`."""
+    host.members(oracle("etcd"), "--flag", "--cors=*", port=PORT)
     host.run(sys.executable, CONFORMANCE / "gateway/gateway.py", "--server", programs / "bin/etcd")
 
 

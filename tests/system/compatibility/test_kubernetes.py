@@ -23,6 +23,22 @@ RECOVERY_SECONDS_MAX = 120
 # Longer than the API server's interval between compactions.
 STUCK_SECONDS = 25
 
+LIMIT_BYTES, PADDING_BYTES = 4 << 20, 50_000
+REPORTS_PATH = "/apis/books.example/v1/namespaces/default/reports"
+REPORTS = {
+    "metadata": {"name": "reports.books.example"},
+    "spec": {
+        "group": "books.example", "scope": "Namespaced", "names": {"plural": "reports", "kind": "Report"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}],
+    },
+}
+# The deletion of a Pod on a node, or of an object with a finalizer, begins with an update.
+FLOODS = {
+    OBJECTS: {},
+    "/api/v1/namespaces/default/pods": {"spec": {"nodeName": "one", "containers": [{"name": "main", "image": "none"}]}},
+    REPORTS_PATH: {"apiVersion": "books.example/v1", "kind": "Report", "metadata": {"finalizers": ["books.example/keep"]}},
+}
+
 
 def update(plane: ApiServer, size: int) -> bool:
     """Replaces the content of one object. Returns false if the database is full."""
@@ -89,6 +105,49 @@ def test_full_database(host, programs):
     members.ctl("compact", str(min(int(one["header"]["revision"]) for one in members.status())))
     until("writes go on", lambda: update(plane, 1), RECOVERY_SECONDS_MAX)
     plane.items(OBJECTS)
+
+
+def flood(plane: ApiServer, path: str, body: dict) -> int:
+    """Creates objects until one is refused because of a limit. Returns how many were created."""
+    for count in range(2 * LIMIT_BYTES // PADDING_BYTES):
+        metadata = {"name": f"flood-{count}", "annotations": {"padding": "x" * PADDING_BYTES}} | body.get("metadata", {})
+        try:
+            plane.open(path, "POST", body | {"metadata": metadata}).close()
+        except urllib.error.HTTPError as error:
+            assert "etcdserver: prefix limit reached" in error.read().decode()
+            return count
+    pytest.fail(f"the flood of {path} is not refused")
+
+
+def remove(plane: ApiServer, path: str) -> None:
+    """Deletes an object, and does the part of its controller or its kubelet. Each step may have to wait for a compaction."""
+    plane.put(path, "DELETE", {"gracePeriodSeconds": 30})
+    left = plane.get(path)
+    if left and left["metadata"].get("finalizers"):
+        plane.put(path, "PATCH", {"metadata": {"finalizers": None}}, "application/merge-patch+json")
+    elif left:
+        plane.put(path, "DELETE", {"gracePeriodSeconds": 0})
+
+
+def test_floods(host, programs):
+    """With the recipe of docs/share.md, a flood of one resource is refused, spares the others, and can be deleted."""
+    members = host.members(programs / "bin/etcd", "--members", 3)
+    plane = ApiServer(host.directory, members, "--etcd-compaction-interval=2s")
+    plane.put("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "POST", REPORTS)
+    until("the custom resource is served", lambda: plane.get(REPORTS_PATH))
+    for prefix, size in [("/registry/leases/", "unlimited"), ("/registry/masterleases/", "unlimited"), ("/registry/*/", LIMIT_BYTES)]:
+        host.run(programs / "bin/quorate", "limit", "set", prefix, size)
+
+    for number, (path, body) in enumerate(FLOODS.items()):
+        count = flood(plane, path, body)
+        assert 0.8 < count * PADDING_BYTES / LIMIT_BYTES < 0.9
+        plane.open("/api/v1/namespaces/default/secrets", "POST", {"metadata": {"name": f"other-{number}"}}).close()
+        assert not members.ctl("alarm", "list").stdout
+
+        for name in range(count):
+            remove(plane, f"{path}/flood-{name}")
+        assert not plane.items(path)
+        plane.put(path, "POST", body | {"metadata": {"name": "afterwards", "annotations": {"padding": "x" * PADDING_BYTES}}})
 
 
 def range_streams(members: Members, metric: str, label: str = "") -> float:

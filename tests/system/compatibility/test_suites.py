@@ -93,16 +93,10 @@ def go_test(host, request):
 
 
 @pytest.fixture
-def end_to_end(go_test, programs, record_property):
+def end_to_end(go_test, programs):
     def run(suite, name):
-        settings = {}
-        if name == "TestHTTPLivezReadyzHandler":
-            settings["ETCD_BACKEND_BATCH_INTERVAL"] = "100ms"
-            record_property("setting", "`--backend-batch-interval=100ms`, because the test kills a member and damages the keys in its "
-                                       "file, which a commit once a second may not have written yet")
-
         folder = programs / ("checked" if name in NEED_FAILPOINTS else "bin")
-        go_test(suite, name, TEST_SECONDS_MAX, "-bin-dir", folder, "-bin-last-release", programs.server("3.6"), **settings)
+        go_test(suite, name, TEST_SECONDS_MAX, "-bin-dir", folder, "-bin-last-release", programs.server("3.6"))
 
     return run
 

@@ -13,8 +13,10 @@ SIMULATIONS = {
     "lying-5": (["--lying", 5], range(150, 500)),
     "liveness": (["--liveness"], range(150, 500)),
     "mistakes": (["--mistakes"], range(150, 500)),
+    "emptied": (["--emptied"], range(40, 200)),
     "returns": (["--returns"], range(150, 500)),
     "quota": (["--quota"], range(150, 500)),
+    "limits": (["--limits"], range(150, 500)),
 }
 FUZZ_SEEDS = ROOT / "tests/fuzz/seeds"
 

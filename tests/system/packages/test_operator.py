@@ -94,7 +94,7 @@ def check_backup(members):
 
 
 def check_cluster(member):
-    [check] = Section("upgrade.md", "Check the cluster after each member").blocks
+    [check] = Section("migrate.md", "Check the cluster after each member").blocks
     health, alarms, doctor = check.text.splitlines()
     assert member.wait_for(Block(health)).count("is healthy") == 3
     assert member.run(alarms) == ""
@@ -120,15 +120,18 @@ def leads(member):
 
 
 def deploy(members, successor):
-    install, create, install_secret, settings, start, check, founded = Section("deploy.md", "Start a cluster with systemd").blocks
+    section = Section("production.md", "Start a cluster with systemd")
+    install, create, install_secrets, settings, start, check, founded = section.blocks
     for machine in [*members, successor]:
         machine.run(install)
     members[0].run(create)
     members[0].send("secret", *members[1:])
+    members[0].send("password", *members[1:])
 
     for number, member in enumerate(members, 1):
-        member.run(install_secret)
+        member.run(install_secrets)
         own = settings.replace("NAME=m1", f"NAME=m{number}").replace("_URLS=https://10.0.0.1", f"_URLS=https://{member.address}")
+        own = own.replace("_URLS=http://10.0.0.1", f"_URLS=http://{member.address}")
         member.append(SETTINGS, own)
         member.append(SETTINGS, MEMBER_PATIENCE)
 
@@ -140,8 +143,9 @@ def deploy(members, successor):
 
 
 def add_users(members):
-    create, enable, log_in = Section("users.md", "Enable authentication").blocks
-    members[0].run(create)
+    _, enable, log_in = Section("users.md", "Enable authentication").blocks
+    # The cluster already has a root password, which a new file would not change.
+    members[0].run("cp /etc/etcd/password password")
     members[0].send("password", *members[1:])
     for member in members:
         member.run(enable)
@@ -150,12 +154,12 @@ def add_users(members):
 
 
 def start_backup(members):
-    keygen, settings, start, read_log = Section("backup.md", "Start a continuous backup").blocks
+    keygen, settings, start, read_log = Section("production.md", "Start a continuous backup").blocks
     settings = settings.replace("age1…", members[0].run(keygen).split()[-1])
     settings = settings.replace("KEY_ID=…", f"KEY_ID={stores.KEY_ID}").replace("ACCESS_KEY=…", f"ACCESS_KEY={stores.SECRET}")
     settings = settings.replace("eu-central-1", f"us-east-1\nAWS_ENDPOINT_URL=http://{GATEWAY}:{stores.PORT}")
 
-    # The last writer gets the secret twice: as a flag, and as the variable of deploy.md.
+    # The last writer gets the secret twice: as a flag, and as the variable of production.md.
     twice = settings.replace("BACKUP_ARGS=", "BACKUP_ARGS=--secret-file /etc/etcd/secret ")
     for member, own in zip(members, [settings, settings, twice], strict=True):
         member.append(BACKUP_SETTINGS, own)
@@ -211,11 +215,11 @@ def replace(old, new, healthy):
     code, printed = healthy.finish(process)
     assert code == 0 and "promoted: it is now a voting member" in printed, printed
     new.run(start_writer)
-    new.run(Section("deploy.md", "Start a cluster with systemd").blocks[-2])
+    new.run(Section("production.md", "Start a cluster with systemd").blocks[-2])
 
 
 def verify_daily(machine, member):
-    [enable] = Section("backup.md", "Verify automatically").blocks
+    [enable] = Section("production.md", "Verify the backup daily").blocks
     member.send("backup.key", machine)
     member.send(BACKUP_SETTINGS, machine)
     machine.run(enable)
@@ -224,22 +228,22 @@ def verify_daily(machine, member):
 
 def upgrade(member):
     """Installs the same version again. `test_from_last_release` changes the version."""
-    ask, install = Section("upgrade-quorate.md", "Upgrade the Debian package").blocks
+    ask, install = Section("upgrade.md", "Upgrade the Debian package").blocks
     member.run(ask)
     member.run(install.replace("apt install", "apt install -y --reinstall"))
-    version, doctor = Section("upgrade-quorate.md", "Check an upgraded member").blocks
+    version, doctor = Section("upgrade.md", "Check an upgraded member").blocks
     member.run(version.replace("VERSION", "…"))
     consult(member, doctor)
 
 
 def issue_certificates(member):
-    issue, settings = Section("upgrade.md", "Roll back").blocks
+    issue, settings = Section("migrate.md", "Roll back").blocks
     member.run(issue.replace("10.0.0.1", member.address))
     member.append(SETTINGS, settings)
 
 
 def roll_back_to_copy(members):
-    switch, _ = Section("upgrade.md", "Run your copy of Go etcd").blocks
+    switch, _ = Section("migrate.md", "Run your copy of Go etcd").blocks
     for member in sorted(members, key=leads):
         member.upload(oracle("etcd"), "/opt/go-etcd/etcd")
         member.run(f"cp {SETTINGS} settings-with-secret")
@@ -251,7 +255,7 @@ def roll_back_to_copy(members):
 
 
 def return_from_copy(members):
-    _, switch = Section("upgrade.md", "Run your copy of Go etcd").blocks
+    _, switch = Section("migrate.md", "Run your copy of Go etcd").blocks
     for member in sorted(members, key=leads):
         member.run(f"cp settings-with-secret {SETTINGS}")
         member.run(switch)
@@ -260,7 +264,7 @@ def return_from_copy(members):
 
 
 def downgrade(members, minor):
-    section = Section("upgrade.md", "Downgrade")
+    section = Section("migrate.md", "Downgrade")
     save, enable, versions, table = section.blocks
     first, target = members[0], f"3.{minor}"
     first.run(save)
@@ -276,7 +280,7 @@ def downgrade(members, minor):
 
 
 def roll_back_to_package(members):
-    install, start_writer = Section("upgrade.md", "Install Debian's package again").blocks
+    install, start_writer = Section("migrate.md", "Install Debian's package again").blocks
     for member in sorted(members, key=leads):
         issue_certificates(member)
         # The machines reach no archive.
@@ -289,7 +293,7 @@ def roll_back_to_package(members):
 
 
 def prepare_migration(members, minor):
-    health, save, doctor, keep = Section("upgrade.md", "Prepare").blocks
+    health, save, doctor, keep = Section("migrate.md", "Prepare").blocks
     members[0].run(health)
     members[0].run(save)
     consult(members[0], doctor.replace("3.5", f"3.{minor}"))
@@ -299,7 +303,7 @@ def prepare_migration(members, minor):
 
 
 def migrate(remaining, members, minor):
-    move, cap, install, version = Section("upgrade.md", "Migrate").blocks
+    move, cap, install, version = Section("migrate.md", "Migrate").blocks
     for member in sorted(remaining, key=leads):
         if leads(member):
             target = status(next(filter(runs_quorate, members)))["header"]["member_id"]
@@ -312,7 +316,7 @@ def migrate(remaining, members, minor):
 
 
 def finish_migration(members):
-    section = Section("upgrade.md", "Finish the migration")
+    section = Section("migrate.md", "Finish the migration")
     [doctor] = section.blocks
     for member in members:
         member.run(f"sed -i /CLUSTER_VERSION_MAX/d {SETTINGS}")

@@ -55,12 +55,14 @@ def test_other_cluster(cluster: Patient) -> None:
     """The doctor notices that another cluster answers at a member's address."""
     cluster.start(3)
     member = cluster["m3"]
-    member.set(f"data-dir={member.data}.empty", f"initial-cluster=m3={member.peer_url}")
+    # With the old member's peer URL, Quorate would notice that it has lost its data, and exit.
+    other = "http://localhost:2380"
+    member.set(f"data-dir={member.data}.empty", f"initial-cluster=m3={other}", f"initial-advertise-peer-urls={other}")
     member.restart()
     blames(cluster, "other-cluster", "at the address of m3")
     if not cluster.is_go:
         until("m3 knows it too", lambda: cluster.doctor(at="m3").findings() == ["other-cluster"])
-    member.set(f"data-dir={member.data}")
+    member.set(f"data-dir={member.data}", f"initial-advertise-peer-urls={member.peer_url}")
     member.restart()
     cluster.await_health()
 

@@ -394,7 +394,7 @@ def test_another_password(cluster):
 
 
 def test_beside_a_file(cluster):
-    """Our flags and variables count beside a configuration file, and a misplaced key stops only a new member."""
+    """Our flags and variables count beside a configuration file, and a misplaced key stops a member, also one with data."""
     new_secret(cluster, "secret")
     write(cluster.directory / "password", f"{PASSWORD} ")
     write(cluster.directory / "yaml", "quorate-repairs-per-hour: 7\nclient-transport-security: {quorate-secret-file: secret}")
@@ -404,11 +404,16 @@ def test_beside_a_file(cluster):
         return Exact(cluster.program, ["--config-file=yaml", *flags], cluster.log, variables, cluster.directory)
 
     assert not start().is_ready(PATIENCE)
-    for flags, login in [(["--quorate-secret-file=secret"], "--secret-file=secret"), ([], f"--user=root:{PASSWORD} ")]:
-        member = start(*flags)
-        assert member.is_ready(PATIENCE) and ", 3.5." in cluster.must(["etcdctl", login, "endpoint", "status"])
-        member.kill()
-    for part in ["would admit anyone", "set quorate-secret-file at the top level", "overrides its flag or variable", "ends with white space"]:
+    member = start("--quorate-secret-file=secret")
+    assert member.is_ready(PATIENCE) and ", 3.5." in cluster.must(["etcdctl", "--secret-file=secret", "endpoint", "status"])
+    member.kill()
+    assert not start().is_ready(PATIENCE)
+
+    write(cluster.directory / "yaml", "quorate-repairs-per-hour: 7")
+    member = start()
+    assert member.is_ready(PATIENCE) and ", 3.5." in cluster.must(["etcdctl", f"--user=root:{PASSWORD} ", "endpoint", "status"])
+    member.kill()
+    for part in ["would not be enforced", "set quorate-secret-file at the top level", "overrides its flag or variable", "ends with white space"]:
         assert part in Path(cluster.log.name).read_text(), part
 
 

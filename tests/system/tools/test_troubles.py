@@ -126,6 +126,8 @@ def test_no_compaction(cluster: Patient) -> None:
     # The finding depends on the bytes in use, which the file's size does not tell.
     for _ in range(QUOTA * 30 // 100 // len(VALUE)):
         cluster.try_ctl("put", "key", text=VALUE)
+    # The restart makes the member forget the burst of writes, whose forecast would be the first finding.
+    cluster["m1"].restart()
     cluster.cure("no-compaction", 1)
     assert cluster["m1"].flags["auto-compaction-retention"] == "1h"
 

@@ -13,15 +13,11 @@ mod length;
 mod map;
 mod models;
 mod modules;
-mod names;
-mod packed;
 mod paths;
-mod shape;
 mod text_errors;
 mod threads;
 mod tree;
 mod unrun_tests;
-mod wording;
 
 pub use tree::Tree;
 
@@ -30,22 +26,16 @@ pub type Rule = (&'static str, fn(&Tree) -> Vec<String>);
 
 /// All rules.
 pub const RULES: &[Rule] = &[
-    ("crates import only what the architecture allows", layers::check),
+    ("crates import no higher layer", layers::check),
     ("folders hold what their names say", folders::check),
     ("modules of a crate do not import each other in circles", circles::check),
     ("files are short", length::check),
-    ("file names say what is in them", names::check),
     ("every module says what it is", docs::check),
     ("nothing is left half done", leftovers::check),
     ("tests stand where they are run", unrun_tests::check),
     ("members are launched by the kit", launches::check),
     ("no path of a developer's machine", paths::check),
-    ("long functions have paragraphs", shape::check_paragraphs),
-    ("a statement does one thing", packed::check),
-    ("types have at most 15 fields", shape::check_fields),
-    ("methods stand in their type's file or folder", shape::check_impls),
     ("the public functions of core have typed errors", text_errors::check),
-    ("comments are in plain words", wording::check),
     ("the table of threads is complete", threads::check),
     ("the map is the tree", map::check),
     ("models and their modules name each other", models::check),

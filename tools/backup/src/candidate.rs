@@ -1,6 +1,6 @@
 //! One of the states between which an operator must choose.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use terminal::counted;
 
 use crate::{format::name::Object, moment::show};
@@ -53,9 +53,6 @@ impl Candidate {
 /// Says how long ago `time` was.
 pub fn age(time: Timestamp) -> String {
     let seconds = Timestamp::now().duration_since(time).as_secs();
-    let length = match seconds.unsigned_abs() / 86_400 {
-        days @ 2.. => counted(days, "day"),
-        _ => format!("{:#}", SignedDuration::from_secs(seconds).abs()),
-    };
+    let length = terminal::span(seconds.unsigned_abs() as f64);
     if seconds < 0 { format!("{length} ahead of this machine's clock") } else { format!("{length} old") }
 }

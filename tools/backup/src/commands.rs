@@ -57,7 +57,7 @@ fn refuse_idle_flags(run: &Invocation, action: Action) -> Outcome {
     let is_used = |name: &str| {
         if name == WRITE_OUT.name { action == Action::List } else { action == Action::Run && name != "hex" }
     };
-    match ctl::GLOBAL.iter().find(|flag| run.flags.changed(flag.name) && !is_used(flag.name)) {
+    match session::GLOBAL.iter().find(|flag| run.flags.changed(flag.name) && !is_used(flag.name)) {
         Some(flag) if flag.name == "key" => {
             Err(bad_args("--key is for a TLS key; give the backup's private key in --identity"))
         }

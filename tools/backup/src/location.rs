@@ -24,6 +24,9 @@ impl<'a> Location<'a> {
             path.starts_with("s3//") || path.split('/').next().is_some_and(|first| first.contains(':'))
         };
 
+        // Other text before `://`, such as Azure's connection string, may hold a key, and must not be repeated.
+        let is_scheme = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric());
+
         match url.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => Ok(Location::Directory(path)),
             // A secret key may contain slashes.
@@ -31,7 +34,7 @@ impl<'a> Location<'a> {
                 exit::BAD_ARGS,
                 "the backup location's URL takes no credentials; export them instead (docs/backup.md, \"Credentials\")",
             )),
-            Some((scheme, rest)) if !scheme.contains('/') && scheme != "file" => {
+            Some((scheme, rest)) if is_scheme(scheme) && scheme != "file" => {
                 Ok(Location::Bucket { scheme, rest })
             }
             _ if url.is_empty() || is_slip(url) => Err(Failure::new(

@@ -14,7 +14,7 @@ use crate::{
     error::Error,
     format::{
         name::{ChainName, Object},
-        payload::{Payload, TimeMark, hex},
+        payload::{Payload, TimeMark},
     },
 };
 
@@ -146,7 +146,7 @@ impl Replay<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
 
-        if recorded != Some(hex(&hash.finalize())) {
+        if recorded != Some(hex::encode(hash.finalize())) {
             return Err(damaged(root, "the parts of the base do not have the checksum that it records"));
         }
         Ok(Replica::open(scratch)?)

@@ -23,9 +23,9 @@ mod upload;
 
 use std::sync::Arc;
 
-use ctl::TOOL_LOGGER as LOGGER;
 use follow::Probe;
 use notation::hex;
+use session::logging::TOOL as LOGGER;
 
 pub use bases::SnapshotBackoff;
 pub use context::{Context, Host, Recovery, Settings, Verification};

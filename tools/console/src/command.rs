@@ -12,10 +12,10 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::{Session, Shell};
 use doctor::ACCEPT;
 use follow::flags::{WORK_DIR, work_dir};
 use notation::os_error;
+use session::{Session, Shell};
 use terminal::{line, name};
 use tokio::{
     net::TcpListener,
@@ -56,7 +56,7 @@ pub static COMMAND: Command<()> = Command {
 /// # Errors
 /// The command line is wrong, or the address is taken.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(LocalSet::new().run_until(async {
+    session::block_on(LocalSet::new().run_until(async {
         let session = Session::open(&mut run)?;
         let settings = settings(session.config, &run.flags)?;
         let Port { listener, guard } = Port::open(&run.flags).await?;
@@ -79,7 +79,7 @@ pub fn start_for_demo(
     work_dir: &str,
     board: Rc<Board>,
 ) -> Result<String, Failure> {
-    let mut flags = Flags::new(ctl::GLOBAL.iter().chain(COMMAND.flags));
+    let mut flags = Flags::new(session::GLOBAL.iter().chain(COMMAND.flags));
     let endpoints = config.endpoints.join(",");
     for (name, value) in [
         ("endpoints", endpoints.as_str()),
@@ -151,7 +151,7 @@ fn settings(mut config: Config, flags: &Flags) -> Result<Settings, Failure> {
 
     // The pages explain every failure.
     if !flags.bool("debug") {
-        config.logger = ctl::SILENT_LOGGER;
+        config.logger = session::logging::SILENT;
     }
 
     let url = flags.string(BACKUP.name);

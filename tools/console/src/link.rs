@@ -6,7 +6,7 @@
 use std::fmt::Display;
 
 use notation::{is_print, quote, unquote};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// A longer key, in bytes, gets no link. As an escaped literal it takes up to six times as much, and a URL may have 64 kB.
 pub const KEY_BYTES_MAX: usize = 4096;
@@ -29,16 +29,7 @@ impl Params {
     const PAIRS_MAX: usize = 32;
 
     pub fn parse(encoded: &[u8]) -> Params {
-        let decode = |text: &[u8]| {
-            let text: Vec<u8> = text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
-            percent_decode(&text).decode_utf8_lossy().into_owned()
-        };
-        let pair = |pair: &[u8]| {
-            let at = pair.iter().position(|byte| *byte == b'=')?;
-            Some((decode(&pair[..at]), decode(&pair[at + 1..])))
-        };
-
-        Params(encoded.split(|byte| *byte == b'&').take(Params::PAIRS_MAX).filter_map(pair).collect())
+        Params(form_urlencoded::parse(encoded).into_owned().take(Params::PAIRS_MAX).collect())
     }
 
     /// Empty if the parameter is missing.

@@ -13,6 +13,7 @@ pub mod edit;
 pub mod frame;
 pub mod keys;
 pub mod leases;
+pub mod limits;
 pub mod overview;
 mod syntax;
 mod treemap;

@@ -14,7 +14,6 @@ use tokio::{
     net::TcpListener,
     sync::Semaphore,
     task::{JoinHandle, spawn_local},
-    time::sleep,
 };
 
 use crate::{link::Params, state::Console, views::Reply};
@@ -53,11 +52,7 @@ pub async fn serve(listener: TcpListener, guard: Rc<Guard>, console: Rc<Console>
     let mut strangers: VecDeque<(JoinHandle<()>, Rc<Cell<bool>>)> = VecDeque::new();
     loop {
         let slot = slots.clone().acquire_owned().await;
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(Duration::from_millis(100)).await;
-            continue;
-        };
-        ::link::tcp::Profile::Go.apply(&stream);
+        let stream = ::link::tcp::accept(&listener, ::link::tcp::Profile::Go).await;
 
         strangers.retain(|(task, is_admitted)| !task.is_finished() && !is_admitted.get());
         let excess = strangers.len().saturating_sub(STRANGERS_MAX - 1);

@@ -50,9 +50,9 @@ const QUIT: &str = "quit";
 /// # Errors
 /// The cluster or the console does not start, or the user quits after an action that went wrong.
 pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(LocalSet::new().run_until(async {
+    session::block_on(LocalSet::new().run_until(async {
         let listen = |kind| signal(kind).map_err(cannot("handle signals"));
-        let mut stop = ctl::Signals::catch().map_err(cannot("handle signals"))?;
+        let mut stop = session::Signals::catch().map_err(cannot("handle signals"))?;
         let mut hangup = listen(SignalKind::hangup())?;
         let mut quit = listen(SignalKind::quit())?;
         if run.flags.bool(children::GUARD.name) {

@@ -3,7 +3,6 @@
 use std::{
     env,
     fs::{self, File, Permissions},
-    hash::{BuildHasher, RandomState},
     io,
     net::{Ipv4Addr, TcpListener},
     ops::Range,
@@ -225,7 +224,7 @@ impl Hosts {
 
 /// The search begins at random, so that demos that start together choose different ports.
 fn free_urls(count: usize) -> io::Result<Vec<String>> {
-    let skipped = RandomState::new().hash_one(()) as usize % PORTS.len();
+    let skipped = fastrand::usize(..PORTS.len());
     let ports = PORTS.cycle().skip(skipped).take(PORTS.len());
     let free = ports.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
     let urls: Vec<_> = free.take(count).map(|port| format!("http://127.0.0.1:{port}")).collect();

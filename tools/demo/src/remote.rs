@@ -20,7 +20,12 @@ pub type Keys = BTreeMap<Bytes, Bytes>;
 pub struct Remote(Client);
 
 pub fn config(endpoints: Vec<String>) -> Config {
-    Config { endpoints, keepalive_time: Duration::ZERO, logger: ctl::SILENT_LOGGER, ..Config::default() }
+    Config {
+        endpoints,
+        keepalive_time: Duration::ZERO,
+        logger: session::logging::SILENT,
+        ..Config::default()
+    }
 }
 
 fn call() -> CallOptions {

@@ -5,6 +5,7 @@ mod choice;
 mod clock;
 mod data;
 mod host;
+mod limits;
 mod links;
 mod log;
 mod memory;
@@ -32,6 +33,8 @@ const CHECKS: &[Check] = &[
     secret::rotation,
     quorum::endpoints,
     links::causes,
+    links::own_certificates,
+    links::server_certificates,
     log::strays,
     log::refusing_members,
     log::hung_disks,
@@ -49,7 +52,10 @@ const CHECKS: &[Check] = &[
     data::corruption,
     space::unequal_quotas,
     space::quota,
+    space::refused_compactions,
     space::compaction,
+    limits::fullness,
+    limits::rules,
     memory::waits,
     memory::evictions,
     memory::refused_watchers,
@@ -119,14 +125,6 @@ fn gaps(survey: &Survey, report: &mut Report) {
             report.skip("flags", Some(member), reason);
         }
     }
-}
-
-/// Formats seconds in the largest unit that gives at least 2.
-#[must_use]
-pub fn span(seconds: f64) -> String {
-    let units = [(86_400.0, "days"), (3600.0, "hours"), (60.0, "minutes")];
-    let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2.0 * length).unwrap_or((1.0, "s"));
-    format!("{:.0} {unit}", seconds / length)
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ async fn discover(
             .map_or(known, |listing| &listing.members)
             .iter()
             .flat_map(|member| &member.client_urls);
-        let is_safe = |url: &&String| ctl::check_advertised(config, url).is_ok();
+        let is_safe = |url: &&String| session::check_advertised(config, url).is_ok();
         let urls: Vec<String> = urls.filter(|url| !is_given(url)).filter(is_safe).cloned().collect();
         (listing, visit(&probes.to(&urls).await, round()).await)
     };
@@ -95,7 +95,7 @@ async fn discover(
 
     for member in &mut survey.members {
         if let Some(reason) =
-            member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err())
+            member.client_urls.iter().find_map(|url| session::check_advertised(config, url).err())
         {
             member.silence = Some(Silence { reason: reason.into(), port: PortState::Unreached });
         }
@@ -135,7 +135,7 @@ fn with_known(config: &Config, known: &[Member]) -> Vec<String> {
     config
         .endpoints
         .iter()
-        .chain(urls.filter(|url| ctl::check_advertised(config, url).is_ok()))
+        .chain(urls.filter(|url| session::check_advertised(config, url).is_ok()))
         .cloned()
         .collect()
 }

@@ -10,7 +10,7 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
+use session::Session;
 use terminal::{Palette, Progress};
 
 use crate::{
@@ -170,7 +170,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     validate(&run)?;
     let accepted = accepted(&run.flags)?;
 
-    ctl::block_on(async {
+    session::block_on(async {
         // A failed lookup or prompt leaves the doctor without an answer, and must not look like a warning.
         let session = Session::open(&mut run).map_err(|failure| match failure.code {
             exit::ERROR => Failure { code: exit::BAD_CONNECTION, ..failure },

@@ -28,7 +28,7 @@ mod examples;
 mod reference;
 
 pub use arguments::Arguments;
-pub use checks::{backlog, diagnose, repair_step, span};
+pub use checks::{backlog, diagnose, repair_step};
 pub use collect::{Depth, LoginRefused, Observer, Options};
 pub use command::{ACCEPT, COMMAND, accepted, run};
 pub use comparison::KeyComparison;

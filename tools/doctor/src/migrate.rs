@@ -1,4 +1,4 @@
-//! Finds the next step of a migration from Go etcd, as `docs/upgrade.md` describes it.
+//! Finds the next step of a migration from Go etcd, as `docs/migrate.md` describes it.
 
 mod roles;
 
@@ -47,6 +47,7 @@ pub fn plan_migration(survey: &Survey, shell: &Shell) -> Report {
         }
     }
     check_apply_checks(survey, &mut report);
+    check_compactions(survey, shell, &mut report);
     roles::check(survey, shell, &mut report);
 
     // Learners come first, and the leader last.
@@ -98,6 +99,28 @@ fn check_apply_checks(survey: &Survey, report: &mut Report) {
         _ => (Severity::Critical, "Then run `quorate doctor --compare`, since the keys may differ already."),
     };
     report.add(Finding::new("migrate-patch", severity, advice).about(go).fix([Step::note(step)]));
+}
+
+/// Older releases of Go etcd let any user compact. No member tells which user does, so the operator must check that.
+fn check_compactions(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let has_older_go =
+        survey.members.iter().any(|it| it.is_quorate() == Some(false) && it.release() < Some(NEWEST_RELEASE));
+    if !has_older_go || survey.needs_user == Some(false) {
+        return;
+    }
+
+    let is_compacted =
+        survey.answering().any(|(_, it)| it.last.metric("etcd_debugging_mvcc_compact_revision") > Some(0.0));
+    let relies_on_client = is_compacted && !survey.members.iter().any(Member::compacts_automatically);
+    let message = "on Quorate, as on etcd 3.7, only the role root may compact, so a client that compacts without it will be refused";
+    let steps = [
+        shell
+            .run("etcdctl user grant-role USER root", &survey.endpoints())
+            .only("For the user that compacts, such as kube-apiserver's:"),
+        Step::note("Or let the members compact, with --auto-compaction-retention."),
+    ];
+    report
+        .add_if(relies_on_client, Finding::new("migrate-compaction", Severity::Warning, message).fix(steps));
 }
 
 fn obstacle(survey: &Survey, report: &Report) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Explains each ID of a finding, and generates the tables of `docs/doctor.md` from that.
+//! Explains each ID of a finding, and generates the tables of `docs/reference/findings.md` from that.
 //!
 //! `QUORATE_REGENERATE=1 cargo test -p doctor reference` writes the tables.
 
@@ -32,7 +32,7 @@ const fn note(id: &'static str, meaning: &'static str, last_cell: &'static str) 
 
 const SECTIONS: &[Section] = &[
     Section {
-        heading: "## Check the backup",
+        heading: "## Backup",
         last_column: "severity",
         entries: &[
             finding(
@@ -42,7 +42,7 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "backup-damaged",
-                "The newest [chain](backup.md#how-the-backup-works) cannot be restored. It lacks an object, has failed a verification, or comes from a member whose data differs from the others'.",
+                "The newest [chain](../backup.md#how-the-backup-works) cannot be restored. It lacks an object, has failed a verification, or comes from a member whose data differs from the others'.",
                 "critical",
             ),
             finding(
@@ -52,7 +52,7 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "backup-forked",
-                "The backup has another [timeline](backup.md#backup-histories), with writes that this cluster may lack. For example, the cluster was recovered from a member that was behind. A restore then needs `--chain`.",
+                "The backup has another [timeline](../backup.md#backup-histories), with writes that this cluster may lack. For example, the cluster was recovered from a member that was behind. A restore then needs `--chain`.",
                 "warning",
             ),
             finding(
@@ -73,18 +73,18 @@ const SECTIONS: &[Section] = &[
         ],
     },
     Section {
-        heading: "### Quorum",
+        heading: "## Quorum",
         last_column: "what to do",
         entries: &[
             finding(
                 "no-answer",
                 "No member responds to the doctor.",
-                "If the members are down, [start them](recovery.md#members-are-down). Otherwise, check `--endpoints` and the TLS flags.",
+                "If the members are down, [start them](../recovery.md#members-are-down). Otherwise, check `--endpoints` and the TLS flags.",
             ),
             finding(
                 "quorum-lost",
                 "Too few voting members can be reached to form a quorum.",
-                "[Start the missing members](recovery.md#members-are-down), and do not restart a surviving one. [Restore the cluster](restore.md) only if the missing members are gone for good.",
+                "[Start the missing members](../recovery.md#members-are-down), and do not restart a surviving one. [Restore the cluster](../restore.md) only if the missing members are gone for good.",
             ),
             finding(
                 "no-leader",
@@ -104,18 +104,18 @@ const SECTIONS: &[Section] = &[
             finding(
                 "even-voters",
                 "The number of voting members is even. The cluster survives no more failures than it would with one member fewer.",
-                "[Add a member](members.md#add-a-member), or promote a learner.",
+                "[Add a member](../members.md#add-a-member), or promote a learner.",
             ),
         ],
     },
     Section {
-        heading: "### Members",
+        heading: "## Members",
         last_column: "what to do",
         entries: &[
             finding(
                 "member-down",
                 "A voting member is down. The finding is critical if one more failure would stop the cluster.",
-                "Start the member. If its data is lost, [resync or replace it](recovery.md#one-members-data-is-lost) instead.",
+                "Start the member. If its data is lost, [resync or replace it](../recovery.md#one-members-data-is-lost) instead.",
             ),
             finding(
                 "member-cut-off",
@@ -135,16 +135,16 @@ const SECTIONS: &[Section] = &[
             finding(
                 "member-refusing",
                 "A member refuses clients, because its data differs from the majority's, or because a restored cluster has replaced its cluster.",
-                "Depending on the reason, [choose the data to keep](recovery.md#if-a-member-refuses-clients) or [choose the cluster to keep](auto.md#the-lost-members-return).",
+                "Depending on the reason, [choose the data to keep](../split-brain.md#if-a-member-refuses-clients) or [choose the cluster to keep](../split-brain.md#old-members-return-after-a-restore).",
             ),
             finding(
                 "member-repairing",
                 "A member is repairing its corrupted data.",
-                "Leave all members running, and [check the disk](recovery.md#a-disk-is-damaged).",
+                "Leave all members running, and [check the disk](../recovery.md#a-disk-is-damaged).",
             ),
             finding(
                 "member-returning",
-                "A member is [catching up](members.md#a-member-returns), from the leader's WAL or from a snapshot.",
+                "A member is [catching up](../members.md#a-member-returns), from the leader's WAL or from a snapshot.",
                 "Leave all members running. If the number of missing entries does not fall after any snapshot is installed, check the member's disk and network.",
             ),
             finding(
@@ -160,7 +160,7 @@ const SECTIONS: &[Section] = &[
             finding(
                 "learner-down",
                 "A learner is not running.",
-                "Start the learner, or [remove it](members.md#remove-a-member).",
+                "Start the learner, or [remove it](../members.md#remove-a-member).",
             ),
             finding(
                 "learner-waiting",
@@ -170,12 +170,12 @@ const SECTIONS: &[Section] = &[
             finding(
                 "mixed-versions",
                 "The members report different etcd releases, such as 3.6 and 3.7.",
-                "Finish the [migration](upgrade.md#migrate) or the [downgrade](upgrade.md#downgrade). Once the cluster version has risen, the older release will no longer start on the data.",
+                "Finish the [migration](../migrate.md#migrate) or the [downgrade](../migrate.md#downgrade). Once the cluster version has risen, the older release will no longer start on the data.",
             ),
         ],
     },
     Section {
-        heading: "### Connections between members",
+        heading: "## Connections between members",
         last_column: "what to do",
         entries: &[
             finding(
@@ -186,27 +186,42 @@ const SECTIONS: &[Section] = &[
             finding(
                 "stale-peer-url",
                 "A member has a new peer URL, but the other members still connect to the old one.",
-                "[Update the peer URL](recovery.md#addresses-have-changed).",
+                "[Update the peer URL](../recovery.md#addresses-have-changed).",
             ),
             finding(
                 "peer-certificate",
                 "A member's peer certificate is refused, for example because it is from another CA or for another host.",
-                "Give the member the cluster's [secret](secret.md), or [a certificate from the cluster's CA](tls.md).",
+                "Give the member the cluster's [secret](../secret.md), or [a certificate from the cluster's CA](../tls.md).",
+            ),
+            finding(
+                "peer-certificate-unfit",
+                "A member's peer certificate fails the member's own checks, for example because it lacks the usage `clientAuth`. Peers with the same settings will refuse its next connection.",
+                "[Renew the certificate](../tls.md#renewal) before any member restarts.",
+            ),
+            finding(
+                "server-certificate",
+                "A member runs, but its client port refuses every handshake, or has a certificate for another host, or from another CA than those of the others. Clients cannot connect to it.",
+                "[Renew the certificate](../tls.md#renewal).",
+            ),
+            finding(
+                "certificate-file",
+                "A member cannot load a certificate, key or CA file, so its next start would fail. Or it cannot read a revocation list, and refuses all new connections on that port.",
+                "[Repair the file](../tls.md#file-formats) that the member's log names.",
             ),
             finding(
                 "other-cluster",
                 "An endpoint or a member's address belongs to another cluster, or two clusters have the same ID.",
-                "Find out which cluster has your keys. Stop the other one, and keep its data. See [different cluster IDs](errors.md#members-belong-to-different-clusters) or [the same ID](recovery.md#two-clusters-have-the-same-id).",
+                "Find out which cluster has your keys. Stop the other one, and keep its data. See [different cluster IDs](../errors.md#members-belong-to-different-clusters) or [the same ID](../split-brain.md#two-clusters-have-the-same-id).",
             ),
             finding(
                 "rival-cluster",
                 "Split brain: after a restore, two clusters that started from the same data are running.",
-                "[Keep one of the clusters](auto.md#the-lost-members-return).",
+                "[Keep one of the clusters](../split-brain.md#old-members-return-after-a-restore).",
             ),
         ],
     },
     Section {
-        heading: "### Data",
+        heading: "## Data",
         last_column: "what to do",
         entries: &[
             finding(
@@ -217,12 +232,12 @@ const SECTIONS: &[Section] = &[
             finding(
                 "hash-mismatch",
                 "The members' data has different hashes.",
-                "Delete nothing, and [choose which data to keep](recovery.md#the-members-data-differs).",
+                "Delete nothing, and [choose which data to keep](../split-brain.md#the-members-data-differs).",
             ),
             finding(
                 "revision-mismatch",
                 "The members have reached different revisions from the same raft log entries, so their data differs.",
-                "Delete nothing, and [choose which data to keep](recovery.md#the-members-data-differs).",
+                "Delete nothing, and [choose which data to keep](../split-brain.md#the-members-data-differs).",
             ),
             finding(
                 "hashes-unknown",
@@ -232,43 +247,43 @@ const SECTIONS: &[Section] = &[
             finding(
                 "alarm-corrupt",
                 "The `CORRUPT` alarm is raised, so the cluster refuses requests.",
-                "[Compare the members' data](recovery.md#the-members-data-differs). Disarm the alarm at once only if the doctor says that all voters have the same hash.",
+                "[Compare the members' data](../split-brain.md#the-members-data-differs). Disarm the alarm at once only if the doctor says that all voters have the same hash.",
             ),
             note(
                 "repaired",
                 "A member has repaired corrupted data within the last week.",
-                "[Check its disk](recovery.md#a-disk-is-damaged).",
+                "[Check its disk](../recovery.md#a-disk-is-damaged).",
             ),
             note(
                 "read-failed",
-                "A member [could not read its files](recovery.md#a-read-fails) within the last week.",
+                "A member [could not read its files](../recovery.md#a-read-fails) within the last week.",
                 "Check its disk.",
             ),
         ],
     },
     Section {
-        heading: "### Space",
+        heading: "## Space",
         last_column: "what to do",
         entries: &[
             finding(
                 "disk-full",
                 "At most 10 % of a member's disk is free.",
-                "[Free disk space](recovery.md#a-disk-is-full). Delete nothing under `member/`.",
+                "[Free disk space](../recovery.md#a-disk-is-full). Delete nothing under `member/`.",
             ),
             finding(
                 "alarm-nospace",
                 "The `NOSPACE` alarm is raised, so the cluster refuses writes.",
-                "[Remove data, or raise the quota](recovery.md#the-database-is-full).",
+                "[Remove data, or raise the quota](../recovery.md#the-database-is-full).",
             ),
             finding(
                 "quota-near",
                 "A database file has reached 80 % of its quota.",
-                "[Remove data, or raise the quota](recovery.md#the-database-is-full).",
+                "[Remove data, or raise the quota](../recovery.md#the-database-is-full).",
             ),
             finding(
                 "quota-soon",
                 "At its current growth, a database file will reach its quota within an hour.",
-                "[Find what fills the database](ask.md#find-what-fills-the-database). Remove data, or raise the quota.",
+                "[Find what fills the database](../inspect.md#find-what-fills-the-database). Remove data, or raise the quota.",
             ),
             finding(
                 "unequal-quotas",
@@ -276,19 +291,44 @@ const SECTIONS: &[Section] = &[
                 "Give all members the highest `--quota-backend-bytes`.",
             ),
             finding(
+                "limit-near",
+                "A prefix has reached 80 % of its limit.",
+                "[Clean up the prefix, or raise its limit](../share.md#clean-up-a-full-prefix).",
+            ),
+            finding(
+                "limit-reached",
+                "A prefix has reached 90 % of its limit, so it takes no new keys. At 100 %, updates are refused too.",
+                "[Clean up the prefix, or raise its limit](../share.md#clean-up-a-full-prefix).",
+            ),
+            finding(
+                "limit-ignored",
+                "A key under `quorate/limits/` is not a valid rule. It was written through a member that does not check rules.",
+                "[Set the rule again, or remove it](../share.md#limit-each-tenant).",
+            ),
+            finding(
+                "limit-unenforced",
+                "The cluster has limits, but a member runs Go etcd or an earlier Quorate, and refuses no write.",
+                "[Migrate](../migrate.md) or [upgrade](../upgrade.md) that member.",
+            ),
+            finding(
+                "compaction-refused",
+                "A client's compaction was refused, because its user lacks the role `root`. This is only a note if the members compact by themselves.",
+                "[Decide who compacts](../share.md#decide-who-compacts).",
+            ),
+            finding(
                 "no-compaction",
                 "Old revisions are piling up, because nothing compacts the history.",
-                "[Turn on automatic compaction](tuning.md#compaction).",
+                "[Turn on automatic compaction](../tuning.md#limit-the-database-size).",
             ),
             note(
                 "old-data",
-                "A member keeps old data in [`aside`](auto.md#the-folder-aside). This is normal after a restore.",
+                "A member keeps old data in [`aside`](../data-directory.md#the-directory-aside). This is normal after a restore.",
                 "Delete the old data once you have a new backup, and are sure that no writes are missing.",
             ),
         ],
     },
     Section {
-        heading: "### Hosts",
+        heading: "## Hosts",
         last_column: "what to do",
         entries: &[
             finding(
@@ -299,7 +339,7 @@ const SECTIONS: &[Section] = &[
             note(
                 "cluster-state-new",
                 "A member was started with `--initial-cluster-state=new`, which is the default. Hosts that lose their data can then bootstrap a new, empty cluster.",
-                "Once the cluster runs, [change the setting to `existing`](production.md) on every host. You do not need to restart the members, but the note lasts until their next restart.",
+                "Once the cluster runs, [change the setting to `existing`](../production.md) on every host. You do not need to restart the members, but the note lasts until their next restart.",
             ),
             finding(
                 "descriptors",
@@ -308,7 +348,7 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "memory-waits",
-                "Watchers or lists have been [waiting for memory](tuning.md#when-memory-is-short) for 5 s.",
+                "Watchers or lists have been [waiting for memory](../tuning.md#when-memory-is-short) for 5 s.",
                 "Look for slow clients and large lists with `quorate top`, or give the member more memory.",
             ),
             finding(
@@ -319,23 +359,23 @@ const SECTIONS: &[Section] = &[
             finding(
                 "watchers-refused",
                 "A member has refused new watchers for lack of memory.",
-                "Look for a client that leaks watchers with `quorate top`, or give the member [more memory](tuning.md#memory).",
+                "Look for a client that leaks watchers with `quorate top`, or give the member [more memory](../tuning.md#memory).",
             ),
         ],
     },
     Section {
-        heading: "### Speed",
+        heading: "## Speed",
         last_column: "what to do",
         entries: &[
             finding(
                 "slow-sync",
                 "A member's WAL fsyncs are slow.",
-                "Move its data to [a faster disk](tuning.md#choose-a-disk), or take other load off the disk. If the member is the leader, first transfer the leadership.",
+                "Move its data to [a faster disk](../tuning.md#choose-a-disk), or take other load off the disk. If the member is the leader, first transfer the leadership.",
             ),
             finding(
                 "slow-peer",
                 "Most round trips between two members take longer than the heartbeat interval.",
-                "Fix the network, or [raise the timeouts](tuning.md#set-timeouts-for-distant-members).",
+                "Fix the network, or [raise the timeouts](../tuning.md#set-timeouts-for-distant-members).",
             ),
             finding(
                 "lag",
@@ -345,23 +385,23 @@ const SECTIONS: &[Section] = &[
             finding(
                 "snapshots-repeat",
                 "A member is sent one snapshot after another, and does not catch up.",
-                "Read the reason in the sender's log, and see [If snapshots repeat](members.md#if-snapshots-repeat).",
+                "Read the reason in the sender's log, and see [If snapshots repeat](../members.md#if-snapshots-repeat).",
             ),
             finding(
                 "leader-changes",
                 "Leader elections are frequent: a member has seen more than three since its start, and more than one per hour.",
-                "Unless you caused them, look for pauses of the disks, the CPUs or the network. To tolerate such pauses, [raise the timeouts](tuning.md#set-timeouts-for-distant-members).",
+                "Unless you caused them, look for pauses of the disks, the CPUs or the network. To tolerate such pauses, [raise the timeouts](../tuning.md#set-timeouts-for-distant-members).",
             ),
         ],
     },
     Section {
-        heading: "### Security",
+        heading: "## Security",
         last_column: "what to do",
         entries: &[
             finding(
                 "certificate-expiry",
                 "A certificate of a member or a client has expired, or expires within 30 days.",
-                "[Renew the certificate](tls.md#renewal). With a secret, [issue the client's files again](secret.md#renew-or-revoke-an-applications-certificate).",
+                "[Renew the certificate](../tls.md#renewal). With a secret, [issue the client's files again](../secret.md#renew-or-revoke-an-applications-certificate).",
             ),
             finding(
                 "certificate-early",
@@ -376,7 +416,7 @@ const SECTIONS: &[Section] = &[
             finding(
                 "secret-rotation",
                 "A rotation of the secret is not finished.",
-                "Take the next step of [the rotation](secret.md#rotate-the-secret), which the doctor prints.",
+                "Take the next step of [the rotation](../secret.md#rotate-the-secret), which the doctor prints.",
             ),
             finding(
                 "secret-mismatch",
@@ -386,38 +426,38 @@ const SECTIONS: &[Section] = &[
             finding(
                 "token-refused",
                 "A member refuses a login token that another member accepts. A member that has only just started may not know a simple token yet.",
-                "Give all members [the same `--auth-token`](users.md#tokens) with the same key, and check their clocks.",
+                "Give all members [the same `--auth-token`](../users.md#tokens) with the same key, and check their clocks.",
             ),
             finding(
                 "open-client-port",
                 "Any host that reaches a client port can read and change all keys.",
-                "Require client certificates, with [a secret](secret.md) or [your own CA](tls.md), or [enable authentication](users.md#enable-authentication).",
+                "Require client certificates, with [a secret](../secret.md) or [your own CA](../tls.md), or [enable authentication](../users.md#enable-authentication).",
             ),
             finding(
                 "open-peer-port",
                 "Any host that reaches a peer port can act as a member.",
-                "Require peer certificates, with [a secret](secret.md#convert-a-running-cluster) or [your own CA](tls.md).",
+                "Require peer certificates, with [a secret](../secret.md#convert-a-running-cluster) or [your own CA](../tls.md).",
             ),
             finding(
                 "audit-gaps",
                 "A member has dropped lines of its audit log since it started.",
-                "Free space on the disk of [the audit log](audit.md#when-lines-are-lost), or move the log to a faster disk.",
+                "Free space on the disk of [the audit log](../audit.md#when-lines-are-lost), or move the log to a faster disk.",
             ),
         ],
     },
     Section {
-        heading: "### Migration",
+        heading: "## Migration",
         last_column: "what to do",
         entries: &[
             finding(
                 "migrate-setting",
                 "Quorate would refuse a setting of a Go member.",
-                "[Change the setting](upgrade.md#flags), and restart Go etcd with it before you migrate.",
+                "[Change the setting](../migrate.md#flags), and restart Go etcd with it before you migrate.",
             ),
             finding(
                 "migrate-certificate",
                 "Quorate cannot use a certificate or a TLS setting of a Go member.",
-                "Replace it with [one that Quorate accepts](tls.md#which-certificates-are-accepted) before you migrate.",
+                "Replace it with [one that Quorate accepts](../tls.md#which-certificates-are-accepted) before you migrate.",
             ),
             finding(
                 "migrate-release",
@@ -426,18 +466,23 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "migrate-patch",
-                "The Go members run [patch releases](upgrade.md#older-patch-releases) that check permissions differently from each other.",
+                "The Go members run [patch releases](../migrate.md#older-patch-releases) that check permissions differently from each other.",
                 "Install the Go release that the finding names.",
+            ),
+            finding(
+                "migrate-compaction",
+                "Authentication is on, and Go etcd may let a client compact that lacks the role `root`. Quorate will refuse that. This is only a note if no client seems to compact.",
+                "[Grant the role, or let the members compact](../share.md#decide-who-compacts).",
             ),
             finding(
                 "migrate-role",
                 "A role has permissions that Go members and Quorate members may come to apply differently.",
-                "[Split the role](upgrade.md#roles-with-many-permissions).",
+                "[Split the role](../migrate.md#roles-with-many-permissions).",
             ),
             finding(
                 "migrate-way-back",
                 "The next step of the migration raises the cluster version. Your current release of Go etcd will then no longer start on the data.",
-                "If you may still want to roll back, [set or keep the cap on the cluster version](upgrade.md#keep-the-way-back-open).",
+                "If you may still want to roll back, [set or keep the cap on the cluster version](../migrate.md#keep-the-way-back-open).",
             ),
         ],
     },
@@ -481,5 +526,5 @@ fn the_manual_has_todays_explanations() {
     let table = |section: &Section| {
         Table::new(section.heading, ["ID", "meaning", section.last_column], section.entries.iter().map(row))
     };
-    manual::check("doctor.md", &SECTIONS.iter().map(table).collect::<Vec<_>>());
+    manual::check("reference/findings.md", &SECTIONS.iter().map(table).collect::<Vec<_>>());
 }

@@ -7,7 +7,7 @@ use std::{
 
 use config::{
     Config, Inspection,
-    flags::{ParseError, parse},
+    flags::{Flags, ParseError, parse},
 };
 use tls::{Acceptor, Connector, ExpiryMonitor, Settings};
 
@@ -75,7 +75,7 @@ impl Process {
         }
     }
 
-    fn inspect(&self) -> Result<Inspection, String> {
+    fn flags(&self) -> Result<Flags, String> {
         let parsed = parse(&self.arguments).map_err(|error| match error {
             ParseError::Help => "--help starts no member".to_owned(),
             ParseError::Invalid(text) => text,
@@ -83,9 +83,12 @@ impl Process {
         if let Some(word) = parsed.positional.first() {
             return Err(format!("{} is not a flag", notation::quote(word)));
         }
+        Ok(parsed.flags)
+    }
 
+    fn inspect(&self) -> Result<Inspection, String> {
         let locate = |path: &str| self.locate(path.as_ref()).to_string_lossy().into_owned();
-        config::inspect(parsed.flags, &self.variables, locate).map_err(|error| error.to_string())
+        config::inspect(self.flags()?, &self.variables, locate).map_err(|error| error.to_string())
     }
 
     fn with_own_paths(&self, settings: &Settings) -> Settings {
@@ -101,7 +104,7 @@ impl Process {
 
 fn refusal(whose: &str, error: &str) -> Finding {
     let advice =
-        "Change that setting, and restart Go etcd with it, before you migrate (docs/upgrade.md, \"Flags\").";
+        "Change that setting, and restart Go etcd with it, before you migrate (docs/migrate.md, \"Flags\").";
     Finding::new("migrate-setting", Severity::Critical, format!("Quorate refuses {whose} settings: {error}"))
         .fix([Step::note(advice)])
 }
@@ -135,14 +138,33 @@ pub(crate) fn check_command_line(member: &Member, report: &mut Report) -> Vec<St
         format!("variables, a configuration file and key files cannot be seen from here; {ON_HOST}"),
     );
 
-    let Some(arguments) = member.arguments().filter(|arguments| !arguments.names_file()) else {
+    let Some(arguments) = member.arguments() else { return Vec::new() };
+    let process = Process { arguments: arguments.0.clone(), ..Process::default() };
+    let whose = format!("{}'s", member.label());
+    let protections = process.flags().map_or(Ok(()), |flags| config::check_protections(&flags));
+    match &protections {
+        Ok(()) => {}
+        Err(error) if error.lacks_setting => {
+            let message = format!(
+                "Quorate refuses {whose} settings, unless its variables or its configuration file complete them: {error}"
+            );
+            let advice =
+                Step::note(format!("To see all settings before you migrate this member, {ON_HOST}."));
+            report.add(
+                Finding::new("migrate-setting", Severity::Warning, message).about([member]).fix([advice]),
+            );
+        }
+        Err(error) => report.add(refusal(&whose, &error.to_string()).about([member])),
+    }
+
+    if arguments.names_file() {
         return Vec::new();
-    };
-    match (Process { arguments: arguments.0.clone(), ..Process::default() }).inspect() {
-        Err(error) => report.add(refusal(&format!("{}'s", member.label()), &error).about([member])),
+    }
+    match process.inspect() {
+        Err(error) => report.add(refusal(&whose, &error).about([member])),
         Ok(inspection) => {
             // The member runs, so variables may well complete these flags.
-            if let Err(error) = &inspection.config {
+            if let (Err(error), Ok(())) = (&inspection.config, protections) {
                 report.skip("settings", Some(member), format!("the flags alone are not valid: {error}"));
             }
             return former_notes(&inspection);
@@ -167,7 +189,7 @@ pub fn check_host(process: &Process, now: i64) -> Report {
     report.skip(
         "v2-data",
         None,
-        "if a client ever wrote through the v2 API, see docs/upgrade.md, \"v2 data\"",
+        "if a client ever wrote through the v2 API, see docs/migrate.md, \"v2 data\"",
     );
 
     let (stage, summary) = match report.worst() {
@@ -220,6 +242,11 @@ fn check_side(settings: &Settings, host: Option<&str>) -> Result<(), String> {
         return Ok(());
     }
     let acceptor = Acceptor::new(settings.clone())?;
+    if let Some(list) = &settings.crl_file
+        && !acceptor.refresh(std::time::Instant::now())
+    {
+        return Err(format!("the revocation list {} is missing or damaged", list.display()));
+    }
 
     let Some(host) = host else { return Ok(()) };
     let connector = Connector::new(settings.clone(), &[])?;

@@ -1,6 +1,6 @@
 //! Turns commands into the steps of a fix.
 
-pub use ctl::Shell;
+pub use session::Shell;
 
 use crate::report::Step;
 

@@ -6,7 +6,7 @@ mod sides;
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use client::metrics::{Metrics, Sample};
-use messages::{refusal::ClientRefusal, settings::Settings};
+use messages::{refusal::ClientRefusal, settings::Settings, top::ClientName};
 use notation::hex;
 use proto::{authpb::Permission, etcdserverpb as pb};
 
@@ -76,6 +76,8 @@ pub struct Member {
     pub handshakes: Vec<Handshake>,
     /// Only Quorate tells them, and with authentication only to root.
     pub settings: Option<Settings>,
+    /// The client whose compaction the member has last refused. It is told under the same conditions as `settings`.
+    pub refused_compactor: Option<ClientName>,
     /// Whether one of `peer_urls` accepts a connection from this host. It is tried only if a check needs it.
     pub accepts_peers: Option<bool>,
     /// The ID of another cluster that answers at the member's client URL.
@@ -330,6 +332,12 @@ impl Member {
             Some(settings) => settings.flag(name),
             None => self.arguments()?.value(name),
         }
+    }
+
+    /// True if the member is known to have an `--auto-compaction-retention`. One of zero, in any unit, turns it off.
+    pub(crate) fn compacts_automatically(&self) -> bool {
+        self.flag("auto-compaction-retention")
+            .is_some_and(|value| value.contains(|c| ('1'..='9').contains(&c)))
     }
 
     /// Returns `urls` if none of them is in the member list.

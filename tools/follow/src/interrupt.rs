@@ -9,7 +9,7 @@ use std::{
 };
 
 use cobra::exit::{self, Failure, Outcome};
-use ctl::Signals;
+use session::Signals;
 
 use crate::{Error, event_loop::event_loop};
 
@@ -33,7 +33,7 @@ impl Interrupt {
 /// Runs `work` on a thread whose stack suffices for any entry. After a signal, the work has `grace` to return; a second
 /// signal ends the wait.
 pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + Send + 'static) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
 
         let interrupt = Interrupt::default();

@@ -15,15 +15,15 @@ use client::{
     endpoint::{Endpoint, Security},
     http, method, metrics,
 };
-use ctl::Session;
 use jiff::Timestamp;
 use messages::log::{EntryId, Survivor};
 use proto::etcdserverpb as pb;
+use session::Session;
 use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
 use units::{Index, MemberId, Term};
 
-use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained, read_password};
+use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained};
 use peers::Sighting;
 
 /// The longest wait for a piece of a snapshot. The member sends without a pause.
@@ -69,7 +69,7 @@ impl Remote {
     fn login(&self) -> Result<Login, Error> {
         let mut login = self.session.config.login.clone();
         if let (Login::Password { password, .. }, Some(path)) = (&mut login, &self.password_file) {
-            *password = read_password(path)?;
+            *password = config::read_password_file(path).map_err(Error::PasswordFile)?;
         }
         Ok(login)
     }
@@ -126,7 +126,7 @@ impl Remote {
 
     /// Returns a client of `endpoint`, and the ID of the member there.
     async fn connect(&self, endpoint: &str, login: Login) -> Result<(Client, MemberId), client::Error> {
-        let config = Config { login, logger: ctl::SILENT_LOGGER, ..self.session.config_for(endpoint) };
+        let config = Config { login, logger: session::logging::SILENT, ..self.session.config_for(endpoint) };
         let call = CallOptions::with_timeout(config.dial_timeout);
         let client = Client::connect(config).await?;
         let status = client.call(&method::STATUS, call, pb::StatusRequest {}).await?;

@@ -1,6 +1,7 @@
 //! Changes one key, but only if nobody else has changed it since it was read.
 
 use bytes::Bytes;
+use proto::keys::KeyRange;
 use proto::{
     etcdserverpb::{
         Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
@@ -16,7 +17,6 @@ use crate::{
     error::Error,
     pages::count,
     value::{Reveal, Value},
-    window::Span,
 };
 
 #[derive(Clone, Debug)]
@@ -102,7 +102,7 @@ impl Edit {
     /// # Errors
     /// The key cannot be read.
     pub async fn cluster_id(&self, cluster: &Cluster) -> Result<u64, Error> {
-        Ok(count(cluster, &Span::key(&self.key), 0).await?.cluster_id)
+        Ok(count(cluster, &KeyRange::one(self.key.to_vec()), 0).await?.cluster_id)
     }
 
     /// Returns the revision of the write, or `None` if the key has changed meanwhile.

@@ -24,6 +24,8 @@ pub enum Error {
     Scratch(#[from] follow::Error),
     #[error("the member has stopped counting: {}", line(.0.to_string()))]
     Walk(client::Error),
+    #[error("nothing was written, because the limit of a prefix lacks room for the undo")]
+    NoRoom,
     #[error("interrupted")]
     Interrupted,
 }

@@ -1,5 +1,6 @@
 //! Searches keys for a word. A member has no index for that, so the keys are read in pages, with a rest after each.
 
+use proto::keys::KeyRange;
 use proto::mvccpb::KeyValue;
 use serde::Serialize;
 use terminal::Raw;
@@ -11,7 +12,6 @@ use crate::{
     pages::{PAGE_KEYS_MAX, Pages},
     progress::{OnProgress, report},
     value::{Reveal, Value},
-    window::Span,
 };
 
 /// A search also ends once the keys that it has found have this many bytes.
@@ -67,9 +67,9 @@ pub async fn find(
     on_progress: OnProgress<'_>,
 ) -> Result<Found, Error> {
     let open = if search.values.is_some() { Pages::with_values } else { Pages::keys_only };
-    let mut pages = open(cluster, Span::prefix(search.prefix), search.revision);
+    let mut pages = open(cluster, KeyRange::prefix(search.prefix), search.revision);
     if let Some(key) = &search.after {
-        pages.skip(&Span::key(key));
+        pages.skip(&KeyRange::one(key.to_vec()));
     }
 
     let mut found = Found::default();

@@ -37,7 +37,6 @@ pub use pages::{Pages, count_keys};
 pub use progress::OnProgress;
 pub use show::{Stored, Version, mod_revision, show, stored};
 pub use value::{Reveal, Value};
-pub use window::Span;
 
 #[cfg(test)]
 mod tests;

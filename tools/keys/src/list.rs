@@ -1,5 +1,6 @@
 //! One level of the key space. The member counts the keys of a large folder, and does not send them.
 
+use proto::keys::KeyRange;
 use proto::mvccpb::KeyValue;
 use serde::Serialize;
 use terminal::Raw;
@@ -9,7 +10,6 @@ use crate::{
     error::Error,
     pages::{PAGE_KEYS_FIRST, PAGE_KEYS_MAX, Pages, count},
     progress::{OnProgress, report},
-    window::Span,
 };
 
 const SEPARATOR: u8 = b'/';
@@ -60,13 +60,13 @@ pub async fn list(
     on_progress: OnProgress<'_>,
 ) -> Result<Listing, Error> {
     let (prefix, revision) = complete(cluster, prefix, options.revision).await?;
-    let mut pages = Pages::keys_only(cluster, Span::prefix(&prefix), revision);
+    let mut pages = Pages::keys_only(cluster, KeyRange::prefix(&prefix), revision);
     if let Some(after) = &options.after {
         let folder = if after.starts_with(&prefix) { folder_of(after, &prefix) } else { None };
-        pages.skip(&folder.map_or_else(|| Span::key(after), Span::prefix));
+        pages.skip(&folder.map_or_else(|| KeyRange::one(after.to_vec()), KeyRange::prefix));
     }
     if let Some(from) = &options.from {
-        pages.skip(&Span { start: Vec::new(), end: Some(from.clone()) });
+        pages.skip(&crate::window::between(Vec::new(), Some(from.clone())));
     }
 
     let limit = options.limit.unwrap_or(usize::MAX);
@@ -94,7 +94,7 @@ pub async fn list(
 
         // The last folder may continue after the page.
         let open = found.last_mut().filter(|entry| entry.is_folder);
-        let open = open.map(|folder| (Span::prefix(&folder.name.0), folder));
+        let open = open.map(|folder| (KeyRange::prefix(&folder.name.0), folder));
         if let Some((span, _)) = &open {
             pages.skip(span);
         }
@@ -120,14 +120,14 @@ async fn complete(cluster: &Cluster, prefix: &[u8], revision: i64) -> Result<(Ve
     let fix = |current| if revision == 0 { current } else { revision };
     if prefix.last().is_none_or(|last| *last == SEPARATOR) {
         // The listing may begin after the last key, and then make no request that finds the revision.
-        let first = Span::key(&Span::prefix(prefix).start);
+        let first = KeyRange::one(KeyRange::prefix(prefix).key);
         return Ok((prefix.to_vec(), fix(count(cluster, &first, revision).await?.current_revision)));
     }
 
     let folder = [prefix, &[SEPARATOR]].concat();
-    let inside = count(cluster, &Span::prefix(&folder), revision).await?;
+    let inside = count(cluster, &KeyRange::prefix(&folder), revision).await?;
     let revision = fix(inside.current_revision);
-    let is_folder = match count(cluster, &Span::prefix(prefix), revision).await {
+    let is_folder = match count(cluster, &KeyRange::prefix(prefix), revision).await {
         Err(error) if error.is_denied() => true,
         all => all?.keys == inside.keys && inside.keys > 0,
     };

@@ -1,11 +1,12 @@
 //! Reads a span of keys at one revision, in pages of bounded size.
 
+use proto::keys::KeyRange;
 use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 
 use crate::{
     cluster::Cluster,
     error::Error,
-    window::{Page, Span, Windows},
+    window::{Page, Windows},
 };
 
 /// The keys in the first page, whose size in bytes cannot be estimated yet.
@@ -29,12 +30,12 @@ pub struct Pages<'a> {
 
 impl<'a> Pages<'a> {
     #[must_use]
-    pub fn with_values(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
+    pub fn with_values(cluster: &'a Cluster, span: KeyRange, revision: i64) -> Pages<'a> {
         let windows = Windows::new(span);
         Pages { cluster, windows, is_keys_only: false, fitting: PAGE_KEYS_FIRST, revision, total: None }
     }
 
-    pub(crate) fn keys_only(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
+    pub(crate) fn keys_only(cluster: &'a Cluster, span: KeyRange, revision: i64) -> Pages<'a> {
         Pages { is_keys_only: true, ..Pages::with_values(cluster, span, revision) }
     }
 
@@ -84,7 +85,7 @@ impl<'a> Pages<'a> {
     }
 
     /// Continues after the end of `span`.
-    pub(crate) fn skip(&mut self, span: &Span) {
+    pub(crate) fn skip(&mut self, span: &KeyRange) {
         self.windows.skip(span);
     }
 }
@@ -97,7 +98,7 @@ pub struct Count {
 }
 
 /// Counts at `revision`, or now if that is 0.
-pub async fn count(cluster: &Cluster, span: &Span, revision: i64) -> Result<Count, Error> {
+pub async fn count(cluster: &Cluster, span: &KeyRange, revision: i64) -> Result<Count, Error> {
     let response = cluster.range(RangeRequest { count_only: true, ..request(span, revision) }).await?;
     let header = response.header.unwrap_or_default();
     Ok(Count {
@@ -112,11 +113,11 @@ pub async fn count(cluster: &Cluster, span: &Span, revision: i64) -> Result<Coun
 /// # Errors
 /// The call fails.
 pub async fn count_keys(cluster: &Cluster, prefix: &[u8], revision: i64) -> Result<u64, Error> {
-    Ok(count(cluster, &Span::prefix(prefix), revision).await?.keys)
+    Ok(count(cluster, &KeyRange::prefix(prefix), revision).await?.keys)
 }
 
-fn request(span: &Span, revision: i64) -> RangeRequest {
-    let key = span.start.clone().into();
-    let range_end = span.range_end().into();
+fn request(span: &KeyRange, revision: i64) -> RangeRequest {
+    let key = span.key.clone();
+    let range_end = span.range_end().to_vec().into();
     RangeRequest { key, range_end, revision, ..RangeRequest::default() }
 }

@@ -6,6 +6,7 @@
 mod file;
 mod member;
 
+use proto::keys::KeyRange;
 use std::path::PathBuf;
 
 use follow::Scratch;
@@ -19,7 +20,6 @@ use crate::{
     error::Error,
     pages::{PAGE_KEYS_MAX, Pages, count},
     progress::{OnProgress, report},
-    window::Span,
 };
 pub use file::of_snapshot;
 use member::Answer;
@@ -159,7 +159,7 @@ pub async fn of_cluster(
             path => {
                 let usage = of_snapshot(&path?, question, on_progress)?;
                 // A proxy passes on a snapshot of all keys, and not of its namespace.
-                match count(cluster, &Span::prefix(question.prefix), usage.revision).await {
+                match count(cluster, &KeyRange::prefix(question.prefix), usage.revision).await {
                     Ok(seen) if seen.keys != usage.total.keys => Ok(None),
                     _ => Ok(Some(usage)),
                 }
@@ -174,7 +174,7 @@ pub async fn of_listing(
     question: Question<'_>,
     on_progress: OnProgress<'_>,
 ) -> Result<Usage, Error> {
-    let mut pages = Pages::with_values(cluster, Span::prefix(question.prefix), 0);
+    let mut pages = Pages::with_values(cluster, KeyRange::prefix(question.prefix), 0);
     let mut tally = question.tally();
     let mut done = 0;
     loop {

@@ -5,7 +5,8 @@
 //! holds a few thousand keys. The counts in the responses correct the guess. A wrong guess costs only time: consecutive
 //! windows leave no gap.
 
-use client::prefix_range_end;
+use bytes::Bytes;
+use proto::keys::{KeyRange, RangeEnd, prefix_range_end};
 
 /// A window is narrowed if it has more keys than this, plus [`PAGES_MAX`] pages. Counting them takes about a round trip.
 const KEYS_MAX: u64 = 3000;
@@ -13,39 +14,12 @@ const KEYS_MAX: u64 = 3000;
 const PAGES_MAX: u64 = 8;
 
 /// The keys from `start` to just before `end`. `None` is the end of the key space.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Span {
-    pub start: Vec<u8>,
-    pub end: Option<Vec<u8>>,
-}
-
-impl Span {
-    #[must_use]
-    pub fn prefix(prefix: &[u8]) -> Span {
-        // The empty key is invalid, so a zero byte is the first key.
-        Span { start: if prefix.is_empty() { vec![0] } else { prefix.to_vec() }, end: prefix_end(prefix) }
-    }
-
-    pub(crate) fn key(key: &[u8]) -> Span {
-        Span { start: key.to_vec(), end: Some(successor(key)) }
-    }
-
-    /// The end, as a request has it.
-    pub(crate) fn range_end(&self) -> Vec<u8> {
-        self.end.clone().unwrap_or_else(|| vec![0])
-    }
-
-    fn ends_after(&self, key: &[u8]) -> bool {
-        self.end.as_deref().is_none_or(|end| key < end)
-    }
+pub(crate) fn between(start: impl Into<Bytes>, end: Option<impl Into<Bytes>>) -> KeyRange {
+    KeyRange { key: start.into(), end: end.map_or(RangeEnd::Open, |end| RangeEnd::Before(end.into())) }
 }
 
 fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     Some(prefix_range_end(prefix)).filter(|end| end != &[0])
-}
-
-fn successor(key: &[u8]) -> Vec<u8> {
-    [key, &[0]].concat()
 }
 
 /// The response for a window.
@@ -61,7 +35,7 @@ pub struct Page<'a> {
 #[derive(Debug)]
 pub struct Windows {
     /// The part of the span that has not been read; `None` at its end.
-    rest: Option<Span>,
+    rest: Option<KeyRange>,
     /// The end of a window is its start plus one in this bit, counted from the left. 0 selects the whole rest.
     bits: usize,
     /// The number of empty windows since the last key, and `bits` before them.
@@ -72,17 +46,17 @@ pub struct Windows {
 }
 
 impl Windows {
-    pub fn new(span: Span) -> Windows {
-        let rest = span.ends_after(&span.start).then_some(span);
+    pub fn new(span: KeyRange) -> Windows {
+        let rest = span.ends_after(&span.key).then_some(span);
         Windows { rest, bits: 0, empty_windows: 0, bits_before_gap: 0, last: None }
     }
 
     /// The range to read next, or `None` at the end of the span.
-    pub fn current(&self) -> Option<Span> {
+    pub fn current(&self) -> Option<KeyRange> {
         let rest = self.rest.as_ref()?;
-        let guess = add_bit(&rest.start, self.bits.min(rest.start.len() * 8));
-        let end = guess.filter(|end| rest.ends_after(end)).or_else(|| rest.end.clone());
-        Some(Span { start: rest.start.clone(), end })
+        let guess = add_bit(&rest.key, self.bits.min(rest.key.len() * 8));
+        let end = guess.filter(|end| rest.ends_after(end)).map(Bytes::from).or_else(|| rest.end_key());
+        Some(between(rest.key.clone(), end))
     }
 
     /// Takes the response for [`Windows::current`].
@@ -92,14 +66,14 @@ impl Windows {
             // Each width is tried twice: for the rest of this prefix, and for the next prefix. The steps then double.
             if self.empty_windows.is_multiple_of(2) {
                 let bytes = 1_usize << (self.empty_windows / 2).saturating_sub(1).min(24);
-                self.bits = self.bits.div_ceil(8).min(window.start.len()).saturating_sub(bytes) * 8;
+                self.bits = self.bits.div_ceil(8).min(window.key.len()).saturating_sub(bytes) * 8;
             }
             self.empty_windows += 1;
-            self.move_to(window.end);
+            self.move_to(window.end_key());
             return;
         };
 
-        self.bits = self.bits.min(window.start.len() * 8);
+        self.bits = self.bits.min(window.key.len() * 8);
         let keys_max = KEYS_MAX + PAGES_MAX * page.limit;
         if page.count > keys_max {
             // The keys of one step differ in this byte, so a window that is 16 wide there holds several steps.
@@ -116,19 +90,19 @@ impl Windows {
         self.empty_windows = 0;
         self.bits_before_gap = self.bits;
         self.last = Some(last.to_vec());
-        self.move_to(if page.has_more { Some(successor(last)) } else { window.end });
+        self.move_to(if page.has_more { KeyRange::one(last.to_vec()).end_key() } else { window.end_key() });
     }
 
     /// Continues after the end of `span`, unless that is already behind.
-    pub fn skip(&mut self, span: &Span) {
-        if self.rest.as_ref().is_some_and(|rest| span.ends_after(&rest.start)) {
-            self.move_to(span.end.clone());
+    pub fn skip(&mut self, span: &KeyRange) {
+        if self.rest.as_ref().is_some_and(|rest| span.ends_after(&rest.key)) {
+            self.move_to(span.end_key());
         }
     }
 
-    fn move_to(&mut self, start: Option<Vec<u8>>) {
+    fn move_to(&mut self, start: Option<Bytes>) {
         let rest = self.rest.take().zip(start).filter(|(rest, start)| rest.ends_after(start));
-        self.rest = rest.map(|(rest, start)| Span { start, end: rest.end });
+        self.rest = rest.map(|(rest, start)| between(start, rest.end_key()));
     }
 }
 
@@ -150,12 +124,12 @@ mod tests {
     /// Returns the number of requests, and of the keys that they counted.
     fn walk(keys: &[Vec<u8>], limit: usize, skips: bool) -> (usize, usize) {
         let index = |key: &[u8]| keys.partition_point(|other| other.as_slice() < key);
-        let mut windows = Windows::new(Span::prefix(b""));
+        let mut windows = Windows::new(KeyRange::prefix(b""));
         let mut next = 0;
         let mut cost = (0, 0);
         while let Some(window) = windows.current() {
-            let start = index(&window.start);
-            let end = window.end.as_deref().map_or(keys.len(), index);
+            let start = index(&window.key);
+            let end = window.end_key().as_deref().map_or(keys.len(), index);
             assert_eq!(start, next, "{window:?}");
             next = end.min(start + limit);
             let page = (start < next).then(|| (&keys[start][..], &keys[next - 1][..]));
@@ -166,8 +140,9 @@ mod tests {
                 has_more: next < end,
             });
             if skips && let Some((_, last)) = page {
-                let folder = Span::prefix(&last[..=5 + last[5..].iter().position(|c| *c == b'/').unwrap()]);
-                next = index(&folder.range_end());
+                let folder =
+                    KeyRange::prefix(&last[..=5 + last[5..].iter().position(|c| *c == b'/').unwrap()]);
+                next = index(folder.range_end());
                 windows.skip(&folder);
             }
             cost = (cost.0 + 1, cost.1 + end - start);

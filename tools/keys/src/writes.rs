@@ -1,5 +1,6 @@
 //! The writes under a prefix, by revision, back to the last compaction.
 
+use proto::keys::KeyRange;
 use std::{
     collections::{HashSet, VecDeque},
     ops::RangeInclusive,
@@ -16,7 +17,6 @@ use crate::{
     history::ATTEMPTS_MAX,
     pages::count,
     progress::{OnProgress, report},
-    window::Span,
 };
 
 /// The keys that one or more writes have touched.
@@ -109,7 +109,7 @@ pub async fn writes(
     question: &Question<'_>,
     on_progress: OnProgress<'_>,
 ) -> Result<Writes, Error> {
-    let span = Span::prefix(question.prefix);
+    let span = KeyRange::prefix(question.prefix);
     let last_revision = count(cluster, &span, 0).await?.current_revision.min(*question.revisions.end());
     let end = End::of_version(&cluster.status().await.unwrap_or_default().version);
 
@@ -131,8 +131,13 @@ pub async fn writes(
             found.add(event, question);
             report(on_progress, found.total.as_ref().map_or(0, Write::keys), 0)
         };
-        let events =
-            Events { key: &span.start, range_end: span.range_end(), first_revision, last_revision, end };
+        let events = Events {
+            key: &span.key,
+            range_end: span.range_end().to_vec(),
+            first_revision,
+            last_revision,
+            end,
+        };
         match events.read(cluster, take).await {
             Err(Error::Compacted(revision)) if attempts < ATTEMPTS_MAX => compact_revision = revision,
             Err(error) if error.is_unknown_token() && attempts < ATTEMPTS_MAX => {}
@@ -144,7 +149,7 @@ pub async fn writes(
 /// A comparison of two states would miss a key that was created and deleted between them.
 pub(crate) async fn keys_written_after(
     cluster: &Cluster,
-    span: &Span,
+    span: &KeyRange,
     revision: i64,
 ) -> Result<HashSet<Vec<u8>>, Error> {
     let last_revision = count(cluster, span, 0).await?.current_revision;
@@ -154,8 +159,8 @@ pub(crate) async fn keys_written_after(
     }
 
     let events = Events {
-        key: &span.start,
-        range_end: span.range_end(),
+        key: &span.key,
+        range_end: span.range_end().to_vec(),
         first_revision: revision + 1,
         last_revision,
         end,

@@ -1,9 +1,10 @@
 //! Decodes the CBOR in which an API server with the feature `CBORServingAndStorage` stores custom resources.
 //!
-//! Kubernetes writes strings as byte strings, and only definite lengths. Other CBOR is refused.
+//! Kubernetes writes strings as byte strings. CBOR that has no form in JSON is refused.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde_json::{Map, Value};
+use ciborium::Value as Cbor;
+use serde_json::{Map, Number, Value};
 
 /// The tag of self-described CBOR, with which each value begins.
 const MAGIC: &[u8] = b"\xd9\xd9\xf7";
@@ -14,77 +15,24 @@ const DEPTH_MAX: usize = 128;
 
 pub(crate) fn decode(value: &[u8]) -> Option<Value> {
     let mut rest = value.strip_prefix(MAGIC)?;
-    let value = item(&mut rest, 0)?;
-    rest.is_empty().then_some(value)
+    let item = ciborium::de::from_reader_with_recursion_limit(&mut rest, DEPTH_MAX).ok()?;
+    if rest.is_empty() { to_json(item) } else { None }
 }
 
-fn item(rest: &mut &[u8], depth: usize) -> Option<Value> {
-    if depth > DEPTH_MAX {
-        return None;
-    }
-
-    let Head { major, minor, argument } = head(rest)?;
-    // The major types are: 0 and 1 integers, 2 and 3 strings, 4 arrays, 5 maps, 6 tags, 7 constants and floats.
-    Some(match (major, minor) {
-        (0, _) => argument.into(),
-        (1, _) => (-1 - i64::try_from(argument).ok()?).into(),
-        (2 | 3, _) => String::from_utf8_lossy(take(rest, argument)?).into(),
-        (4, _) => (0..argument).map(|_| item(rest, depth + 1)).collect::<Option<Vec<_>>>()?.into(),
-        (5, _) => (0..argument).map(|_| entry(rest, depth + 1)).collect::<Option<Map<_, _>>>()?.into(),
-        (6, _) if argument == TAG_BASE64 => {
-            let Head { major: 2, argument: length, .. } = head(rest)? else { return None };
-            BASE64_STANDARD.encode(take(rest, length)?).into()
-        }
-        (7, 20 | 21) => (minor == 21).into(),
-        (7, 22) => Value::Null,
-        (7, 25) => half_float(argument as u16)?.into(),
-        (7, 26) => f64::from(f32::from_bits(argument as u32)).into(),
-        (7, 27) => f64::from_bits(argument).into(),
+fn to_json(item: Cbor) -> Option<Value> {
+    let entry = |(key, value)| Some((to_json(key)?.as_str()?.to_owned(), to_json(value)?));
+    Some(match item {
+        Cbor::Null => Value::Null,
+        Cbor::Bool(value) => value.into(),
+        Cbor::Integer(number) => Number::from_i128(number.into())?.into(),
+        Cbor::Float(number) => Number::from_f64(number)?.into(),
+        Cbor::Text(text) => text.into(),
+        Cbor::Bytes(bytes) => String::from_utf8_lossy(&bytes).into(),
+        Cbor::Tag(TAG_BASE64, bytes) => BASE64_STANDARD.encode(bytes.as_bytes()?).into(),
+        Cbor::Array(items) => items.into_iter().map(to_json).collect::<Option<Vec<_>>>()?.into(),
+        Cbor::Map(entries) => entries.into_iter().map(entry).collect::<Option<Map<_, _>>>()?.into(),
         _ => return None,
     })
-}
-
-fn entry(rest: &mut &[u8], depth: usize) -> Option<(String, Value)> {
-    let Value::String(key) = item(rest, depth)? else { return None };
-    Some((key, item(rest, depth)?))
-}
-
-/// The start of an item.
-struct Head {
-    major: u8,
-    /// The other five bits of the first byte.
-    minor: u8,
-    argument: u64,
-}
-
-fn head(rest: &mut &[u8]) -> Option<Head> {
-    let first = rest.split_off_first()?;
-    let major = first >> 5;
-    let minor = first & 0x1f;
-    let argument = match minor {
-        ..24 => minor.into(),
-        24..28 => {
-            take(rest, 1 << (minor - 24))?.iter().fold(0, |value, &byte| (value << 8) | u64::from(byte))
-        }
-        _ => return None,
-    };
-    Some(Head { major, minor, argument })
-}
-
-fn take<'a>(rest: &mut &'a [u8], length: u64) -> Option<&'a [u8]> {
-    rest.split_off(..usize::try_from(length).ok()?)
-}
-
-/// Returns `None` for the infinities and NaN, which JSON lacks.
-fn half_float(bits: u16) -> Option<f64> {
-    let exponent = (bits >> 10) & 0x1f;
-    let fraction = f64::from(bits & 0x3ff);
-    let scaled = match exponent {
-        0 => fraction,
-        31 => return None,
-        _ => (1024.0 + fraction) * f64::from(1_u32 << (exponent - 1)),
-    };
-    Some(if bits >> 15 == 0 { scaled } else { -scaled } / f64::from(1_u32 << 24))
 }
 
 #[cfg(test)]

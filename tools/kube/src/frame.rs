@@ -35,9 +35,10 @@ pub fn unframe(value: &[u8]) -> Option<Cow<'_, [u8]>> {
 }
 
 fn inflate(body: &[u8]) -> Option<Vec<u8>> {
-    let last = body.iter().take(LENGTH_BYTES_MAX).position(|byte| *byte < 0x80)?;
-    let (varint, mut stream) = body.split_at(last + 1);
-    let length = varint.iter().rfold(0, |length, byte| length << 7 | u64::from(byte & 0x7f));
+    let mut stream = body;
+    let length = prost::encoding::decode_varint(&mut stream)
+        .ok()
+        .filter(|length| length >> (7 * LENGTH_BYTES_MAX) == 0)?;
 
     let mut value = Vec::new();
     // One byte more reveals a stream that is longer than its stated length.

@@ -12,7 +12,6 @@ mod secret;
 mod table;
 #[cfg(test)]
 mod tests;
-mod wire;
 mod yaml;
 
 use serde_json::Value;

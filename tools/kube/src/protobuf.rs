@@ -8,8 +8,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Map, Value, json};
 
 use crate::table::{self, Element, Field, Presence, Shape};
-use crate::wire::{self, Wire};
 use crate::{cbor, forms};
+use proto::fields::{Value as Wire, split};
 
 /// Messages that are nested deeper are shown as bytes. This bounds the stack, and how often a byte is examined.
 /// Built-in kinds have about 12 levels.
@@ -30,15 +30,15 @@ type Object = Map<String, Value>;
 
 /// Decodes a `runtime.Unknown`, which has the API version, the kind and the object.
 pub(crate) fn decode(envelope: &[u8]) -> Option<Value> {
-    let envelope = wire::fields(envelope)?;
-    let type_meta = wire::fields(wire::bytes_of(&envelope, 1)?)?;
-    let text = |number| str::from_utf8(wire::bytes_of(&type_meta, number)?).ok();
+    let envelope = split(envelope)?;
+    let type_meta = split(bytes_of(&envelope, 1)?)?;
+    let text = |number| str::from_utf8(bytes_of(&type_meta, number)?).ok();
     let api_version = text(1)?;
     let kind = text(2)?;
 
     let fields = table::message((api_version, kind)).map_or(&[METADATA][..], |message| &message.fields);
     let mut decoder = Decoder::default();
-    let mut object = decoder.message(wire::bytes_of(&envelope, 2)?, fields)?;
+    let mut object = decoder.message(bytes_of(&envelope, 2)?, fields)?;
     object.insert("apiVersion".into(), api_version.into());
     object.insert("kind".into(), kind.into());
 
@@ -57,13 +57,14 @@ impl Decoder {
         if self.depth == DEPTH_MAX || self.messages > MESSAGES_MAX {
             return None;
         }
-        let stored = wire::fields(bytes)?;
+        let stored = split(bytes)?;
 
         self.messages += 1;
         self.depth += 1;
         let mut object = Object::new();
         let mut unknown = BTreeMap::<u64, Vec<Value>>::new();
         for (number, value) in stored {
+            let number = u64::from(number);
             let field = fields.iter().find(|field| field.number == number);
             if field.and_then(|field| self.insert(&mut object, field, value)).is_none() {
                 unknown.entry(number).or_default().push(self.guess(value));
@@ -82,7 +83,7 @@ impl Decoder {
     }
 
     /// Returns `None` if `value` does not match `field`.
-    fn insert(&mut self, object: &mut Object, field: &Field, value: Wire<'_>) -> Option<()> {
+    fn insert(&mut self, object: &mut Object, field: &Field, value: Wire<&[u8]>) -> Option<()> {
         match field.shape {
             Shape::Single => match self.element(field.element, value)? {
                 Value::Object(inner) if field.name.is_empty() => inline(object, field.number, inner),
@@ -101,21 +102,21 @@ impl Decoder {
         Some(())
     }
 
-    fn map_entry(&mut self, element: Element, entry: Wire<'_>) -> Option<(String, Value)> {
+    fn map_entry(&mut self, element: Element, entry: Wire<&[u8]>) -> Option<(String, Value)> {
         let Wire::Bytes(entry) = entry else { return None };
-        let (key, value) = match wire::fields(entry)?[..] {
+        let (key, value) = match split(entry)?[..] {
             [(1, Wire::Bytes(key)), (2, value)] => (key, value),
             // Go writes no value for nil bytes, and reads them as empty.
-            [(1, Wire::Bytes(key))] => (key, Wire::Bytes(b"")),
+            [(1, Wire::Bytes(key))] => (key, Wire::Bytes(&b""[..])),
             _ => return None,
         };
         Some((String::from_utf8_lossy(key).into(), self.element(element, value)?))
     }
 
-    fn element(&mut self, element: Element, value: Wire<'_>) -> Option<Value> {
+    fn element(&mut self, element: Element, value: Wire<&[u8]>) -> Option<Value> {
         Some(match (element, value) {
-            (Element::Bool, Wire::Varint(value)) => (value != 0).into(),
-            (Element::Int, Wire::Varint(value)) => (value as i64).into(),
+            (Element::Bool, Wire::Number(value)) => (value != 0).into(),
+            (Element::Int, Wire::Number(value)) => (value as i64).into(),
             (Element::Float, Wire::Fixed64(bits)) => float(f64::from_bits(bits)),
             (Element::String, Wire::Bytes(bytes)) => String::from_utf8_lossy(bytes).into(),
             (Element::Bytes, Wire::Bytes(bytes)) => BASE64_STANDARD.encode(bytes).into(),
@@ -136,9 +137,9 @@ impl Decoder {
     }
 
     /// Shows a value of unknown type. Bytes become a line of text, a message, other text or base64, whichever fits first.
-    fn guess(&mut self, value: Wire<'_>) -> Value {
+    fn guess(&mut self, value: Wire<&[u8]>) -> Value {
         let bytes = match value {
-            Wire::Varint(number) | Wire::Fixed64(number) => return (number as i64).into(),
+            Wire::Number(number) | Wire::Fixed64(number) => return (number as i64).into(),
             Wire::Fixed32(number) => return number.into(),
             Wire::Bytes(bytes) => bytes,
         };
@@ -148,6 +149,14 @@ impl Decoder {
         line.or_else(|| self.message(bytes, &[]).map(Value::from))
             .or_else(|| text.map(Value::from))
             .unwrap_or_else(|| BASE64_STANDARD.encode(bytes).into())
+    }
+}
+
+/// Returns the content of the last field with this number, if that is a string, bytes or a message.
+fn bytes_of<'a>(fields: &[(u32, Wire<&'a [u8]>)], number: u32) -> Option<&'a [u8]> {
+    match fields.iter().rfind(|(found, _)| *found == number)? {
+        (_, Wire::Bytes(bytes)) => Some(bytes),
+        _ => None,
     }
 }
 

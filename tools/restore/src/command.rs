@@ -10,8 +10,8 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
 use follow::flags::{WAL_DIR, WORK_DIR};
+use session::Session;
 
 use crate::{
     first_host, join,
@@ -105,7 +105,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     }
 
     let mut session = Session::open(&mut run)?;
-    session.config.logger = ctl::SILENT_LOGGER;
+    session.config.logger = session::logging::SILENT;
     if session.wants_json()? {
         return Err(bad_args("this tool prints only text"));
     }
@@ -121,7 +121,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         match &options.mode {
             Mode::Replace | Mode::Copy => first_host::run(host, &options, &session, &interrupt),
             Mode::Join => join::run(host, &options, &session),
-            Mode::Unattended(request) => unattended::run(&host, request, &options, &session, &interrupt),
+            Mode::Unattended(request) => unattended::run_once(&host, request, &options, &session, &interrupt),
         }
     })
 }

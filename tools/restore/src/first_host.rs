@@ -1,17 +1,16 @@
 //! The restore on the first host: from the sources to the only member of a new cluster.
 
-use backup::{REVISION_MARGIN, Target};
-use cobra::exit::{Failure, Outcome, bad_args, write_line};
-use ctl::{
-    Session, Shell,
-    planner::{
-        Data, Host, Kind, Plan, Source,
-        choice::{self, ChoiceError, Eligible},
-        refused, report, running,
-    },
+use crate::planner::{
+    Data, Host, Kind, Plan, Source,
+    choice::{self, ChoiceError, Eligible},
+    report, running,
 };
+use backup::{REVISION_MARGIN, Target};
+use cobra::exit::refused;
+use cobra::exit::{Failure, Outcome, bad_args, write_line};
 use follow::Interrupt;
 use messages::log::Survivor;
+use session::{Session, Shell};
 use terminal::argument;
 use tokio::runtime::Handle;
 use units::MemberId;
@@ -156,11 +155,12 @@ fn redirect_to_survivor(survivor: &Survivor, options: &Options<'_>) -> String {
         words += &format!(" --use {}", argument(data_dir));
     }
 
+    let note = if survivor.data_dir.is_none() { report::placeholder_note("DIR") } else { String::new() };
     let member =
         survivor.peer(survivor.member_id).map_or_else(|| notation::hex(survivor.member_id), report::label);
     format!(
         "the chosen data is on the member {member}. Stop that member, and run on its host:\n  \
-         {}\nFirst copy any files that this command names to that host.",
+         {}{note}\nFirst copy any files that this command names to that host.",
         Shell::of_caller(options.connection).again(&words)
     )
 }

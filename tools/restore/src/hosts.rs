@@ -1,18 +1,22 @@
 //! The other hosts under `auto`, as a command that runs before the member's start asks them.
 
-use std::time::Duration;
+use std::{thread, time::Duration};
 
 use client::{
     Client, Config, http,
     metrics::{self, Metrics},
 };
-use cobra::exit::{self, Failure};
+use cobra::{
+    complain,
+    exit::{self, Failure},
+};
+use follow::Interrupt;
 use notation::Url;
 
 /// Limits one question to a host, which is asked again after a pause.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two rounds of questions.
-pub const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct ListedHost<'a> {
     pub name: &'a str,
@@ -28,6 +32,33 @@ pub enum HostState {
     Unclear(&'static str),
     /// The request has failed with this error.
     Silent(String),
+}
+
+/// The result of asking all hosts once.
+pub enum Poll<T> {
+    Done(T),
+    /// A reason for each host that is not accounted for.
+    Pending(Vec<String>),
+}
+
+/// Repeats `ask_all` until it has a result, and prints the reasons for waiting whenever they change.
+pub fn poll<T>(
+    interrupt: &Interrupt,
+    mut ask_all: impl FnMut() -> Result<Poll<T>, Failure>,
+) -> Result<T, Failure> {
+    let mut reported = Vec::new();
+    loop {
+        match ask_all()? {
+            Poll::Done(result) => return Ok(result),
+            Poll::Pending(reasons) if reasons != reported => {
+                complain!("Waiting until every host is accounted for. {}", reasons.join("; "));
+                reported = reasons;
+            }
+            Poll::Pending(_) => {}
+        }
+        thread::sleep(RETRY_INTERVAL);
+        interrupt.check().map_err(backup::Error::from)?;
+    }
 }
 
 impl<'a> ListedHost<'a> {

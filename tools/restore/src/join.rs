@@ -8,23 +8,23 @@
 
 use std::{thread, time::Duration};
 
+use crate::planner::{
+    Data, Host, Source,
+    choice::{self, Loss},
+    report, running,
+};
 use client::{CallOptions, ServerStream, method};
+use cobra::exit::refused;
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, bad_args, write_line},
 };
-use ctl::{
-    Connection, Replacement, Session,
-    planner::{
-        Data, Host, Source,
-        choice::{self, Loss},
-        refused, report, running,
-    },
-};
 use follow::Scratch;
 use member::restart::recover;
+use membership::{Connection, Replacement};
 use messages::log::{self, Survivor};
 use proto::etcdserverpb as pb;
+use session::Session;
 use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
 use units::{MemberId, Term};
@@ -196,14 +196,8 @@ impl<'a> Cluster<'a> {
         let (cluster, _copy) = self.snapshot()?;
         let is_guess = cluster.origin.as_ref().is_some_and(|origin| origin.is_unconfirmed);
         for (name, data) in stored() {
-            // Users have no history, so only a restore's record of this member's cluster vouches for them.
-            let is_recorded = cluster
-                .origin
-                .iter()
-                .flat_map(recover::Origin::points)
-                .any(|it| it.knows(&data.point.member_ids));
-            if !is_recorded && data.remains.as_ref().is_some_and(|it| it.state.auth().was_changed()) {
-                write_line(&format!("{} may have users and roles that the cluster lacks.", argument(name)))?;
+            if let Some(text) = report::other_users(&cluster, name, data) {
+                write_line(&text)?;
             }
 
             let loss = choice::loss(&cluster, data);

@@ -1,6 +1,6 @@
 //! `quorate restore`: turns whatever is left of a cluster into a member that is ready to start.
 //!
-//! It is a front of `ctl::planner`, and adds the sources that need `backup` or a working copy (`stored`). `first_host`
+//! The `planner` chooses among the sources, which `stored` reads, and replaces the data. `first_host`
 //! runs on the first host, and `join` on the others. `unattended` and `seed` take the first host's steps before a
 //! member's start, where nobody answers a question.
 
@@ -9,6 +9,7 @@ mod first_host;
 mod hosts;
 mod join;
 mod options;
+mod planner;
 mod prompt;
 mod seed;
 mod settings;

@@ -38,7 +38,7 @@ pub struct Options<'a> {
     pub has_endpoints: bool,
     /// The arguments that repeat this restore on another host, quoted, each with a space before it.
     pub repeated_arguments: String,
-    /// Only for `ctl`, which copies the connection flags into the commands that it prints.
+    /// The connection flags, which the printed commands repeat.
     pub connection: &'a Flags,
 }
 

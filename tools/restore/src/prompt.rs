@@ -1,7 +1,7 @@
 //! The question before a change.
 
+use cobra::exit::refused;
 use cobra::exit::{Failure, write_line, write_out};
-use ctl::planner::refused;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Confirmation {

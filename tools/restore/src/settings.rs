@@ -2,11 +2,11 @@
 
 use std::{env, ffi::OsString, net::IpAddr};
 
+use crate::planner::{Directory, Host};
 use cobra::{
     exit::{Failure, bad_args},
     flag::Flags,
 };
-use ctl::planner::{Directory, Host};
 use notation::{Url, parse_urls};
 
 /// Also sets `--secret-file` to the member's secret, unless the caller has TLS settings.
@@ -15,7 +15,7 @@ pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
     let variables: Vec<(String, String)> = env::vars_os().filter_map(text).collect();
     let own = config::whereabouts(flags.string("config-file"), &variables).map_err(bad_args)?;
 
-    let is_given = |name: &&str| flags.changed(name) || env::var_os(ctl::variable(name)).is_some();
+    let is_given = |name: &&str| flags.changed(name) || env::var_os(session::variable(name)).is_some();
     if !own.secret_file.is_empty() && !["secret-file", "cacert", "cert", "key"].iter().any(is_given) {
         let flag = flags.lookup("secret-file").expect("a connection flag");
         flags.set(flag, &own.secret_file).map_err(bad_args)?;

@@ -2,12 +2,13 @@
 
 use std::{fs, os::unix::fs::FileExt as _, path::Path};
 
+use crate::planner::{BackupInfo, Damage, Data, Directory, Host, Kind, Source, salvage_advice};
 use backup::{Rebuilt, Target};
+use cobra::exit::refused;
 use cobra::{
     complain,
     exit::{Failure, bad_args},
 };
-use ctl::planner::{BackupInfo, Damage, Data, Directory, Host, Kind, Source, refused, salvage_advice};
 use disk::RealDisk;
 use follow::{Interrupt, Replica, Scratch};
 use member::restart::recover;
@@ -87,7 +88,7 @@ pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
 }
 
 /// Rebuilds the wanted state. A damaged backup gives the latest state that works, unless a moment is wanted.
-pub fn store(url: &str, options: &ReadOptions, interrupt: &Interrupt) -> Result<Source, Failure> {
+fn store(url: &str, options: &ReadOptions, interrupt: &Interrupt) -> Result<Source, Failure> {
     let dir = options.work_dir.check()?;
     let wanted = options.replay.wanted(&dir, interrupt)?;
     let store = backup::Source::open_with(url, &options.access)?;

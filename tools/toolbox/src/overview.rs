@@ -81,7 +81,7 @@ pub fn run(tools: &[Tool], argv: &[Arg]) -> Outcome {
                 None => help::topic(&program, &run.args),
             },
             Action::MemberFlags => write_out(flags::help::listing().as_bytes()),
-            Action::Options => ctl::options("any tool that connects to a cluster"),
+            Action::Options => session::options("any tool that connects to a cluster"),
             Action::Version => write_line(&format!(
                 "quorate version: {}\netcd version: {}\nGit SHA: {}",
                 version::OWN,
@@ -106,7 +106,7 @@ fn program(tools: &[Tool]) -> Program<Action> {
         long: DESCRIPTION,
         example: EXAMPLES,
         flags: member_flags().leak(),
-        persistent: &ctl::GLOBAL,
+        persistent: &session::GLOBAL,
         children: tools.iter().map(listed).chain(COMMANDS).collect::<Vec<_>>().leak(),
         strict: true,
         usage_code: exit::BAD_ARGS,
@@ -122,7 +122,7 @@ fn program(tools: &[Tool]) -> Program<Action> {
 fn member_flags() -> Vec<Flag> {
     flags::table::flags()
         .filter(|row| {
-            Group::LISTED.contains(&row.group) && ctl::GLOBAL.iter().all(|flag| flag.name != row.name)
+            Group::LISTED.contains(&row.group) && session::GLOBAL.iter().all(|flag| flag.name != row.name)
         })
         .map(|row| {
             if row.kind.is_bool() {

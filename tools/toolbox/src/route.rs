@@ -62,7 +62,7 @@ fn takes_value(arg: &[u8]) -> bool {
 /// Returns the connection flag or `--help` that `arg` names, with or without `=VALUE`.
 fn client_flag(arg: &[u8]) -> Option<&'static Flag> {
     let written = arg.split(|byte| *byte == b'=').next()?;
-    ctl::GLOBAL.iter().chain([&HELP]).find(|flag| match written {
+    session::GLOBAL.iter().chain([&HELP]).find(|flag| match written {
         [b'-', b'-', name @ ..] => flag.name.as_bytes() == name,
         [b'-', letter] => flag.short == Some(char::from(*letter)),
         _ => false,

@@ -32,7 +32,7 @@ pub fn check(args: &[Arg], mut is_known: bool) -> Outcome {
         let word = &args[1 + at];
         command = format!("member {}", String::from_utf8_lossy(word));
         of_etcdctl = of_etcdctl.and_then(|member| member.child(word));
-        is_known = ctl::quorate::MEMBER.child(word).is_some();
+        is_known = membership::MEMBER.child(word).is_some();
     }
 
     let advice = match command.as_str() {

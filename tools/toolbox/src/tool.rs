@@ -34,9 +34,9 @@ pub struct Tool {
 }
 
 impl Tool {
-    /// A tool that connects to a cluster. It inherits etcdctl's flags, from which `act` opens a [`ctl::Session`].
+    /// A tool that connects to a cluster. It inherits etcdctl's flags, from which `act` opens a [`session::Session`].
     pub fn client<A: Copy>(group: &'static str, command: &'static Command<A>, act: Act<A>) -> Tool {
-        Tool::new(group, command, &ctl::GLOBAL, OPTIONS_HINT, act)
+        Tool::new(group, command, &session::GLOBAL, OPTIONS_HINT, act)
     }
 
     /// A tool that takes only its own flags.
@@ -102,7 +102,7 @@ trait AnyTree {
 impl<A: Copy> AnyTree for Tree<A> {
     fn run(&self, argv: &[Arg]) -> Outcome {
         cobra::run(&self.program, argv, |run, argv| {
-            ctl::refuse_secrets(&run.flags)?;
+            session::refuse_secrets(&run.flags)?;
             (self.act)(run, argv)
         })
     }

@@ -9,9 +9,9 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
+use session::{Session, reports::Unseen};
 use terminal::{
-    Palette, json, line, name,
+    Palette, json,
     screen::{self, SingleKeys},
 };
 
@@ -30,6 +30,7 @@ pub static COMMAND: Command<()> = Command {
     usage: "top [options]",
     short: "Shows which clients load the cluster, live",
     long: "Shows the requests (calls) and bytes per second by client, prefix and method, and the slowest recent requests.\n\
+           Another table has each client's watchers, connections and refused requests.\n\
            The rates cover the last 5 to 10 s. It needs Quorate members, and the role root if authentication is enabled.\n\
            On a terminal, it also shows a row for each member, and refreshes until you press q or Ctrl-C.\n\
            The key s changes the sort order. In a pipe, it prints once.\n",
@@ -86,10 +87,10 @@ impl Args {
 /// # Errors
 /// No member shows its counters at the start.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         let mut session = Session::open(&mut run)?;
         if !run.flags.bool("debug") {
-            session.config.logger = ctl::SILENT_LOGGER;
+            session.config.logger = session::logging::SILENT;
         }
         let Args { output, count, interval, limit, timeout } =
             Args::parse(&run.flags, session.wants_json()?)?;
@@ -164,7 +165,7 @@ impl View {
 
 /// Acts on keys until q or a signal, which must not end the process before the terminal is restored.
 async fn follow_keys(view: &RefCell<View>) -> Outcome {
-    let mut signals = ctl::Signals::catch().map_err(exit::with(exit::ERROR))?;
+    let mut signals = session::Signals::catch().map_err(exit::with(exit::ERROR))?;
 
     loop {
         let key = tokio::task::spawn_blocking(|| {
@@ -179,10 +180,6 @@ async fn follow_keys(view: &RefCell<View>) -> Outcome {
 }
 
 fn failure(load: &Load) -> Failure {
-    let reasons: Vec<_> = load
-        .unseen
-        .iter()
-        .map(|unseen| format!("{}: {}", name(&unseen.member), line(&unseen.reason)))
-        .collect();
+    let reasons: Vec<_> = load.unseen.iter().map(Unseen::text).collect();
     Failure::new(exit::ERROR, reasons.join("\n"))
 }

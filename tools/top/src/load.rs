@@ -7,6 +7,7 @@ use std::{
 
 use messages::top::{ClientName, Counts, Report, Row};
 use serde::Serialize;
+use session::reports::Unseen;
 use terminal::Raw;
 
 /// Its texts come from members and their clients, and are not escaped.
@@ -23,6 +24,8 @@ pub struct Load {
     pub total: Rates,
     /// Heaviest first. A last row without a name sums all others.
     pub clients: Vec<Named<ClientName>>,
+    /// The clients with the most refused requests, watchers and connections first. A last row without a name sums all others.
+    pub holders: Vec<Holder>,
     pub prefixes: Vec<Named<Raw>>,
     pub methods: Vec<Named<String>>,
     pub watchers: usize,
@@ -52,11 +55,13 @@ pub enum Order {
     BytesOut,
 }
 
-#[derive(Clone, Debug, Serialize)]
-pub struct Unseen {
-    /// A member's name, or an endpoint.
-    pub member: String,
-    pub reason: String,
+/// What a client keeps open on all members, and how many of its requests they refuse.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Holder {
+    pub name: Option<ClientName>,
+    pub watchers: usize,
+    pub connections: usize,
+    pub refused_per_second: f64,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -84,9 +89,48 @@ pub struct SlowCall {
     pub key: Raw,
 }
 
+fn per_second(count: u64, report: &Report) -> f64 {
+    count as f64 * 1000.0 / report.span_ms.max(1000) as f64
+}
+
+impl Holder {
+    fn add(&mut self, other: &Holder) {
+        self.watchers += other.watchers;
+        self.connections += other.connections;
+        self.refused_per_second += other.refused_per_second;
+    }
+
+    /// One refused request a second ranks like this many watchers.
+    const WATCHERS_PER_REFUSAL: f64 = 1000.0;
+
+    fn weight(&self) -> usize {
+        let refusals = (self.refused_per_second * Holder::WATCHERS_PER_REFUSAL) as usize;
+        self.watchers + self.connections * messages::top::Holder::WATCHERS_PER_CONNECTION + refusals
+    }
+
+    fn sum<'a>(reports: impl Iterator<Item = &'a Report>) -> Vec<Holder> {
+        let mut sums = BTreeMap::<Option<ClientName>, Holder>::new();
+        for report in reports {
+            for held in &report.holders {
+                let sum = sums.entry(Some(held.client.clone())).or_default();
+                sum.watchers += held.watchers;
+                sum.connections += held.connections;
+            }
+            for row in report.clients.iter().filter(|row| row.counts.refused > 0) {
+                sums.entry(row.name.clone()).or_default().refused_per_second +=
+                    per_second(row.counts.refused, report);
+            }
+        }
+
+        let mut rows: Vec<_> = sums.into_iter().map(|(name, sum)| Holder { name, ..sum }).collect();
+        rows.sort_by_key(|row| (row.name.is_none(), Reverse(row.weight())));
+        rows
+    }
+}
+
 impl Rates {
     fn add(&mut self, counts: Counts, report: &Report) {
-        let rate = |count: u64| count as f64 * 1000.0 / report.span_ms.max(1000) as f64;
+        let rate = |count| per_second(count, report);
         self.calls_per_second += rate(counts.calls);
         self.bytes_in_per_second += rate(counts.bytes_in);
         self.bytes_out_per_second += rate(counts.bytes_out);
@@ -166,6 +210,7 @@ impl Load {
             seconds: all().map(|report| report.span_ms).max().unwrap_or(0) as f64 / 1000.0,
             total,
             clients: merge(all(), |report| &report.clients, ClientName::clone),
+            holders: Holder::sum(all()),
             prefixes: merge(all(), |report| &report.prefixes, |literal| raw(literal)),
             methods: merge(all(), |report| &report.methods, String::clone),
             watchers: all().map(|report| report.watchers).sum(),
@@ -189,6 +234,12 @@ impl Load {
         cut(&mut self.prefixes, limit);
         cut(&mut self.methods, limit);
         self.slowest.truncate(limit);
+
+        if self.holders.len() > limit {
+            let mut others = Holder::default();
+            self.holders.drain(limit..).for_each(|row| others.add(&row));
+            self.holders.push(others);
+        }
     }
 }
 
@@ -253,10 +304,11 @@ mod tests {
         let load = Load {
             members: vec!["a".into()],
             shares: vec![MemberShare { member: "a".into(), rates: rates(), watchers: 1, slowest_ms: None }],
-            unseen: vec![Unseen { member: "b".into(), reason: "r".into() }],
+            unseen: vec![Unseen { member: "b".into(), reason: session::reports::Reason::Failed("r".into()) }],
             seconds: 1.5,
             total: rates(),
             clients: vec![],
+            holders: vec![Holder { name: None, watchers: 1, connections: 2, refused_per_second: 3.0 }],
             prefixes: vec![],
             methods: vec![Named { name: Some("Put".into()), rates: rates() }],
             watchers: 1,
@@ -275,6 +327,7 @@ mod tests {
         let json = serde_json::json!({
             "members": ["a"], "unseen": [{"member": "b", "reason": "r"}], "seconds": 1.5,
             "total": {"calls_per_second": 1.0, "bytes_in_per_second": 2.0, "bytes_out_per_second": 3.0},
+            "holders": [{"name": null, "watchers": 1, "connections": 2, "refused_per_second": 3.0}],
             "clients": [], "prefixes": [], "methods": [{"name": "Put", "calls_per_second": 1.0,
             "bytes_in_per_second": 2.0, "bytes_out_per_second": 3.0}], "watchers": 1, "watch_streams": 2,
             "leases": 3, "slowest": [{"took_ms": 4, "age_ms": 5, "member": "a", "method": "Put",

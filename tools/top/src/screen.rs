@@ -8,7 +8,7 @@ use terminal::{
 
 use crate::{
     load::{Load, Order},
-    text::{cells, rankings, slowest, summary},
+    text::{cells, holders, rankings, slowest, summary},
 };
 
 /// A call that took this long is yellow. It is the time from which etcd logs an apply as slow.
@@ -35,7 +35,13 @@ impl Screen {
 
         let keys = self.keys();
         let rows_left = rows.saturating_sub(keys.lines().count());
-        let longest = [load.clients.len(), load.prefixes.len(), load.methods.len(), load.slowest.len()];
+        let longest = [
+            load.clients.len(),
+            load.prefixes.len(),
+            load.methods.len(),
+            load.holders.len(),
+            load.slowest.len(),
+        ];
         let limit_max = self.limit.min(longest.into_iter().max().unwrap_or(0)).min(rows).max(1);
 
         let mut text = String::new();
@@ -71,6 +77,9 @@ impl Screen {
             text += &self.paint(table, &[]);
         }
 
+        if !load.holders.is_empty() {
+            text += &self.paint(&holders(load), &[]);
+        }
         if !load.slowest.is_empty() {
             let colours: Vec<_> = load.slowest.iter().map(|call| warning(call.took_ms)).collect();
             text += &self.paint(&slowest(load), &colours);
@@ -92,7 +101,7 @@ impl Screen {
         });
         let unseen = load.unseen.iter().map(|unseen| {
             let mut row: [String; 6] = std::array::from_fn(|_| "-".into());
-            row[5] = format!("{} is not counted: {}", name(&unseen.member), line(&unseen.reason));
+            row[5] = format!("{} is not counted: {}", name(&unseen.member), line(unseen.reason.to_string()));
             (&unseen.member, row, Colour::Red)
         });
 
@@ -138,12 +147,12 @@ mod tests {
     use messages::top::{ClientName, Counts, Report, Row, SlowEntry};
 
     use super::*;
-    use crate::load::Unseen;
+    use session::reports::{Reason, Unseen};
 
     fn load() -> Load {
         let row = |name: &str, calls, bytes_in, bytes_out| Row {
             name: Some(name.to_owned()),
-            counts: Counts { calls, bytes_in, bytes_out },
+            counts: Counts { calls, bytes_in, bytes_out, refused: 0 },
         };
         let slow = SlowEntry {
             method: "Put".into(),
@@ -161,7 +170,7 @@ mod tests {
             ..Report::default()
         };
         let third = Report { span_ms: 1000, methods: vec![row("Range", 1, 1, 50_000)], ..Report::default() };
-        let unseen = Unseen { member: "m2".into(), reason: "it says \x1b[2J".into() };
+        let unseen = Unseen { member: "m2".into(), reason: Reason::Failed("it says \x1b[2J".into()) };
         Load::sum(vec![("m3".into(), third), ("m1".into(), first)], vec![unseen])
     }
 

@@ -4,22 +4,26 @@ use messages::top::ClientName;
 use notation::si_size;
 use terminal::{
     Align::{Left, Right},
-    Colour, Columns, Palette, Raw, grouped, line, name,
+    Colour, Columns, Palette, Raw, grouped, name,
 };
 
-use crate::load::{Load, Named, Rates, SlowCall, Unseen};
+use crate::load::{Holder, Load, Named, Rates, SlowCall};
 
 /// Draws the output for a pipe, or for a single print.
 pub fn draw(load: &Load, palette: Palette) -> String {
     let mut text = summary(load);
     for unseen in &load.unseen {
-        text += &palette.paint(Colour::Yellow, &not_counted(unseen));
+        text += &palette.paint(Colour::Yellow, &format!("Not counted: {}", unseen.text()));
         text += "\n";
     }
 
     for table in rankings(load).iter().filter(|table| !table.rows.is_empty()) {
         text += "\n";
         text += &table.draw(palette);
+    }
+    if !load.holders.is_empty() {
+        text += "\n";
+        text += &holders(load).draw(palette);
     }
     if !load.slowest.is_empty() {
         text += "\n";
@@ -43,10 +47,6 @@ pub fn summary(load: &Load) -> String {
     )
 }
 
-fn not_counted(unseen: &Unseen) -> String {
-    format!("Not counted: {}: {}", name(&unseen.member), line(&unseen.reason))
-}
-
 /// The tables of the clients, the prefixes and the methods.
 pub fn rankings(load: &Load) -> [Columns<4>; 3] {
     let prefix = |prefix: &Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
@@ -66,6 +66,15 @@ fn ranking<N>(heading: &'static str, rows: &[Named<N>], show: impl Fn(&N) -> Str
     Columns { headings, rows: rows.iter().map(row).collect() }
 }
 
+pub fn holders(load: &Load) -> Columns<4> {
+    let row = |row: &Holder| {
+        let client = row.name.as_ref().map_or("(all others)".into(), client);
+        [grouped(row.watchers as u64), grouped(row.connections as u64), rate(row.refused_per_second), client]
+    };
+    let headings = [("WATCHERS", Right), ("CONNECTIONS", Right), ("REFUSED/S", Right), ("CLIENT", Left)];
+    Columns { headings, rows: load.holders.iter().map(row).collect() }
+}
+
 pub fn slowest(load: &Load) -> Columns<6> {
     let headings = [
         ("SLOWEST", Right),
@@ -78,11 +87,13 @@ pub fn slowest(load: &Load) -> Columns<6> {
     Columns { headings, rows: load.slowest.iter().map(slow).collect() }
 }
 
+fn rate(per_second: f64) -> String {
+    if per_second < 100.0 { format!("{per_second:.1}") } else { grouped(per_second.round() as u64) }
+}
+
 pub fn cells(rates: Rates) -> [String; 3] {
-    let calls = rates.calls_per_second;
-    let calls = if calls < 100.0 { format!("{calls:.1}") } else { grouped(calls.round() as u64) };
     [
-        calls,
+        rate(rates.calls_per_second),
         si_size(rates.bytes_in_per_second.round() as u64),
         si_size(rates.bytes_out_per_second.round() as u64),
     ]

@@ -15,11 +15,11 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
 use follow::{
     Error, Interrupt, Log, Member as _, Remote,
     flags::{DATA_DIR, WAL_DIR, WORK_DIR},
 };
+use session::Session;
 
 use crate::{trial::Trial, verdict::Verdict};
 

@@ -95,6 +95,13 @@ fn a_replaced_member_sets_its_data_aside_and_becomes_a_spare() {
     kill(&mut c);
     let ports = free_ports();
     let successor = start(host("http", ports, &[a.ports, b.ports, ports], &[FILE]), ports);
+    successor.await_log("does not answer at any address in its leader's list", 1);
+    assert!(!successor.call.dir.join("d/member").exists());
+    // The list has a name for each host, which advertises an address.
+    let urls = [&a, &b, &c, &successor].map(|node| format!("http://localhost:{}", node.ports[1]));
+    for node in [&a, &b] {
+        fs::write(node.call.dir.join("hosts"), urls.join("\n")).expect("written");
+    }
     await_voter(&successor);
     c.member = c.call.start();
     c.await_log("set this member's data aside", 1);

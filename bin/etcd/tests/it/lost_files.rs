@@ -1,7 +1,7 @@
-//! A running member whose files are deleted, moved or replaced.
+//! A member whose files are deleted, moved or replaced.
 
-use crate::{Start, etcd, flags, free_ports};
-use std::{fs, io, path::Path};
+use crate::{Signal, Start, etcd, flags, free_ports, url};
+use std::{fs, io, net::TcpStream, path::Path};
 
 const SEGMENT: &str = "d/member/wal/0000000000000000-0000000000000000.wal";
 const DATABASE: &str = "d/member/snap/db";
@@ -21,8 +21,60 @@ fn marks_log(path: &str, change: impl FnOnce(&Path) -> io::Result<()>) -> bool {
 }
 
 #[test]
-fn a_member_exits_when_its_directory_is_moved() {
-    assert!(!marks_log(SEGMENT, |dir| fs::rename(dir.join("d"), dir.join("moved"))));
+fn a_member_whose_directory_is_moved_waits_for_a_signal() {
+    let ports @ [client, _] = free_ports();
+    let mut call = etcd(&flags("a", ports, ""));
+    let mut member = call.start();
+    member.until("ready to serve client requests");
+
+    fs::rename(call.dir.join("d"), call.dir.join("moved")).unwrap();
+    member.until("this member has lost its data directory, and serves nothing until it is restarted");
+    assert!(TcpStream::connect(("127.0.0.1", client)).is_err());
+    assert!(!call.dir.join("d").exists());
+
+    member.signal(Signal::SIGTERM);
+    assert_eq!(member.end().0, [""; 0]);
+}
+
+#[test]
+fn a_member_whose_files_have_vanished_bootstraps_only_on_purpose() {
+    bootstraps_only_on_purpose_after(|dir| fs::rename(dir.join("d/member"), dir.join("moved")));
+    bootstraps_only_on_purpose_after(|dir| fs::remove_dir_all(dir.join("d")));
+}
+
+fn bootstraps_only_on_purpose_after(change: impl FnOnce(&Path) -> io::Result<()>) {
+    let mut call = etcd(&flags("a", free_ports(), ""));
+    let mut member = call.start();
+    member.until("ready to serve client requests");
+    member.signal(Signal::SIGSTOP);
+    change(&call.dir).unwrap();
+    member.signal(Signal::SIGCONT);
+    assert_eq!(member.end().1.code(), Some(1));
+
+    let refused = call.run();
+    assert_eq!(refused.code, Some(1));
+    assert!(refused.stderr.contains("on purpose, delete d/earlier-cluster"), "{}", refused.stderr);
+
+    fs::remove_file(call.dir.join("d/earlier-cluster")).unwrap();
+    call.start().until("ready to serve client requests");
+}
+
+/// After a restore, the surviving member lists only itself, while the flags of the rebuilt hosts list all members.
+#[test]
+fn an_empty_member_does_not_bootstrap_beside_a_listed_peer_that_serves() {
+    let ports @ [_, peer] = free_ports();
+    let mut survivor = etcd(&flags("a", ports, ""));
+    let mut running = survivor.start();
+    running.until("ready to serve client requests");
+
+    let mut empty = etcd(&flags("b", free_ports(), &format!(",a={}", url(peer))));
+    let refused = empty.run();
+    assert!(refused.stderr.contains("serves a cluster that does not list this member"), "{}", refused.stderr);
+
+    running.signal(Signal::SIGTERM);
+    running.end();
+    let refused = empty.run();
+    assert!(refused.stderr.contains("on purpose, delete d/earlier-cluster"), "{}", refused.stderr);
 }
 
 #[test]

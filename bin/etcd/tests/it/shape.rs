@@ -12,7 +12,7 @@ use proto::{
     method::Rpc,
 };
 use raw::{Grpc, Json};
-use seeded::Xorshift;
+use seeded::Rng;
 use serde_json::{Value, json};
 
 const WATCH_ALL: &str =
@@ -51,7 +51,7 @@ fn number(text: &Value) -> i64 {
 
 /// Writes values of all sizes, replaces large ones by small ones, and deletes them all. Returns the revision of each event.
 fn write_history(node: &Node, seed: u64) -> Vec<i64> {
-    let mut random = Xorshift::new(seed);
+    let mut random = Rng::new(seed);
     let leases = [0, 7, -1000, i64::MAX];
     for lease in &leases[1..] {
         node.post("lease/grant", &json!({"ID": lease.to_string(), "TTL": 3600}).to_string());
@@ -135,7 +135,7 @@ fn late_and_resuming_watchers_get_whole_messages() {
 }
 
 /// Draws a read of the keys that begin with a zero, as an operation of a transaction.
-fn draw_read(random: &mut Xorshift) -> Value {
+fn draw_read(random: &mut Rng) -> Value {
     if random.below(5) == 0 {
         let compare = [json!({"key": "Ag==", "version": random.below(2)})];
         return json!({"request_txn": {"compare": compare, "success": [draw_read(random)]}});
@@ -155,7 +155,7 @@ fn draw_read(random: &mut Xorshift) -> Value {
 #[test]
 fn a_long_reply_is_one_chunk() {
     let node = Node::start("replies", free_ports(), "");
-    let mut random = Xorshift::new(1);
+    let mut random = Rng::new(1);
     for key in 1..7 {
         node.post("kv/put", &json!({"key": zeros(key), "value": zeros(random.below(100))}).to_string());
     }

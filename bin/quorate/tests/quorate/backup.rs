@@ -105,10 +105,11 @@ fn only_the_last_host_seeds_and_never_beside_a_member() {
     expect(seed("b=unix://localhost:9"), 0, "without a WAL");
     fs::remove_dir(dir.join("seeded/member")).expect("it is untouched");
     fs::create_dir_all(dir.join("seeded/member.restoring/snap/db")).expect("the remains of a crash");
-    expect(seed("b=unix://localhost:9"), 0, "Restored revision 2,");
+    expect(seed("b=unix://localhost:9"), 0, "Restored revision 2 ");
     expect(seed("b=unix://localhost:9"), 0, "this host has data");
     let _member = start(dir, "seeded");
-    expect(named("etcdctl", dir, "get greeting -w fields"), 0, "\"Revision\" : 1000000002");
+    expect(named("etcdctl", dir, "get greeting --rev 2"), 1, "has been compacted");
+    expect(named("etcdctl", dir, "get greeting"), 0, "greeting");
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn top_sums_all_members_for_root_alone() {
         }
     };
     kit::wait::until(|| shows_the_call(&site)).unwrap();
-    let refusal = quorate(&site, "top --user al\x1bice:x", 1, "only the role root sees the counters");
+    let refusal = quorate(&site, "top --user al\x1bice:x", 1, "this needs the role root");
     assert!(!refusal.contains("/app"), "{refusal}");
     site.kill(&[3]);
     site.until("put a b --user root:x @1", 0, "OK");

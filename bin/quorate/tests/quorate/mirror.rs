@@ -1,4 +1,4 @@
-//! `etcdctl make-mirror` with a destination that is slower than its source.
+//! `etcdctl make-mirror` between two members.
 
 use crate::{command, site::Site};
 use kit::wait;
@@ -35,4 +35,25 @@ fn the_first_copy_survives_a_compaction() {
     source.expect("compact 3 @1", 0, "compacted");
     destination.start(1, "--unsafe-no-fsync");
     destination.until("get k/ --prefix --count-only -w fields @1", 0, &format!("\"Count\" : {KEYS}"));
+}
+
+#[test]
+fn the_rules_of_limits_are_not_copied() {
+    let (source, destination) = (Site::new(1, ""), Site::new(1, ""));
+    source.expect("put quorate/limits/before/ 1MiB @1", 0, "OK");
+    source.expect("put z/first v @1", 0, "OK");
+    destination.expect("put quorate/limits/own/ 1MiB @1", 0, "OK");
+
+    let socket = destination.dir().join("localhost:11");
+    let line = format!("make-mirror --endpoints=unix://localhost:11 unix://{}", socket.display());
+    let _mirror = command("etcdctl", source.dir(), &line).spawn(Stdio::null(), Stdio::null()).unwrap();
+    destination.until("get z/first @1", 0, "z/first");
+
+    source.expect("put quorate/limits/own/ 2MiB @1", 0, "OK");
+    source.expect("del quorate/limits/own/ @1", 0, "1");
+    source.expect("put quorate/limits/after/ 1MiB @1", 0, "OK");
+    source.expect("put z/last v @1", 0, "OK");
+    destination.until("get z/last @1", 0, "z/last");
+    destination.expect("get quorate/ --prefix --count-only -w fields @1", 0, "\"Count\" : 1");
+    destination.expect("get quorate/limits/own/ @1", 0, "1MiB");
 }

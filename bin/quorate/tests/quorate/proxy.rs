@@ -89,7 +89,11 @@ async fn connect(endpoint: &str) -> Client {
 }
 
 async fn log_in(client: &Client) -> Client {
-    let request = pb::AuthenticateRequest { name: "root".into(), password: "pw".into() };
+    log_in_as(client, "root").await
+}
+
+async fn log_in_as(client: &Client, name: &str) -> Client {
+    let request = pb::AuthenticateRequest { name: name.into(), password: "pw".into() };
     let token = client.call(&method::AUTHENTICATE, call(), request).await.unwrap().token;
     client.with_token(token.parse().ok())
 }
@@ -331,8 +335,26 @@ fn the_watches_of_one_token_need_one_stream() {
 }
 
 #[test]
-fn a_token_that_a_restart_has_ended_fails_streams_so_that_their_clients_log_in_again() {
-    let mut pair = Pair::start(&[]);
+fn more_tokens_may_watch_than_a_connection_has_streams() {
+    let pair = Pair::start(&["--max-concurrent-streams=64", "--bcrypt-cost=4"]);
+    run(async {
+        pair.enable_auth().await;
+        let proxy = pair.proxy().await;
+        let mut watches = Vec::new();
+        for _ in 0..70 {
+            watches.push(watch(&log_in(&proxy).await, "k/", 0).await);
+        }
+
+        let revision = put(&log_in(&proxy).await, "k/", 1).await;
+        for watch in &mut watches {
+            expect_events(watch, revision..=revision, 1).await;
+        }
+    });
+}
+
+#[test]
+fn a_token_that_has_ended_fails_streams_so_that_their_clients_log_in_again() {
+    let pair = Pair::start(&[]);
     run(async {
         pair.enable_auth().await;
         let proxy = log_in(&pair.proxy().await).await;
@@ -355,9 +377,33 @@ fn a_token_that_a_restart_has_ended_fails_streams_so_that_their_clients_log_in_a
         let renewal = client::lease::keep_alive_once(&proxy, call(), id).await;
         assert_eq!(renewal, Err(Error::of(EtcdError::InvalidToken)));
 
-        pair.cluster.members[0].restart().unwrap();
+        // The watch has had no event, and learns where to resume.
+        let progress = watch.1.next().await.unwrap().unwrap();
+        assert_eq!((progress.header.unwrap().revision, progress.events), (2, Vec::new()));
         assert_eq!(watch.1.next().await.unwrap_err().code(), Some(Code::Unavailable));
         let proxy = log_in(&proxy).await;
         assert_eq!(client::lease::keep_alive_once(&proxy, call(), id).await.unwrap().ttl, 3600);
+    });
+}
+
+#[test]
+fn a_deleted_user_gets_no_event_through_the_watch_of_another() {
+    let pair = Pair::start(&[]);
+    run(async {
+        pair.enable_auth().await;
+        let root = log_in(&pair.proxy().await).await;
+        let add = pb::AuthUserAddRequest { name: "ann".into(), password: "pw".into(), ..Default::default() };
+        root.call(&method::USER_ADD, call(), add).await.unwrap();
+        let grant = pb::AuthUserGrantRoleRequest { user: "ann".into(), role: "root".into() };
+        root.call(&method::USER_GRANT_ROLE, call(), grant).await.unwrap();
+
+        let mut kept = watch(&root, "k/", 0).await;
+        let mut revoked = watch(&log_in_as(&root, "ann").await, "k/", 0).await;
+        root.call(&method::USER_DELETE, call(), pb::AuthUserDeleteRequest { name: "ann".into() })
+            .await
+            .unwrap();
+        let revision = put(&root, "k/", 1).await;
+        expect_events(&mut kept, revision..=revision, 1).await;
+        assert_eq!(revoked.1.next().await.unwrap_err().code(), Some(Code::Unavailable));
     });
 }

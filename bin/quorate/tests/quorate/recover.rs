@@ -1,50 +1,38 @@
-//! `etcdctl cluster recover` on real members.
+//! `quorate restore` from the surviving members alone, and `cluster keep` after a restore by mistake.
 
 use std::fs;
 
 use super::site::Site;
 
-/// Returns the arguments of the command with which a dry run ends.
-fn printed_command(text: &str) -> &str {
-    text.lines().find_map(|line| line.trim().strip_prefix("etcdctl ")).expect("a command")
+/// Returns the arguments of the command to which a refusal sends the operator.
+fn printed_command(text: &str) -> String {
+    let line = text.lines().find_map(|line| line.trim().strip_prefix("quorate ")).expect("a command");
+    format!("{line} --yes")
 }
 
 #[test]
 fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
     let mut site = Site::electing(5, "");
-    site.until("cluster recover --dry-run @1", 1, "has a leader");
     site.kill(&[1]);
     site.until("put key newest @2", 0, "OK");
-    site.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5 --force", 1, "m2 is not lost");
+    site.expect("restore --data-dir m1 --yes --force", 1, "has a leader");
     site.kill(&[3, 4, 5]);
 
-    let plan =
-        site.until("cluster recover --dry-run --data-dir m1 @2 @3", 0, "m2 has the most up-to-date log");
-    assert!(plan.contains("that reached only m3,m4,m5"), "{plan}");
-    site.expect("cluster recover --dry-run --data-dir m1", 1, "m2 is not lost");
-    site.expect("cluster recover --data-dir m1 @2 --lost m3,m4,m5", 1, "m2 has a more up-to-date log");
-    site.expect(printed_command(&plan), 1, "in use");
+    let advice = site.until("restore --data-dir m1 --yes @2", 1, "the chosen data is on the member m2");
+    site.expect(&printed_command(&advice), 1, "in use");
     site.kill(&[2]);
-    for (flags, refusal) in [
-        ("--data-dir m1 --data-dir m3 --lost m4,m5", "the survivors are a majority"),
-        ("--lost m3,m4,m5", "--lost does not name m1"),
-        ("--survivor m1=999:1 --lost m3,m4,m5", "m1 has a more up-to-date log"),
-        ("--lost m2", "m2 is given twice"),
-        ("--lost m6", "there is no member \"m6\""),
-    ] {
-        site.expect(&format!("cluster recover --data-dir m2 {flags}"), 1, refusal);
-    }
     assert!(!site.dir().join("m2/aside").exists());
 
+    // A member that starts without a quorum answers only on its metrics port.
     site.start(1, "--listen-metrics-urls unix://localhost:19");
-    site.until("cluster recover --dry-run --data-dir m2 @9", 0, "running at");
-    site.expect(printed_command(&plan), 0, "Recovered: m2");
-    site.expect("cluster recover --data-dir m2 @9", 1, "belongs to cluster");
+    site.until("restore --data-dir m2 --dry-run", 1, "does not report its last log entry");
+    let report = site.until(&format!("{} @9", printed_command(&advice)), 0, "as the new cluster");
+    assert!(report.contains("m3"), "{report}");
     site.start(2, "");
     site.until("get key @2", 0, "newest");
     assert_eq!(site.expect("member list @2", 0, "m2").lines().count(), 1);
     site.kill(&[1]);
-    site.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5", 1, "is the recovered cluster");
+    site.expect("restore --data-dir m1 --yes", 1, "another cluster runs");
 
     fs::rename(site.dir().join("m1"), site.dir().join("m1.old")).expect("moved");
     site.expect("member add m1 --learner --peer-urls unix://localhost:21 @2", 0, "added");
@@ -64,17 +52,16 @@ fn users_and_leases_are_kept_and_watchers_notice() {
     site.until(&format!("put leased value --lease {lease} @1"), 0, "OK");
     site.prepare(&["user add root:secret", "auth enable"]);
     site.kill(&[2]);
-    let plan =
-        site.until("cluster recover --dry-run --user root:secret @1", 0, "No acknowledged write is lost");
+    let advice = site.until("restore --data-dir new --yes @1", 1, "the chosen data is on the member m1");
     site.kill(&[1]);
-    site.expect("cluster recover --data-dir m1 --lost m2", 1, "its --wal-dir");
-    site.expect(printed_command(&plan), 0, "Recovered: m1");
-    let former = fs::read_to_string(site.dir().join("m1/member/recovered-from")).expect("written");
-    assert!(plan.starts_with(&format!("Cluster {}:", former.trim_end())), "{former} {plan}");
-    site.expect(printed_command(&plan), 1, "the recovery is complete");
+    site.expect("restore --data-dir m1 --dry-run", 1, "--wal-dir");
+    // Nobody can log in without a leader, so the member keeps its directories to itself.
+    assert!(advice.contains("Replace DIR") && !advice.contains("wal1"), "{advice}");
+    site.expect(&printed_command(&advice).replace("DIR", "m1 --wal-dir wal1"), 0, "as the new cluster");
+    assert!(site.dir().join("m1/member/recovered-from").exists());
 
     site.start(1, flags);
-    site.until("get leased -w fields --user root:secret @1", 0, "\"Revision\" : 100000000");
+    site.until("get leased -w fields --user root:secret @1", 0, "leased");
     site.expect("get leased @1", 1, "user name is empty");
     site.expect(&format!("lease timetolive {lease} --keys --user root:secret @1"), 0, "[leased]");
     site.expect("watch leased --rev 3 --user root:secret @1", 5, "has been compacted");
@@ -89,16 +76,13 @@ fn under_auto_the_others_join_the_recovered_member() {
     for lost in ["m3", "m4"] {
         fs::remove_dir_all(site.dir().join(lost)).expect("removed");
     }
-    let plan =
-        site.expect("cluster recover --dry-run --data-dir m1 --data-dir m2", 0, "No acknowledged write");
-    let (best, other) = if plan.contains("m1 has the most") { (1, 2) } else { (2, 1) };
-    [other, 3, 4].into_iter().for_each(|n| site.start(n, flags));
-    site.until(printed_command(&plan), 0, "Recovered");
-    site.start(best, flags);
+    [3, 4].into_iter().for_each(|n| site.start(n, flags));
+    site.until("restore --data-dir m1 --from m2 --yes", 0, "as the new cluster");
+    [1, 2].into_iter().for_each(|n| site.start(n, flags));
     for n in 1..=4 {
         site.until(&format!("get key @{n}"), 0, "kept");
     }
-    assert!(site.dir().join(format!("m{other}/aside")).exists());
+    assert!(site.dir().join("m2/aside").exists());
 }
 
 #[test]
@@ -115,7 +99,7 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
             "auth enable",
         ]);
         site.kill(&[1, 2, 3]);
-        site.expect("cluster recover --data-dir m1 --lost m2,m3", 0, "Recovered");
+        site.expect("restore --data-dir m1 --yes", 0, "as the new cluster");
         [2, 3].into_iter().for_each(|n| site.start(n, flags));
         site.until(&format!("put side from-2 {ROOT} @2"), 0, "OK");
         site.start(1, flags);

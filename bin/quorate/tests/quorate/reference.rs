@@ -1,4 +1,4 @@
-//! Compares `docs/reference.md` with the help texts.
+//! Compares `docs/reference/commands.md` with the help texts.
 //!
 //! `QUORATE_REGENERATE=1 cargo test -p quorate reference` writes the page.
 
@@ -8,14 +8,14 @@ use kit::Invocation;
 
 use crate::QUORATE;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/commands.md");
 const INTRODUCTION: &str = "\
 # Commands and flags
 
 This page is generated from the help texts. It has the tools of `quorate`, their [connection flags](#connection-flags), and
 [a member's own flags](#flags-of-a-member). For the commands and flags that Go etcd has too, use `--help`.
 
-`etcdctl` also has `member replace`, `member stoppable`, `cluster` and `--secret-file`. `etcdutl tools` has the tools for a stopped member's files.
+`etcdctl` and `etcdutl` have the commands of Go etcd. `etcdctl` also has the flag `--secret-file`.
 ";
 /// These commands are etcd's, or their output has a section of its own.
 const LEFT_OUT: [&str; 5] = ["gateway", "grpc-proxy", "help", "member-flags", "options"];
@@ -72,5 +72,5 @@ fn the_reference_has_todays_help_texts() {
         fs::write(PAGE, &page).expect("the page is writable");
     }
     let is_current = fs::read_to_string(PAGE).expect("the page exists") == page;
-    assert!(is_current, "docs/reference.md is stale: run this test with QUORATE_REGENERATE=1");
+    assert!(is_current, "docs/reference/commands.md is stale: run this test with QUORATE_REGENERATE=1");
 }

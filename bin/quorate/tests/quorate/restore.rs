@@ -1,8 +1,9 @@
 //! `quorate restore` with files and directories. `tests/system/backup` has backups and whole clusters.
 
 use crate::{command, site::Site, tools};
+use kit::wait;
 use rustix::pty::{self, OpenptFlags};
-use std::fs;
+use std::{fs, process::Stdio};
 
 #[track_caller]
 fn restore(site: &Site, line: &str, code: i32, part: &str) -> String {
@@ -44,7 +45,7 @@ fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
     restore(&site, line, 1, "add --yes");
     restore(&site, &format!("{line} --dry-run --yes"), 0, "nothing was changed");
     assert!(!site.dir().join("m1").exists());
-    restore(&site, &format!("{line} --yes"), 0, "was raised to 1000000002");
+    restore(&site, &format!("{line} --yes"), 0, "was raised to ");
     let table = restore(&site, &format!("{line} --yes"), 0, "restored already");
     let own = table.lines().find(|row| row.starts_with("m1 ")).unwrap();
     assert_eq!(own.split_whitespace().collect::<Vec<_>>()[3..5], ["2", "1"], "the revision and the keys");
@@ -272,7 +273,6 @@ fn outvoted_data_is_restored_only_by_name() {
 
     restore(&site, "--data-dir m1 --from file --yes", 1, "data differs from the majority");
     restore(&site, "--data-dir m1 --from file --yes", 1, "agrees with doubtful data");
-    site.expect("cluster recover --data-dir m1", 1, "data differs from the majority");
     restore(&site, "--data-dir m1 --from file --yes --use m1", 0, "Restored revision 3 ");
 }
 
@@ -407,8 +407,9 @@ fn a_rollback_covers_a_host_that_has_stopped_earlier() {
         "The restore discards 4 later revisions",
     );
     site.start(1, "");
-    for last in [1_000_000_008, 1_000_000_009] {
+    for _ in 0..2 {
         site.until("get config @1", 0, "config");
+        let last = site.revision(1) + 1;
         let said = restore(&site, &format!("--data-dir first {JOIN}"), 0, "The restore discards");
         assert!(!said.contains("revision 2 or earlier") && !said.contains("revision 3 or earlier"), "{said}");
         beat(&site, 1, last);
@@ -507,7 +508,7 @@ fn a_quorum_that_the_snapshot_does_not_know_is_found_by_the_settings() {
 fn a_member_that_the_snapshot_does_not_know_is_found_by_a_survivor() {
     let site = grown("--learner");
     site.expect("member add absent --peer-urls unix://localhost:23 @1", 0, "added");
-    site.until("cluster recover --dry-run @1", 1, "m2 is not lost");
+    site.until("restore --data-dir new --dry-run @1", 1, "a member runs at unix://localhost:22");
 
     let line = "--data-dir new --peer-urls unix://localhost:24 --from early --use early --yes";
     restore(&site, line, 1, "a member runs at unix://localhost:22");
@@ -532,11 +533,11 @@ fn a_database_without_a_log_stays_out_of_a_restored_cluster() {
     fs::write(site.dir().join("m2/member/snap/db"), [1; 9000]).unwrap();
     site.start(2, auto);
     site.member(2).wait_for_log("moved aside a database").unwrap();
-    assert!(!site.dir().join("m2/aside/1/expendable").exists());
+    assert!(site.dir().join("m2/aside/1/member/snap/db").exists());
 }
 
 #[test]
-fn the_data_of_a_member_that_a_forced_cluster_has_removed_is_not_expendable() {
+fn the_data_of_a_member_that_a_forced_cluster_has_removed_stays() {
     let auto = "--initial-cluster-state auto";
     let mut site = Site::new(3, auto);
     site.prepare(&["put key precious", "defrag @2", "defrag @3"]);
@@ -551,6 +552,87 @@ fn the_data_of_a_member_that_a_forced_cluster_has_removed_is_not_expendable() {
 
     site.start(1, &format!("{auto} --force-new-cluster"));
     site.start(2, auto);
-    site.member(2).wait_for_log("may have writes that this cluster lacks").unwrap();
-    assert!(!site.dir().join("m2/aside/1/expendable").exists());
+    site.member(2).wait_for_log("set this member's data aside").unwrap();
+    site.until("get key --consistency s @2", 0, "precious");
+    assert!(site.dir().join("m2/aside/1/member/snap/db").exists());
+}
+
+#[test]
+fn a_second_restore_on_an_empty_disk_begins_above_the_first() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save file"]);
+
+    let mut seen = site.revision(1);
+    for _ in 0..2 {
+        site.kill(&[1]);
+        fs::remove_dir_all(site.dir().join("m1")).unwrap();
+        restore(&site, "--data-dir m1 --name m1 --from file --yes", 0, "Restored revision 2 ");
+        site.start(1, "");
+        assert!((seen + 1..1 << 53).contains(&site.revision(1)));
+
+        site.prepare(&["put key 2"]);
+        seen = site.revision(1);
+    }
+}
+
+#[test]
+fn a_directory_on_which_the_member_does_not_start_can_be_restored() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key precious", "defrag"]);
+    site.kill(&[1]);
+
+    let segment = site.dir().join("m1/member/wal/0000000000000000-0000000000000000.wal");
+    fs::File::options().write(true).open(segment).unwrap().set_len(1 << 20).unwrap();
+    assert!(site.fail_to_start(1, "").contains("but once had 64000000"));
+
+    restore(&site, "--data-dir m1 --yes", 0, "partly damaged, chosen");
+    site.start(1, "");
+    site.until("get key @1", 0, "precious");
+}
+
+#[test]
+fn a_join_names_other_users() {
+    let mut site = Site::new(1, "--bcrypt-cost 4");
+    site.prepare(&["put key 1", "user add leaver:password"]);
+    copy_as(&mut site, "survivor");
+    site.prepare(&["role add later", "put key 2"]);
+    site.kill(&[1]);
+
+    restore(&site, "--data-dir m1 --use m1 --yes", 0, "Restored");
+    site.start(1, "");
+    site.until("get key @1", 0, "2");
+    restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "survivor has other users or roles");
+}
+
+#[test]
+fn after_etcdutl_a_watch_beyond_the_revision_is_cancelled() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save file"]);
+    site.kill(&[1]);
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    let urls = "--initial-cluster m1=unix://localhost:21 --initial-advertise-peer-urls unix://localhost:21";
+    let line = format!("snapshot restore file --data-dir m1 --name m1 {urls}");
+    tools::expect(command("etcdutl", site.dir(), &line).run(), 0, "");
+
+    // A restart within the ten minutes changes nothing.
+    for _ in 0..2 {
+        site.start(1, "");
+        site.until("get key @1", 0, "1");
+        site.expect("watch key --rev 4 @1", 5, "has been compacted");
+        site.kill(&[1]);
+    }
+
+    for (first_start_ms, start) in [(None, 3), (Some("1"), 5)] {
+        first_start_ms.inspect(|time| fs::write(site.dir().join("m1/member/restored-at"), time).unwrap());
+        site.start(1, "");
+        let line = format!("--endpoints=unix://localhost:11 watch key --rev {start} -- touch seen{start}");
+        let _watch = command("etcdctl", site.dir(), &line).spawn(Stdio::null(), Stdio::null()).unwrap();
+
+        site.until("get key @1", 0, "key");
+        let has = |text: &str| site.endpoint(11).request("GET /metrics").unwrap().text().contains(text);
+        wait::until(|| has("mvcc_watcher_total 1\n").then_some(()).ok_or("no watcher")).unwrap();
+        (site.revision(1)..start).for_each(|_| site.prepare(&["put key 1"]));
+        wait::until(|| fs::metadata(site.dir().join(format!("seen{start}")))).unwrap();
+        site.kill(&[1]);
+    }
 }

@@ -56,6 +56,10 @@ fn a_setting_that_would_not_protect_stops_the_start() {
         ("--quorate-secret-file long", "is no secret"),
         ("--quorate-secret-file secret --listen-peer-urls http://127.0.0.1:0", "use https://"),
         ("--quorate-secret-file secret --trusted-ca-file ca", "its own CA"),
+        (
+            "--log-level error --client-cert-auth --listen-client-urls http://0.0.0.0:0",
+            "or remove --client-cert-auth",
+        ),
         ("--config-file yaml", "the secret itself"),
         ("--quorate-root-password-file hunter2", "no such file or directory; give the path"),
         ("--quorate-secret-file secret --quorate-secret-hosts a:1", "neither a DNS name"),

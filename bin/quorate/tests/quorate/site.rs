@@ -95,10 +95,14 @@ impl Site {
         Endpoint::unix(self.dir(), &format!("localhost:{port}"))
     }
 
-    /// Runs `etcdctl`, and returns its exit code and all its output. In `line`, `@N` adds member N to the endpoints.
+    /// Runs `etcdctl`, or `quorate` for one of its tools, and returns the exit code and all output. In `line`, `@N` adds member N to the endpoints.
     fn etcdctl(&self, line: &str) -> (Option<i32>, String) {
         let line = line.replace('@', "--endpoints=unix://localhost:1");
-        let finished = command("etcdctl", self.dir(), &line).run();
+        let is_tool =
+            ["member replace", "member stoppable", "cluster ", "restore ", "limit ", "undo ", "doctor"]
+                .iter()
+                .any(|tool| line.starts_with(tool));
+        let finished = command(if is_tool { "quorate" } else { "etcdctl" }, self.dir(), &line).run();
         (finished.code, finished.stdout + &finished.stderr)
     }
 
@@ -125,6 +129,13 @@ impl Site {
             };
             wait::until(attempt).expect("it succeeds in the end");
         }
+    }
+
+    /// Waits until member `n` serves, and returns its revision.
+    pub fn revision(&self, n: usize) -> i64 {
+        let fields = self.until(&format!("get key -w fields @{n}"), 0, "Revision");
+        let number = fields.lines().find_map(|line| line.strip_prefix("\"Revision\" : "));
+        number.and_then(|number| number.parse().ok()).expect("a revision")
     }
 
     /// Like [`Site::expect`], but repeats the command until the result fits.

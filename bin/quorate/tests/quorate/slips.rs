@@ -31,6 +31,11 @@ fn a_password_in_the_wrong_place_reaches_no_output() {
         ("etcdctl", "get key --endpoints http://root:hunter2@localhost:1 --command-timeout 10ms --debug"),
         ("quorate", "doctor --user root:hunter2 --password hunter2 --backup . @1"),
         ("quorate", "backup run --data-dir m1 --to store --user root --password-file hunter2 @1"),
+        ("quorate", "backup run --data-dir m1 --to store --user app:hunter2 --password-file password @1"),
+        ("etcdctl", "member add m2 --peer-urls http://root:hunter2@localhost:1 @1"),
+        ("etcd", "--advertise-client-urls http://root:hunter2@localhost:1 --heartbeat-interval 0"),
+        ("etcd", "gateway start --endpoints http://root:hunter2@localhost:1 --retry-delay 1ns"),
+        ("etcd", "--discovery-proxy http://root:hunter2@localhost:1 --heartbeat-interval 0"),
         ("quorate", "restore --data-dir new --from s3://key:a/hunter2@bucket"),
         ("quorate", "secret new --output secret"),
         ("quorate", "secret issue --secret-file secret --output root --user root:hunter2"),
@@ -44,6 +49,58 @@ fn a_password_in_the_wrong_place_reaches_no_output() {
     site.member(1).stop().unwrap();
     let logs = site.member(1).logged_from(0) + &fs::read_to_string(site.dir().join("audit")).unwrap();
     assert!(logs.contains("invalid authentication") && !logs.contains("hunter2"), "{logs}");
+}
+
+#[test]
+fn a_key_in_place_of_a_path_reaches_no_output() {
+    const KEY: &str = "MADEUPKEYMADEUPKEYMADEUPKEYMADEUPKEY";
+    let site = Site::stopped(1);
+    let pem = format!("-----BEGIN EC PRIVATE KEY-----\n{KEY}\n-----END EC PRIVATE KEY-----");
+    let json = format!(r#"{{"type":"authorized_user","refresh_token":"1//{KEY}"}}"#);
+    fs::write(site.dir().join("quoted.json"), format!("{json:?}")).unwrap();
+    fs::write(site.dir().join("key.yaml"), format!("client-transport-security: {{key-file: {pem:?}}}"))
+        .unwrap();
+
+    // If a refusal is missing, every request ends at this listener.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let sink = listener.local_addr().unwrap();
+
+    let list = "backup list --from gs://bucket";
+    let member = "--listen-client-urls unix://localhost:11 --advertise-client-urls unix://localhost:11 \
+                  --listen-peer-urls unix://localhost:21";
+    for (program, line, variable, value, cause) in [
+        ("etcd", member, "ETCD_KEY_FILE", pem.clone(), "a key itself"),
+        ("etcd", member, "ETCD_PEER_KEY_FILE", format!("LS0tLS1CRUdJTi{KEY}"), "a key itself"),
+        ("etcd", member, "ETCD_CONFIG_FILE", "key.yaml".into(), "a key itself"),
+        (
+            "etcd",
+            member,
+            "ETCD_AUTH_TOKEN",
+            format!("jwt,sign-method=HS256,priv-key={KEY}"),
+            "file of priv-key",
+        ),
+        ("etcd", member, "ETCD_AUTH_TOKEN", format!("jwt,priv-key={KEY}=="), "invalid token option"),
+        ("etcd", member, "ETCD_AUTH_TOKEN", KEY.into(), "unknown token type"),
+        ("etcd", member, "ETCD_DISCOVERY_ENDPOINTS", format!("https://u:{KEY}@{sink}"), "a password"),
+        ("etcdctl", "get key --debug @1", "ETCDCTL_KEY", pem.clone(), "a key itself"),
+        ("quorate", list, "GOOGLE_APPLICATION_CREDENTIALS", json.clone(), "give the path"),
+        ("quorate", list, "GOOGLE_SERVICE_ACCOUNT", json.clone(), "give the path"),
+        ("quorate", list, "GOOGLE_SERVICE_ACCOUNT", "quoted.json".into(), "not the JSON of a key"),
+        (
+            "quorate",
+            "backup list --from s3://bucket",
+            "AWS_SHARED_CREDENTIALS_FILE",
+            KEY.into(),
+            "give the path",
+        ),
+    ] {
+        let mut call = command(program, site.dir(), &line.replace("@1", ENDPOINT));
+        let routes = ["GOOGLE_PROXY_URL", "AWS_PROXY_URL"].map(|name| (name, format!("http://{sink}")));
+        call.command.envs(routes).env(variable, value);
+        let finished = call.run();
+        let said = finished.stdout + &finished.stderr;
+        assert!(said.contains(cause) && !said.contains("MADEUPKEY"), "{variable}: {said}");
+    }
 }
 
 #[test]
@@ -138,18 +195,14 @@ fn a_corrected_replacement_goes_on_even_at_the_old_member() {
 #[test]
 fn the_start_log_tells_how_a_file_was_read() {
     let mut site = Site::stopped(1);
-    let file = "{name: m1, data-dir: m1, quorate-reclaim: 2592000, grpc-keepalive-timeout: 20, quorate-stop-wait: 11s,
+    let file = "{name: m1, data-dir: m1, grpc-keepalive-timeout: 20, quorate-stop-wait: 11s,
                  listen-client-urls: 'unix://localhost:11', advertise-client-urls: 'unix://localhost:11',
                  listen-peer-urls: 'unix://localhost:21', initial-advertise-peer-urls: 'unix://localhost:21',
                  initial-cluster: 'm1=unix://localhost:21'}";
     fs::write(site.dir().join("m1.yaml"), file).unwrap();
     site.start(1, "--config-file m1.yaml");
 
-    for part in [
-        "quorate-reclaim has no unit, and is taken as 2.592ms",
-        "grpc-keepalive-timeout has no unit, and is taken as 20ns",
-        r#""quorate-stop-wait":"11s""#,
-    ] {
+    for part in ["grpc-keepalive-timeout has no unit, and is taken as 20ns", r#""quorate-stop-wait":"11s""#] {
         site.member(1).wait_for_log(part).unwrap();
     }
 }

@@ -11,9 +11,18 @@ use std::{
 
 const AUTO: &str = "--initial-cluster-state auto --quorate-cluster-size 1";
 
+/// Restarts the first member with a list that has the second host too.
+fn list_second_host(site: &mut Site, flags: &str) {
+    site.kill(&[1]);
+    site.member(1).initial_cluster.push("m2=unix://localhost:22".into());
+    site.start(1, flags);
+}
+
 #[test]
 fn a_spare_has_started_and_is_live_but_not_ready() {
-    let site = Site::electing(1, &format!("{AUTO} --listen-metrics-urls unix://localhost:31"));
+    let flags = format!("{AUTO} --listen-metrics-urls unix://localhost:31");
+    let mut site = Site::electing(1, &flags);
+    list_second_host(&mut site, &flags);
     let name = format!("quorate-spare-{}", std::process::id());
     let systemd =
         UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).expect("short")).expect("a free name");
@@ -48,7 +57,13 @@ fn a_spare_joins_when_the_size_file_changes() {
     let flags = format!("--initial-cluster-state auto --quorate-cluster-size-file {}", file.path().display());
     let mut site = Site::electing(1, &flags);
     let mut spare = site.describe(2, &flags);
-    spare.start().and_then(|()| spare.wait_for_log("as a spare")).expect("it waits");
+    spare.start().expect("it runs");
+    for way_out in ["add it to the list of every member", "verify peer certificates"] {
+        spare.wait_for_log(way_out).expect("a refusal");
+    }
+
+    list_second_host(&mut site, &flags);
+    spare.wait_for_log("as a spare").expect("it waits");
     write("0");
     site.member(1).wait_for_log("cannot read the cluster size").expect("a warning");
     write("\u{feff}2\r\n");

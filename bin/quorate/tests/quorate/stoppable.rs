@@ -1,4 +1,4 @@
-//! `etcdctl member stoppable`, its HTTP endpoint and the notes of `member list`, on real members.
+//! `quorate member stoppable`, its HTTP endpoint and the notes of `member list`, on real members.
 //!
 //! The leader takes half an election timeout for each decision, so these tests use etcd's short one.
 

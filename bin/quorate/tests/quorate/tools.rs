@@ -36,14 +36,13 @@ fn the_help_leads_to_the_tools_and_to_all_flags() {
         ("--name a --help", "  --initial-cluster '"),
         ("options", "--endpoints strings"),
         ("help member replace", "quorate member replace <memberID|name>"),
-        ("cluster recover --help", "\n  quorate cluster recover --dry-run"),
+        ("cluster keep --help", "\n  quorate cluster keep 8e9e"),
         ("help dump-db hash", "--timeout duration"),
         ("help grpc-proxy start", "--listen-addr"),
         ("version", concat!("quorate version: ", env!("CARGO_PKG_VERSION"), "\netcd version: 3.")),
     ] {
         expect(run("quorate", line), 0, part);
     }
-    expect(run("etcdctl", "cluster recover --help"), 0, "\n  etcdctl cluster recover --dry-run");
 }
 
 #[test]
@@ -72,7 +71,7 @@ fn a_mistyped_tool_is_an_error_with_a_suggestion() {
         ("--endpoints a --debug clustr keep", "cluster"),
         ("member stopable", "stoppable"),
         ("help verfy", "verify"),
-        ("help cluster recovr", "recover"),
+        ("help cluster kep", "keep"),
     ] {
         let text = expect(run("quorate", line), 128, &format!("Did you mean this?\n\t{suggestion}\n"));
         assert!(text.starts_with("Error: unknown command"), "{text}");
@@ -208,6 +207,14 @@ fn the_other_names_offer_no_tools() {
         expect(run(name, "version"), 1, "is not a valid flag");
     }
     expect(run("etcdctl", "verify a"), 1, "unknown command \"verify\" for \"etcdctl\"");
+    for (name, line) in [
+        ("etcdctl", "member stoppable"),
+        ("etcdctl", "member replace m"),
+        ("etcdctl", "cluster keep"),
+        ("etcdutl", "tools verify a"),
+    ] {
+        expect(run(name, line), 1, "unknown command");
+    }
     expect(run("etcdutl", "verify a"), 1, "unknown command \"verify\" for \"etcdutl\"");
 }
 
@@ -219,8 +226,8 @@ fn tools_and_flags_are_completed() {
     for (line, candidates) in [
         ("dump", "dump-db\ndump-logs\n"),
         ("--endpoints a member st", "stoppable\n"),
-        ("cluster recover --surv", "--survivor\n"),
-        ("cluster recover --cac", "--cacert\n"),
+        ("member stoppable --lea", "--leaving\n"),
+        ("cluster keep --cac", "--cacert\n"),
         ("--name member --data", "--data-dir\n"),
     ] {
         assert_eq!(
@@ -248,7 +255,7 @@ fn the_tools_recover_a_member_that_quorate_has_started() {
     };
     let connected = |line: &str| patient(line).env("ETCDCTL_ENDPOINTS", ENDPOINT);
     expect(patient(&format!("--endpoints {ENDPOINT} cluster keep")).run(), 0, "has detected no split brain");
-    expect(connected("cluster recover --dry-run").run(), 1, "`quorate member replace`");
+    expect(connected("restore --data-dir new --dry-run").run(), 1, "`quorate member replace`");
     expect(connected("member replace nobody --peer-urls unix://localhost:3").run(), 1, "nothing was changed");
     let mut dry_run = connected("member replace member --name next --peer-urls unix://localhost:3 --dry-run");
     expect(dry_run.run(), 0, "1. add next at unix://localhost:3");
@@ -263,23 +270,43 @@ fn the_tools_recover_a_member_that_quorate_has_started() {
 
     // A printed command must override the variable too.
     expect(patient("secret new --output chosen").run(), 0, "");
-    let overriding = patient("cluster recover --dry-run --data-dir data --secret-file chosen");
-    expect(overriding.env("ETCDCTL_SECRET_FILE", "other").run(), 0, " --secret-file=chosen");
-
-    let plan = expect(patient("cluster recover --dry-run --data-dir data").run(), 0, "found 1 of 2 voters");
-    let printed = plan.lines().find_map(|line| line.trim().strip_prefix("quorate ")).expect("a command");
-    expect(patient(printed).run(), 0, "Recovered: member is the only member");
+    let overriding = patient("restore --yes --data-dir data --secret-file chosen");
+    expect(overriding.env("ETCDCTL_SECRET_FILE", "other").run(), 0, " --secret-file chosen");
 
     for (line, part) in [
         ("verify data", "successful"),
         ("dump-db list-bucket data", "members"),
         ("dump-logs data", "Entry types"),
     ] {
-        let ours = patient(line).run();
-        let mut etcdutl = patient(&format!("tools {line}"));
-        etcdutl.command.arg0("etcdutl");
-        assert_eq!(ours.stdout, etcdutl.run().stdout, "{line}");
-        expect(ours, 0, part);
+        expect(patient(line).run(), 0, part);
     }
     member.start().and_then(|()| member.wait_healthy()).expect("it serves again");
+}
+
+/// A database and a WAL directory that Go etcd 3.7.1 has written.
+const GO_DATABASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/state/golden/etcd-3.7.1.db");
+const GO_LOG: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../core/wal/golden/live-3.7.1/wal");
+
+#[test]
+fn a_restored_directory_can_be_verified_and_dumped() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let data = temporary.path().join("d").display().to_string();
+    let etcdutl = |line: &str| expect(run("etcdutl", &format!("{line} --data-dir {data}")), 0, "");
+    etcdutl(&format!("snapshot restore {GO_DATABASE} --skip-hash-check"));
+    expect(run("quorate", &format!("verify {data} --exact")), 0, "successful");
+    let added = "\n   1\t         1\tconf\tmethod=ConfChangeAddNode id=8e9e05c52164694d\n";
+    expect(run("quorate", &format!("dump-logs {data} --start-index 1")), 0, added);
+
+    etcdutl("migrate --target-version 3.6");
+    let dump = run("quorate", &format!("dump-db iterate-bucket {data} meta --decode"));
+    let meta = expect(dump, 0, "key=\"storageVersion\", value=\"3.6.0\"\n");
+    assert!(meta.contains("key=\"consistent_index\", value=1\n"), "{meta}");
+}
+
+#[test]
+fn dump_logs_prints_field_names() {
+    expect(run("quorate", &format!("dump-logs /none --wal-dir {GO_LOG} --start-index 1")), 0, "put:{key:\"");
+    let raw = run("quorate", &format!("dump-logs /none --wal-dir {GO_LOG} --raw")).stdout;
+    assert!(raw.starts_with("CRC: 0\nMetadata: NodeID:"), "{raw}");
+    assert!(raw.ends_with("EOF: All entries were processed.\n"), "{raw}");
 }

@@ -6,8 +6,8 @@ pub mod membership;
 
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};
-use cobra::format::WRITE_OUT;
 use cobra::spec::{self, Program};
+use session::GLOBAL;
 
 use super::action::Action;
 
@@ -38,41 +38,6 @@ pub static PROGRAM: Program<Action> = Program {
     flags_hint: Some(OPTIONS_HINT),
     repeats_usage_errors: false,
 };
-
-/// Flags of every command; each has an environment variable.
-pub static GLOBAL: [Flag; 22] = [
-    Flag::new("endpoints", Kind::Strings, "127.0.0.1:2379", "addresses of the members to connect to"),
-    Flag::bool("debug", "write the client's debug log to standard error"),
-    WRITE_OUT,
-    Flag::bool("hex", "print keys, values and IDs in hexadecimal"),
-    Flag::new("dial-timeout", Kind::Duration, "2s", "timeout for connecting and logging in"),
-    Flag::new(
-        "command-timeout",
-        Kind::Duration,
-        "5s",
-        "timeout for short commands, excluding the dial timeout",
-    ),
-    Flag::new("keepalive-time", Kind::Duration, "2s", "interval between pings of a connection in use"),
-    Flag::new("keepalive-timeout", Kind::Duration, "6s", "timeout for the response to a ping"),
-    Flag::int("max-request-bytes", "largest request to send, in bytes (0 means 2 MiB)"),
-    Flag::int("max-recv-bytes", "largest response to accept, in bytes (0 means 2 GiB)"),
-    Flag::new("insecure-transport", Kind::Bool, "true", "connect without TLS unless certificates are given"),
-    Flag::new("insecure-discovery", Kind::Bool, "true", "accept plaintext endpoints from DNS discovery"),
-    Flag::bool("insecure-skip-tls-verify", "accept any server certificate (for tests only)"),
-    Flag::string("cert", "", "client TLS certificate file"),
-    Flag::string("key", "", "client TLS key file"),
-    Flag::string("cacert", "", "CA file for verifying servers"),
-    Flag::string(
-        "secret-file",
-        "",
-        "the cluster's secret, instead of --cacert, --cert and --key; acts as root",
-    ),
-    Flag::string("auth-jwt-token", "", "token to authenticate with, instead of a user and password"),
-    Flag::string("user", "", "name[:password] to authenticate with; prompts for a missing password"),
-    Flag::string("password", "", "password to authenticate with; --user is then only the name"),
-    Flag::string("discovery-srv", "", "domain whose SRV records name the endpoints").short('d'),
-    Flag::string("discovery-srv-name", "", "suffix of the service name looked up in DNS"),
-];
 
 const CONSISTENCY: Flag = Flag::string("consistency", "l", "linearizable (l) or serializable (s) read")
     .values(Values::OneOf(&["l", "s"]));
@@ -183,26 +148,22 @@ const WATCH_ROW: Command = Command {
     ..Command::NONE
 };
 
-const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], action: Action) -> Command {
-    Command { usage, short, flags, action: Some(action), ..Command::NONE }
-}
-
 const LEASE: Command = Command {
     usage: "lease <subcommand>",
     short: "Commands for leases (see `etcdctl lease --help`)",
     long: "Commands for leases",
     group: group::KEY_VALUE,
     children: &[
-        leaf("grant <ttl>", "Creates a lease", &[], Action::LeaseGrant),
-        leaf("revoke <leaseID>", "Revokes a lease", &[], Action::LeaseRevoke),
-        leaf(
+        Command::leaf("grant <ttl>", "Creates a lease", &[], Action::LeaseGrant),
+        Command::leaf("revoke <leaseID>", "Revokes a lease", &[], Action::LeaseRevoke),
+        Command::leaf(
             "timetolive <leaseID> [options]",
             "Prints a lease's remaining TTL",
             &[Flag::bool("keys", "print the keys attached to the lease")],
             Action::LeaseTimeToLive,
         ),
-        leaf("list", "Lists the leases", &[], Action::LeaseList),
-        leaf(
+        Command::leaf("list", "Lists the leases", &[], Action::LeaseList),
+        Command::leaf(
             "keep-alive [options] <leaseID>",
             "Renews a lease until interrupted",
             &[Flag::bool("once", "renew the lease once")],
@@ -218,8 +179,8 @@ const ALARM: Command = Command {
     long: "Commands for alarms",
     group: group::MAINTENANCE,
     children: &[
-        leaf("disarm", "Disarms the active alarms", &[], Action::AlarmDisarm),
-        leaf("list", "Lists the alarms", &[], Action::AlarmList),
+        Command::leaf("disarm", "Disarms the active alarms", &[], Action::AlarmDisarm),
+        Command::leaf("list", "Lists the alarms", &[], Action::AlarmList),
     ],
     ..Command::NONE
 };
@@ -240,11 +201,16 @@ const ENDPOINT: Command = Command {
     group: group::MAINTENANCE,
     persistent: &[CLUSTER],
     children: &[
-        leaf("health", "Checks the health of each endpoint", &[], Action::EndpointHealth),
-        leaf("status", "Prints the status of each endpoint", &[], Action::EndpointStatus),
+        Command::leaf("health", "Checks the health of each endpoint", &[], Action::EndpointHealth),
+        Command::leaf("status", "Prints the status of each endpoint", &[], Action::EndpointStatus),
         Command {
             persistent: &[Flag::int("rev", "highest revision to hash (0 means the newest)")],
-            ..leaf("hashkv", "Prints a hash of the history on each endpoint", &[], Action::EndpointHashKv)
+            ..Command::leaf(
+                "hashkv",
+                "Prints a hash of the history on each endpoint",
+                &[],
+                Action::EndpointHashKv,
+            )
         },
     ],
     ..Command::NONE
@@ -252,7 +218,12 @@ const ENDPOINT: Command = Command {
 
 const MOVE_LEADER: Command = Command {
     group: group::MAINTENANCE,
-    ..leaf("move-leader <transferee-member-id>", "Makes another member the leader", &[], Action::MoveLeader)
+    ..Command::leaf(
+        "move-leader <transferee-member-id>",
+        "Makes another member the leader",
+        &[],
+        Action::MoveLeader,
+    )
 };
 
 const SNAPSHOT_EXAMPLE: &str = "  etcdctl snapshot save /backup/etcd.db\n  etcdctl snapshot save \
@@ -260,7 +231,7 @@ const SNAPSHOT_EXAMPLE: &str = "  etcdctl snapshot save /backup/etcd.db\n  etcdc
 
 /// A command that etcdctl had up to 3.5. It is hidden, so that `snapshot s` still means `save`.
 const fn moved(command: &spec::Command<utl::Action>, action: Action) -> Command {
-    Command { hidden: true, ..leaf(command.usage, command.short, command.flags, action) }
+    Command { hidden: true, ..Command::leaf(command.usage, command.short, command.flags, action) }
 }
 
 const SNAPSHOT: Command = Command {
@@ -271,7 +242,12 @@ const SNAPSHOT: Command = Command {
     children: &[
         Command {
             example: SNAPSHOT_EXAMPLE,
-            ..leaf("save <filename>", "Saves a member's database to a file", &[], Action::SnapshotSave)
+            ..Command::leaf(
+                "save <filename>",
+                "Saves a member's database to a file",
+                &[],
+                Action::SnapshotSave,
+            )
         },
         moved(&utl::RESTORE, Action::SnapshotRestore),
         moved(&utl::STATUS, Action::SnapshotStatus),
@@ -285,21 +261,21 @@ const DOWNGRADE: Command = Command {
     long: "Commands for downgrades",
     group: group::MAINTENANCE,
     children: &[
-        leaf(
+        Command::leaf(
             "validate <TARGET_VERSION>",
             "Checks that a downgrade is possible",
             &[],
             Action::DowngradeValidate,
         ),
-        leaf("enable <TARGET_VERSION>", "Starts a downgrade", &[], Action::DowngradeEnable),
-        leaf("cancel", "Stops a downgrade", &[], Action::DowngradeCancel),
+        Command::leaf("enable <TARGET_VERSION>", "Starts a downgrade", &[], Action::DowngradeEnable),
+        Command::leaf("cancel", "Stops a downgrade", &[], Action::DowngradeCancel),
     ],
     ..Command::NONE
 };
 
 const LOCK: Command = Command {
     group: group::CONCURRENCY,
-    ..leaf(
+    ..Command::leaf(
         "lock <lockname> [exec-command arg1 arg2 ...]",
         "Acquires a lock and holds it",
         &[Flag::new("ttl", Kind::Int, "10", "TTL of the lock's lease, in seconds")],
@@ -309,7 +285,7 @@ const LOCK: Command = Command {
 
 const ELECT: Command = Command {
     group: group::CONCURRENCY,
-    ..leaf(
+    ..Command::leaf(
         "elect <election-name> [proposal]",
         "Campaigns in an election, or observes it",
         &[Flag::bool("listen", "watch the election").short('l')],
@@ -323,9 +299,9 @@ const AUTH: Command = Command {
     long: "Switches authentication on and off",
     group: group::AUTHENTICATION,
     children: &[
-        leaf("enable", "Switches authentication on", &[], Action::AuthEnable),
-        leaf("disable", "Switches authentication off", &[], Action::AuthDisable),
-        leaf("status", "Prints whether authentication is enabled", &[], Action::AuthStatus),
+        Command::leaf("enable", "Switches authentication on", &[], Action::AuthEnable),
+        Command::leaf("disable", "Switches authentication off", &[], Action::AuthDisable),
+        Command::leaf("status", "Prints whether authentication is enabled", &[], Action::AuthStatus),
     ],
     ..Command::NONE
 };
@@ -343,7 +319,7 @@ const USER: Command = Command {
     long: "Commands for users",
     group: group::AUTHENTICATION,
     children: &[
-        leaf(
+        Command::leaf(
             "add <user name or user:password> [options]",
             "Adds a user",
             &[
@@ -353,22 +329,32 @@ const USER: Command = Command {
             ],
             Action::UserAdd,
         ),
-        leaf("delete <user name>", "Deletes a user", &[], Action::UserDelete),
-        leaf(
+        Command::leaf("delete <user name>", "Deletes a user", &[], Action::UserDelete),
+        Command::leaf(
             "get <user name> [options]",
             "Prints a user's roles",
             &[Flag::bool("detail", "print the permissions of the roles")],
             Action::UserGet,
         ),
-        leaf("list", "Lists the users", &[], Action::UserList),
-        leaf(
+        Command::leaf("list", "Lists the users", &[], Action::UserList),
+        Command::leaf(
             "passwd <user name> [options]",
             "Changes a user's password",
             &[PASSWORD_INTERACTIVE],
             Action::UserPasswd,
         ),
-        leaf("grant-role <user name> <role name>", "Grants a user a role", &[], Action::UserGrantRole),
-        leaf("revoke-role <user name> <role name>", "Revokes a user's role", &[], Action::UserRevokeRole),
+        Command::leaf(
+            "grant-role <user name> <role name>",
+            "Grants a user a role",
+            &[],
+            Action::UserGrantRole,
+        ),
+        Command::leaf(
+            "revoke-role <user name> <role name>",
+            "Revokes a user's role",
+            &[],
+            Action::UserRevokeRole,
+        ),
     ],
     ..Command::NONE
 };
@@ -384,17 +370,17 @@ const ROLE: Command = Command {
     long: "Commands for roles",
     group: group::AUTHENTICATION,
     children: &[
-        leaf("add <role name>", "Adds a role", &[], Action::RoleAdd),
-        leaf("delete <role name>", "Deletes a role", &[], Action::RoleDelete),
-        leaf("get <role name>", "Prints a role's permissions", &[], Action::RoleGet),
-        leaf("list", "Lists the roles", &[], Action::RoleList),
-        leaf(
+        Command::leaf("add <role name>", "Adds a role", &[], Action::RoleAdd),
+        Command::leaf("delete <role name>", "Deletes a role", &[], Action::RoleDelete),
+        Command::leaf("get <role name>", "Prints a role's permissions", &[], Action::RoleGet),
+        Command::leaf("list", "Lists the roles", &[], Action::RoleList),
+        Command::leaf(
             "grant-permission [options] <role name> <permission type> <key> [endkey]",
             "Grants a role a permission",
             &PERMISSION_FLAGS,
             Action::RoleGrantPermission,
         ),
-        leaf(
+        Command::leaf(
             "revoke-permission <role name> <key> [endkey]",
             "Revokes a role's permission",
             &PERMISSION_FLAGS,
@@ -414,7 +400,7 @@ const CHECK: Command = Command {
     long: "Commands that measure a cluster",
     group: group::UTILITY,
     children: &[
-        leaf(
+        Command::leaf(
             "perf [options]",
             "Measures how fast the cluster writes",
             &[
@@ -425,7 +411,7 @@ const CHECK: Command = Command {
             ],
             Action::CheckPerf,
         ),
-        leaf(
+        Command::leaf(
             "datascale [options]",
             "Measures the memory a server needs for a number of keys",
             &[
@@ -442,7 +428,7 @@ const CHECK: Command = Command {
 
 const MAKE_MIRROR: Command = Command {
     group: group::UTILITY,
-    ..leaf(
+    ..Command::leaf(
         "make-mirror [options] <destination>",
         "Copies keys to another cluster and follows their changes",
         &[
@@ -476,16 +462,18 @@ const COMPLETION: Command = Command {
     ..completion::command(Action::Completion)
 };
 
-const OPTIONS: Command =
-    Command { group: group::UTILITY, ..leaf("options", "Lists the global flags", &[], Action::Options) };
+const OPTIONS: Command = Command {
+    group: group::UTILITY,
+    ..Command::leaf("options", "Lists the global flags", &[], Action::Options)
+};
 
 const VERSION: Command =
-    Command { group: group::UTILITY, ..leaf("version", "Prints the version", &[], Action::Version) };
+    Command { group: group::UTILITY, ..Command::leaf("version", "Prints the version", &[], Action::Version) };
 
 const HELP: Command = Command {
     long: "Prints the help of any command: etcdctl help [path to command].",
     group: group::UTILITY,
-    ..leaf("help [command]", "Prints the help of a command", &[], Action::Help)
+    ..Command::leaf("help [command]", "Prints the help of a command", &[], Action::Help)
 };
 
 pub static ROOT: Command = Command {
@@ -506,7 +494,6 @@ pub static ROOT: Command = Command {
         VERSION,
         LEASE,
         membership::MEMBER,
-        membership::CLUSTER,
         SNAPSHOT,
         MAKE_MIRROR,
         LOCK,

@@ -34,7 +34,7 @@ fn commands_by_name_and_prefix() {
 
 #[test]
 fn help_instead_of_running() {
-    for line in ["", "lease", "lease foo", "get --help", "get x -h", "--help get", "mem"] {
+    for line in ["", "lease", "get --help", "get x -h", "--help get", "mem"] {
         assert!(matches!(resolve(&ROOT, &args(line)), Resolved::Help(_)), "{line}");
     }
 }
@@ -45,6 +45,19 @@ fn unknown_words() {
     assert_eq!(error, "unknown command \"gett\" for \"etcdctl\"\n\nDid you mean this?\n\tget\n");
     let Resolved::UnknownCommand(_, error) = resolve(&ROOT, &args("e st")) else { panic!() };
     assert!(error.ends_with("\tget\n\tdel\n\tendpoint\n\telect\n"), "{error}");
+}
+
+#[test]
+fn an_unknown_word_fails_in_every_group() {
+    for group in ROOT.children.iter().filter(|command| !command.children.is_empty()) {
+        for line in ["nosuch", "--debug nosuch x", "-- nosuch"].map(|rest| format!("{} {rest}", group.name()))
+        {
+            let Resolved::UnknownCommand(_, error) = resolve(&ROOT, &args(&line)) else { panic!("{line}") };
+            assert_eq!(error, format!("unknown command \"nosuch\" for \"etcdctl {}\"", group.name()));
+        }
+    }
+    // Both `grant-role` and `get` begin with this letter.
+    assert!(matches!(resolve(&ROOT, &args("user g alice")), Resolved::UnknownCommand(..)));
 }
 
 fn path(words: &str) -> Path<Action> {

@@ -5,15 +5,16 @@ use proto::etcdserverpb as pb;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 
 use crate::cli::Invocation;
-use crate::session::Session;
+use crate::print::Printer;
 use cobra::exit::{self, Outcome, bad_args};
+use session::Session;
 
 pub async fn list(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
         return Err(bad_args("alarm list command accepts no arguments"));
     }
     let (session, response) = super::call(run, &method::ALARM, true, request(AlarmAction::Get, None)).await?;
-    session.printer.show(&response)
+    Printer::of(&session).show(&response)
 }
 
 pub async fn disarm(run: &mut Invocation) -> Outcome {
@@ -23,7 +24,7 @@ pub async fn disarm(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
     let client = session.client().await?;
     let response = disarm_all(&client, session.call()).await.map_err(exit::with(exit::ERROR))?;
-    session.printer.show(&response)
+    Printer::of(&session).show(&response)
 }
 
 /// Disarms each active alarm with its own call. The result lists the disarmed alarms and has no header.

@@ -4,8 +4,9 @@ use client::{CallOptions, Client, Error, EtcdError, method};
 use proto::etcdserverpb as pb;
 
 use crate::cli::Invocation;
-use crate::session::Session;
+use crate::print::Printer;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
+use session::Session;
 
 const ROOT: &str = "root";
 
@@ -19,7 +20,7 @@ fn no_arguments(run: &Invocation, name: &str) -> Result<(), Failure> {
 pub async fn status(run: &mut Invocation) -> Outcome {
     no_arguments(run, "status")?;
     let (session, response) = super::call(run, &method::AUTH_STATUS, true, pb::AuthStatusRequest {}).await?;
-    session.printer.show(&response)
+    Printer::of(&session).show(&response)
 }
 
 pub async fn enable(run: &mut Invocation) -> Outcome {

@@ -14,8 +14,8 @@ use self::load::Load;
 use self::stats::Stats;
 use super::range_of;
 use crate::cli::Invocation;
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
+use session::Session;
 
 /// How long `check perf` writes.
 const PERF_DURATION: Duration = Duration::from_secs(60);

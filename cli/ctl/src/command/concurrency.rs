@@ -7,7 +7,7 @@ use cobra::exit::{self, Failure};
 use proto::etcdserverpb as pb;
 use tokio::task::JoinHandle;
 
-use crate::signals::Signals;
+use session::Signals;
 
 /// A lease that is renewed in the background until this value is dropped.
 pub struct SessionLease {

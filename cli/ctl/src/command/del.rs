@@ -9,6 +9,7 @@ use proto::etcdserverpb as pb;
 
 use super::range_of;
 use crate::cli::Invocation;
+use crate::print::Printer;
 use cobra::exit::{Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
@@ -19,7 +20,7 @@ const RANGE_DELETE_DELAY: Duration = Duration::from_secs(2);
 pub async fn run(run: &mut Invocation) -> Outcome {
     let request = request(&run.flags, &run.args).await?;
     let (session, response) = super::call(run, &method::DELETE_RANGE, true, request).await?;
-    session.printer.show(&response)
+    Printer::of(&session).show(&response)
 }
 
 /// Builds the request. For a range without `--range`, prints a warning and sleeps for [`RANGE_DELETE_DELAY`].

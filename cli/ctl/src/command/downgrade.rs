@@ -7,6 +7,7 @@ use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use super::text;
 use crate::cli::Invocation;
 use crate::print::Downgraded;
+use crate::print::Printer;
 use cobra::exit::{Outcome, bad_args};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,5 +33,5 @@ pub async fn run(run: &mut Invocation, step: Step) -> Outcome {
 
     let request = pb::DowngradeRequest { action: action as i32, version };
     let (session, response) = super::call(run, &method::DOWNGRADE, true, request).await?;
-    session.printer.show(&Downgraded { action: name, response })
+    Printer::of(&session).show(&Downgraded { action: name, response })
 }

@@ -5,9 +5,10 @@ use client::{Client, Error};
 
 use super::concurrency::{SessionLease, acquire};
 use crate::cli::Invocation;
-use crate::session::Session;
-use crate::signals::Signals;
+use crate::print::Printer;
 use cobra::exit::{self, Failure, Outcome, bad_args};
+use session::Session;
+use session::Signals;
 
 /// The TTL of the candidate's lease, in seconds. If this process is killed, it stays the leader for at most this long.
 const TTL: i64 = 60;
@@ -47,7 +48,7 @@ async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
         tokio::select! {
             () = signals.next() => return Ok(()),
             leader = observer.next() => match leader {
-                Ok(leader) => session.printer.show(&leader)?,
+                Ok(leader) => Printer::of(session).show(&leader)?,
                 Err(_) => return Err(Failure::new(exit::ERROR, "elect: observer lost")),
             },
         }
@@ -61,7 +62,7 @@ async fn campaign(session: &Session, client: &Client, name: &[u8], proposal: &[u
 
     let ticket = Ticket::enqueue(client, name, lease.id, proposal).await.map_err(failure)?;
     let head = acquire(&ticket, &mut signals, EXPIRED).await?;
-    session.printer.show(&head.response)?;
+    Printer::of(session).show(&head.response)?;
 
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(failure),

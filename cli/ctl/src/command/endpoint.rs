@@ -11,10 +11,11 @@ use proto::etcdserverpb::AlarmType;
 use tokio::task::JoinSet;
 
 use crate::cli::Invocation;
-use crate::logging;
+use crate::print::Printer;
 use crate::print::{EndpointHash, EndpointStatus, Hashes, Health, HealthResults, Statuses};
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
+use session::Session;
+use session::logging;
 
 /// The key that a health check reads. It need not exist: any linearizable read shows that there is a quorum.
 const PROBE_KEY: &[u8] = b"health";
@@ -43,7 +44,7 @@ pub async fn health(run: &mut Invocation) -> Outcome {
     }
 
     let failed = results.iter().any(|health| !health.error.is_empty());
-    session.printer.show(&HealthResults(results))?;
+    Printer::of(&session).show(&HealthResults(results))?;
     if failed { Err(Failure::new(exit::ERROR, "unhealthy cluster")) } else { Ok(()) }
 }
 
@@ -105,7 +106,7 @@ pub async fn status(run: &mut Invocation) -> Outcome {
         }
     }
 
-    session.printer.show(&Statuses(statuses))?;
+    Printer::of(&session).show(&Statuses(statuses))?;
     if failed { Err(Failure::silent(exit::ERROR)) } else { Ok(()) }
 }
 
@@ -126,7 +127,7 @@ pub async fn hash(run: &mut Invocation) -> Outcome {
         }
     }
 
-    session.printer.show(&Hashes(hashes))?;
+    Printer::of(&session).show(&Hashes(hashes))?;
     failure.map_or(Ok(()), Err)
 }
 

@@ -6,15 +6,16 @@ use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
 use super::{is_serializable, range_of};
 use crate::cli::Invocation;
-use crate::session::Session;
+use crate::print::Printer;
 use cobra::exit::{self, Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::format::Format;
 use cobra::parse::Arg;
+use session::Session;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let request = request(&run.flags, &run.args)?;
-    let mut session = Session::open(run)?;
+    let session = Session::open(run)?;
     let client = session.client().await?;
 
     let response = if run.flags.bool("stream") {
@@ -24,7 +25,8 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     };
     let response = response.map_err(exit::with(exit::ERROR))?;
 
-    let format = session.printer.format;
+    let mut printer = Printer::of(&session);
+    let format = printer.format;
     if run.flags.bool("count-only") && format != Format::Fields {
         return Err(bad_args("--count-only is only for `--write-out=fields`"));
     }
@@ -32,9 +34,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         if format != Format::Simple {
             return Err(bad_args("print-value-only is only for `--write-out=simple`"));
         }
-        session.printer.style.value_only = true;
+        printer.style.value_only = true;
     }
-    session.printer.show(&response)
+    printer.show(&response)
 }
 
 /// Calls RangeStream and merges its chunks into one response.

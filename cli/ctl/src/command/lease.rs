@@ -7,11 +7,12 @@ use proto::etcdserverpb as pb;
 
 use super::{hex_i64, text};
 use crate::cli::Invocation;
+use crate::print::Printer;
 use crate::print::{Granted, KeptAlive, Leases, Revoked, TimeToLive};
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::format::Format;
 use cobra::parse::Arg;
+use session::Session;
 
 pub async fn grant(run: &mut Invocation) -> Outcome {
     let [ttl] = run.args.as_slice() else { return Err(bad_args("lease grant command needs TTL argument")) };
@@ -24,7 +25,7 @@ pub async fn grant(run: &mut Invocation) -> Outcome {
         .call(&method::LEASE_GRANT, session.call(), request)
         .await
         .map_err(|error| Failure::new(exit::ERROR, format!("failed to grant lease ({error})")))?;
-    session.printer.show(&Granted(response))
+    Printer::of(&session).show(&Granted(response))
 }
 
 pub async fn revoke(run: &mut Invocation) -> Outcome {
@@ -37,7 +38,7 @@ pub async fn revoke(run: &mut Invocation) -> Outcome {
         .call(&method::LEASE_REVOKE, session.call(), pb::LeaseRevokeRequest { id })
         .await
         .map_err(|error| Failure::new(exit::ERROR, format!("failed to revoke lease ({error})")))?;
-    session.printer.show(&Revoked { id, response })
+    Printer::of(&session).show(&Revoked { id, response })
 }
 
 pub async fn time_to_live(run: &mut Invocation) -> Outcome {
@@ -54,7 +55,7 @@ pub async fn time_to_live(run: &mut Invocation) -> Outcome {
         .call(&method::LEASE_TIME_TO_LIVE, CallOptions::default(), request)
         .await
         .map_err(exit::with(exit::BAD_CONNECTION))?;
-    session.printer.show(&TimeToLive { response, keys })
+    Printer::of(&session).show(&TimeToLive { response, keys })
 }
 
 pub async fn list(run: &mut Invocation) -> Outcome {
@@ -64,7 +65,7 @@ pub async fn list(run: &mut Invocation) -> Outcome {
         .call(&method::LEASE_LEASES, CallOptions::default(), pb::LeaseLeasesRequest {})
         .await
         .map_err(exit::with(exit::BAD_CONNECTION))?;
-    session.printer.show(&Leases(response))
+    Printer::of(&session).show(&Leases(response))
 }
 
 pub async fn keep_alive(run: &mut Invocation) -> Outcome {
@@ -79,14 +80,14 @@ pub async fn keep_alive(run: &mut Invocation) -> Outcome {
         let response = keep_alive_once(&client, CallOptions::default(), id)
             .await
             .map_err(exit::with(exit::BAD_CONNECTION))?;
-        return session.printer.show(&KeptAlive(response));
+        return Printer::of(&session).show(&KeptAlive(response));
     }
 
     let mut renewals = KeepAlive::new(&client, id);
     while let Some(response) = renewals.next().await {
-        session.printer.show(&KeptAlive(response))?;
+        Printer::of(&session).show(&KeptAlive(response))?;
     }
-    if session.printer.format == Format::Simple {
+    if session.format == Format::Simple {
         write_line(&format!("lease {id:016x} expired or revoked."))?;
     }
     Ok(())

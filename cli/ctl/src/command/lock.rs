@@ -1,4 +1,8 @@
 //! `lock`: holds a lock until a signal arrives, or while a command runs.
+//!
+//! The command must not run without the lock. So it gets the signals that would end this process, and is ended if the lock is lost.
+
+mod job;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -6,13 +10,15 @@ use std::process::{ExitStatus, Stdio};
 
 use client::queue::Ticket;
 
+use self::job::Job;
 use super::child::{signal_text, spawn_text};
 use super::concurrency::{SessionLease, acquire};
 use crate::cli::Invocation;
-use crate::session::Session;
-use crate::signals::Signals;
+use crate::print::Printer;
 use cobra::exit::{self, Failure, Outcome, bad_args};
 use cobra::parse::Arg;
+use session::Session;
+use session::Signals;
 
 const KEY_VARIABLE: &str = "ETCD_LOCK_KEY";
 const REVISION_VARIABLE: &str = "ETCD_LOCK_REV";
@@ -36,26 +42,43 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let head = acquire(&ticket, &mut signals, "mutex: session is expired").await?;
 
     if let Some((program, args)) = command.split_first() {
+        let outcome = match start(program, args, &ticket, head.revision) {
+            Ok(mut job) => tokio::select! {
+                biased;
+                status = job.wait(&mut signals) => status.map_err(exit::with(exit::ERROR)).and_then(child_outcome),
+                () = lost(&mut lease, &ticket) => {
+                    job.end().await;
+                    return Err(Failure::new(exit::ERROR, "the lock was lost, so the command was ended"));
+                }
+            },
+            Err(failure) => Err(failure),
+        };
+
         // The lock is released even if the command fails, and the command's error takes precedence.
-        let child = run_child(program, args, &ticket, head.revision).await;
         let unlocked = ticket.leave().await.map_err(exit::with(exit::ERROR));
-        return child.and(unlocked);
+        return outcome.and(unlocked);
     }
 
-    session.printer.show(&head.response)?;
+    Printer::of(&session).show(&head.response)?;
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(exit::with(exit::ERROR)),
-        () = lease.lost() => Err(Failure::new(exit::ERROR, "session expired")),
+        () = lost(&mut lease, &ticket) => Err(Failure::new(exit::ERROR, "session expired")),
     }
 }
 
-/// Runs the command, and fails with its exit code if that is not zero.
-async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) -> Outcome {
+async fn lost(lease: &mut SessionLease, ticket: &Ticket) {
+    tokio::select! {
+        () = lease.lost() => {}
+        () = ticket.lost() => {}
+    }
+}
+
+fn start(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) -> Result<Job, Failure> {
     let mut command = tokio::process::Command::new(OsString::from_vec(program.clone()));
     command.args(args.iter().cloned().map(OsString::from_vec)).stdin(Stdio::null());
 
     let ours = [
-        (KEY_VARIABLE, OsString::from_vec(ticket.key.clone())),
+        (KEY_VARIABLE, OsString::from_vec(ticket.key.to_vec())),
         (REVISION_VARIABLE, revision.to_string().into()),
     ];
     // Variables that are already set keep their values.
@@ -64,12 +87,10 @@ async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) 
     }
 
     platform::descriptors::restore_limit();
-    match command.status().await {
-        Ok(status) => child_outcome(status),
-        Err(error) => Err(Failure::new(exit::ERROR, spawn_text(program, &error))),
-    }
+    command.spawn().map(Job::new).map_err(|error| Failure::new(exit::ERROR, spawn_text(program, &error)))
 }
 
+/// Fails with the command's exit code if that is not zero.
 fn child_outcome(status: ExitStatus) -> Outcome {
     match status.code() {
         Some(0) => Ok(()),

@@ -1,10 +1,12 @@
-//! `make-mirror`: copies keys to another cluster, then follows their changes.
+//! `make-mirror`: copies keys to another cluster, then follows their changes. It skips the rules of limits, because
+//! each cluster has its own.
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use client::watch::{Notification, Watcher};
 use client::{CallOptions, Client, Config, Error, Login, method, prefix_range_end};
+use messages::limits::RULES;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
 use proto::mvccpb::event::EventType;
@@ -12,10 +14,10 @@ use tokio::sync::mpsc;
 
 use super::text;
 use crate::cli::Invocation;
-use crate::prompt;
-use crate::session::{Session, load_tls};
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::flag::Flags;
+use session::prompt;
+use session::{Session, load_tls};
 
 /// Keys per range request during the initial copy.
 const PAGE_KEYS: i64 = 1000;
@@ -31,7 +33,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let [destination] = run.args.as_slice() else {
         return Err(bad_args("make-mirror takes one destination argument"));
     };
-    let destination = text(destination);
+    let destination = session::without_logins(&text(destination));
     let login = login(&run.flags)?;
 
     let session = Session::open(run)?;
@@ -184,7 +186,7 @@ impl Mirror {
 
     async fn put_pages(&self, mut pages: mpsc::Receiver<Page>) -> Result<(), Error> {
         while let Some(page) = pages.recv().await {
-            for kv in page?.kvs {
+            for kv in page?.kvs.into_iter().filter(|kv| !self.is_rule(&kv.key)) {
                 let request = pb::PutRequest {
                     key: self.renamed(&kv.key).into(),
                     value: kv.value,
@@ -203,6 +205,9 @@ impl Mirror {
         let mut revision = 0;
         for event in notification.events {
             let kv = event.kv.unwrap_or_default();
+            if self.is_rule(&kv.key) {
+                continue;
+            }
             let starts_revision = revision != 0 && kv.mod_revision > revision;
             if starts_revision || operations.len() == self.max_operations {
                 self.commit(std::mem::take(&mut operations)).await?;
@@ -229,6 +234,11 @@ impl Mirror {
             operations.into_iter().map(|request| pb::RequestOp { request: Some(request) }).collect();
         let request = pb::TxnRequest { success, ..pb::TxnRequest::default() };
         self.to.call(&method::TXN, CallOptions::default(), request).await.map(drop)
+    }
+
+    /// True if `key` is a rule of a limit in the source, or would be one in the destination.
+    fn is_rule(&self, key: &[u8]) -> bool {
+        key.starts_with(RULES) || self.renamed(key).starts_with(RULES)
     }
 
     fn range(&self) -> (Vec<u8>, Vec<u8>) {

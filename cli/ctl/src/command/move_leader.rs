@@ -6,8 +6,9 @@ use proto::etcdserverpb as pb;
 use super::hex_u64;
 use crate::cli::Invocation;
 use crate::print::LeaderMoved;
-use crate::session::Session;
+use crate::print::Printer;
 use cobra::exit::{self, Outcome, bad_args};
+use session::Session;
 
 /// Finds the leader among the endpoints by their status, and sends the transfer request to it.
 pub async fn run(run: &mut Invocation) -> Outcome {
@@ -29,7 +30,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             let request = pb::MoveLeaderRequest { target_id: to };
             let response =
                 client.call(&method::MOVE_LEADER, call, request).await.map_err(exit::with(exit::ERROR))?;
-            return session.printer.show(&LeaderMoved { from, to, response });
+            return Printer::of(&session).show(&LeaderMoved { from, to, response });
         }
     }
 

@@ -7,6 +7,7 @@ use notation::parse_int;
 use proto::etcdserverpb as pb;
 
 use crate::cli::Invocation;
+use crate::print::Printer;
 use cobra::exit::{Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
@@ -14,7 +15,7 @@ use cobra::parse::Arg;
 pub async fn run(run: &mut Invocation) -> Outcome {
     let request = request(&run.flags, &run.args)?;
     let (session, response) = super::call(run, &method::PUT, true, request).await?;
-    session.printer.show(&response)
+    Printer::of(&session).show(&response)
 }
 
 /// Builds the request from flags and arguments. A missing value is read from standard input.

@@ -1,18 +1,11 @@
 //! Warns of a membership change that loses the quorum, or stops the writes. No warning prevents the change.
 
-use client::{CallOptions, Client, Config, method};
+use client::{CallOptions, Client, method};
 use cobra::complain;
 use proto::etcdserverpb as pb;
-use state::space::{QuotaTooLow, check_new_quota};
-use std::time::Duration;
+use session::Session;
+use session::members::{PROBE_TIMEOUT, check_quota, safe_urls, status_of};
 use tokio::task::JoinSet;
-
-use crate::advertised::check_advertised;
-use crate::logging;
-use crate::session::Session;
-
-/// Timeout for each call of the check. A member that responds later counts as down.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The requested membership change.
 #[derive(Debug, Clone, Copy)]
@@ -69,41 +62,6 @@ pub async fn warn_of_quota(session: &Session, members: &[pb::Member], promoted: 
     }
 }
 
-/// Fails if the successor's quota cannot hold the database. etcd before 3.6 reports no quota.
-pub fn check_quota(successor: &pb::StatusResponse, voter: &pb::StatusResponse) -> Result<(), QuotaTooLow> {
-    let quota =
-        |status: &pb::StatusResponse| u64::try_from(status.db_size_quota).ok().filter(|bytes| *bytes > 0);
-    // A voter that does not tell its quota may be full itself.
-    let running =
-        if voter.db_size_quota == 0 && !voter.errors.is_empty() { quota(successor) } else { quota(voter) };
-    check_new_quota(quota(successor), voter.db_size.unsigned_abs(), running)
-}
-
-/// Returns the member's client URLs that may get the user's login.
-pub fn safe_urls(config: &Config, member: &pb::Member) -> Vec<String> {
-    member.client_ur_ls.iter().filter(|url| check_advertised(config, url).is_ok()).cloned().collect()
-}
-
-/// Requests a member's status at its [`safe_urls`]. Returns `None` if that fails, or if a different member responds, as
-/// can happen with `localhost`.
-pub fn status_of(
-    session: &Session,
-    member: &pb::Member,
-) -> impl Future<Output = Option<pb::StatusResponse>> + use<> {
-    let id = member.id;
-    let endpoints = safe_urls(&session.config, member);
-    let config =
-        Config { endpoints, dial_timeout: PROBE_TIMEOUT, logger: logging::SILENT, ..session.config.clone() };
-    async move {
-        let client = Client::connect(config).await.ok()?;
-        let status = client
-            .call(&method::STATUS, CallOptions::with_timeout(PROBE_TIMEOUT), pb::StatusRequest {})
-            .await
-            .ok()?;
-        (status.header?.member_id == id).then_some(status)
-    }
-}
-
 fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option<String> {
     let alive_of = |voters: &[u64]| voters.iter().filter(|voter| alive.contains(voter)).count();
     let (action, reason) = match change {
@@ -143,16 +101,5 @@ mod tests {
         // Removing the member that is down keeps the quorum; removing a running one loses it.
         assert!(!warns(3, 2, Change::Remove(3)) && warns(3, 2, Change::Remove(1)));
         assert!(!warns(3, 3, Change::Remove(1)) && !warns(2, 2, Change::Remove(1)));
-    }
-
-    #[test]
-    fn a_password_for_a_tls_endpoint_goes_to_no_plain_url() {
-        let login = client::Login::Password { user: "root".into(), password: "secret".into() };
-        let config = Config { endpoints: vec!["https://a:1".into()], login, ..Config::default() };
-        let member = pb::Member {
-            client_ur_ls: vec!["http://b:1".into(), "https://b:2".into()],
-            ..Default::default()
-        };
-        assert_eq!(safe_urls(&config, &member), ["https://b:2"]);
     }
 }

@@ -6,6 +6,7 @@ use proto::etcdserverpb as pb;
 
 use super::text;
 use crate::cli::Invocation;
+use crate::print::Printer;
 use crate::print::{Permissions, RoleAction, RoleList};
 use cobra::exit::{Failure, Outcome, bad_args};
 use cobra::flag::Flags;
@@ -18,21 +19,21 @@ pub async fn add(run: &mut Invocation) -> Outcome {
     let name = one_argument(run, "role add command requires role name as its argument")?;
     let request = pb::AuthRoleAddRequest { name: name.clone() };
     let (session, response) = super::call(run, &method::ROLE_ADD, false, request).await?;
-    session.printer.show(&RoleAction { text: format!("Role {name} created"), header: response.header })
+    Printer::of(&session).show(&RoleAction { text: format!("Role {name} created"), header: response.header })
 }
 
 pub async fn delete(run: &mut Invocation) -> Outcome {
     let role = one_argument(run, "role delete command requires role name as its argument")?;
     let request = pb::AuthRoleDeleteRequest { role: role.clone() };
     let (session, response) = super::call(run, &method::ROLE_DELETE, false, request).await?;
-    session.printer.show(&RoleAction { text: format!("Role {role} deleted"), header: response.header })
+    Printer::of(&session).show(&RoleAction { text: format!("Role {role} deleted"), header: response.header })
 }
 
 pub async fn get(run: &mut Invocation) -> Outcome {
     let role = one_argument(run, "role get command requires role name as its argument")?;
     let request = pb::AuthRoleGetRequest { role: role.clone() };
     let (session, response) = super::call(run, &method::ROLE_GET, false, request).await?;
-    session.printer.show(&Permissions { role, response })
+    Printer::of(&session).show(&Permissions { role, response })
 }
 
 pub async fn list(run: &mut Invocation) -> Outcome {
@@ -40,7 +41,7 @@ pub async fn list(run: &mut Invocation) -> Outcome {
         return Err(bad_args("role list command requires no arguments"));
     }
     let (session, response) = super::call(run, &method::ROLE_LIST, false, pb::AuthRoleListRequest {}).await?;
-    session.printer.show(&RoleList(response))
+    Printer::of(&session).show(&RoleList(response))
 }
 
 pub async fn grant_permission(run: &mut Invocation) -> Outcome {
@@ -58,7 +59,7 @@ pub async fn grant_permission(run: &mut Invocation) -> Outcome {
     let perm = Permission { perm_type: perm_type as i32, key: key.into(), range_end: range_end.into() };
     let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm: Some(perm) };
     let (session, response) = super::call(run, &method::ROLE_GRANT_PERMISSION, false, request).await?;
-    session.printer.show(&RoleAction { text: format!("Role {role} updated"), header: response.header })
+    Printer::of(&session).show(&RoleAction { text: format!("Role {role} updated"), header: response.header })
 }
 
 fn grant_usage_error() -> Failure {
@@ -87,7 +88,7 @@ pub async fn revoke_permission(run: &mut Invocation) -> Outcome {
         OPEN_END => format!("Permission of range [{key}, <open ended> is revoked from role {role}"),
         _ => format!("Permission of range [{key}, {shown_end}) is revoked from role {role}"),
     };
-    session.printer.show(&RoleAction { text, header: response.header })
+    Printer::of(&session).show(&RoleAction { text, header: response.header })
 }
 
 fn one_argument(run: &Invocation, error: &str) -> Result<String, Failure> {

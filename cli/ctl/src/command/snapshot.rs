@@ -16,10 +16,10 @@ use terminal::Progress;
 
 use super::text;
 use crate::cli::Invocation;
-use crate::logging;
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::{complain, parse::Arg, resolve, spec::Command};
+use session::Session;
+use session::logging;
 use zap::Level;
 
 /// A database's size is a multiple of this many bytes. Dividing a snapshot's size by it leaves the size of the checksum

@@ -13,11 +13,12 @@ use super::{del, get, put};
 use crate::cli::Invocation;
 use crate::cli::action::Action;
 use crate::cli::table::{PROGRAM, TXN_OPS};
+use crate::print::Printer;
 use crate::scan::{Scanner, words};
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::help;
 use cobra::resolve::{Resolved, resolve};
+use session::Session;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
@@ -42,7 +43,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let request = pb::TxnRequest { compare, success, failure };
     let response =
         client.call(&method::TXN, CallOptions::default(), request).await.map_err(exit::with(exit::ERROR))?;
-    session.printer.show(&response)
+    Printer::of(&session).show(&response)
 }
 
 fn announce(interactive: bool, part: &str) -> Outcome {

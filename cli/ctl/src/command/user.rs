@@ -6,10 +6,11 @@ use proto::etcdserverpb as pb;
 
 use super::text;
 use crate::cli::Invocation;
+use crate::print::Printer;
 use crate::print::{Permissions, UserAction, UserRead};
-use crate::prompt;
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
+use session::Session;
+use session::prompt;
 
 pub async fn add(run: &mut Invocation) -> Outcome {
     let name = one_argument(run, "user add command requires user name as its argument")?;
@@ -37,14 +38,14 @@ pub async fn add(run: &mut Invocation) -> Outcome {
         hashed_password: String::new(),
     };
     let (session, response) = super::call(run, &method::USER_ADD, false, request).await?;
-    session.printer.show(&UserAction { text: format!("User {user} created"), header: response.header })
+    Printer::of(&session).show(&UserAction { text: format!("User {user} created"), header: response.header })
 }
 
 pub async fn delete(run: &mut Invocation) -> Outcome {
     let user = one_argument(run, "user delete command requires user name as its argument")?;
     let request = pb::AuthUserDeleteRequest { name: user.clone() };
     let (session, response) = super::call(run, &method::USER_DELETE, false, request).await?;
-    session.printer.show(&UserAction { text: format!("User {user} deleted"), header: response.header })
+    Printer::of(&session).show(&UserAction { text: format!("User {user} deleted"), header: response.header })
 }
 
 pub async fn get(run: &mut Invocation) -> Outcome {
@@ -56,7 +57,7 @@ pub async fn get(run: &mut Invocation) -> Outcome {
     let request = pb::AuthUserGetRequest { name: user.clone() };
     let response = client.call(&method::USER_GET, call, request).await.map_err(exit::with(exit::ERROR))?;
     if !run.flags.bool("detail") {
-        return session.printer.show(&UserRead::Get { user, response });
+        return Printer::of(&session).show(&UserRead::Get { user, response });
     }
 
     write_line(&format!("User: {user}"))?;
@@ -65,7 +66,7 @@ pub async fn get(run: &mut Invocation) -> Outcome {
         let request = pb::AuthRoleGetRequest { role: role.clone() };
         let response =
             client.call(&method::ROLE_GET, call, request).await.map_err(exit::with(exit::ERROR))?;
-        session.printer.show(&Permissions { role, response })?;
+        Printer::of(&session).show(&Permissions { role, response })?;
     }
     Ok(())
 }
@@ -75,7 +76,7 @@ pub async fn list(run: &mut Invocation) -> Outcome {
         return Err(bad_args("user list command requires no arguments"));
     }
     let (session, response) = super::call(run, &method::USER_LIST, false, pb::AuthUserListRequest {}).await?;
-    session.printer.show(&UserRead::List(response))
+    Printer::of(&session).show(&UserRead::List(response))
 }
 
 pub async fn passwd(run: &mut Invocation) -> Outcome {
@@ -83,7 +84,7 @@ pub async fn passwd(run: &mut Invocation) -> Outcome {
     let password = new_password(run, &name)?;
     let request = pb::AuthUserChangePasswordRequest { name, password, hashed_password: String::new() };
     let (session, response) = super::call(run, &method::USER_CHANGE_PASSWORD, false, request).await?;
-    session.printer.show(&UserAction { text: "Password updated".to_owned(), header: response.header })
+    Printer::of(&session).show(&UserAction { text: "Password updated".to_owned(), header: response.header })
 }
 
 pub async fn grant_role(run: &mut Invocation) -> Outcome {
@@ -92,7 +93,7 @@ pub async fn grant_role(run: &mut Invocation) -> Outcome {
     let request = pb::AuthUserGrantRoleRequest { user: user.clone(), role: role.clone() };
     let (session, response) = super::call(run, &method::USER_GRANT_ROLE, false, request).await?;
     let text = format!("Role {role} is granted to user {user}");
-    session.printer.show(&UserAction { text, header: response.header })
+    Printer::of(&session).show(&UserAction { text, header: response.header })
 }
 
 pub async fn revoke_role(run: &mut Invocation) -> Outcome {
@@ -101,7 +102,7 @@ pub async fn revoke_role(run: &mut Invocation) -> Outcome {
     let request = pb::AuthUserRevokeRoleRequest { name: user.clone(), role: role.clone() };
     let (session, response) = super::call(run, &method::USER_REVOKE_ROLE, false, request).await?;
     let text = format!("Role {role} is revoked from user {user}");
-    session.printer.show(&UserAction { text, header: response.header })
+    Printer::of(&session).show(&UserAction { text, header: response.header })
 }
 
 fn one_argument(run: &Invocation, error: &str) -> Result<String, Failure> {

@@ -21,11 +21,11 @@ use crate::cli::Invocation;
 use crate::cli::table::WATCH;
 use crate::print::Printer;
 use crate::scan::words;
-use crate::session::{Session, WATCH_END, WATCH_KEY};
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::flag::Flags;
 use cobra::parse::{Arg, parse};
 use cobra::resolve::HELP;
+use session::{Session, WATCH_END, WATCH_KEY};
 
 /// The maximum number of queued input lines in interactive mode.
 const LINE_QUEUE: usize = 16;
@@ -81,7 +81,7 @@ pub async fn run(run: &mut Invocation, argv: &[Arg]) -> Outcome {
     let mut watcher = Watcher::new(&client);
     watcher.create(request);
 
-    consume(watcher.read_ahead(), session.printer, target.command).await?;
+    consume(watcher.read_ahead(), Printer::of(&session), target.command).await?;
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
 }
 
@@ -254,7 +254,8 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
     let session = Session::open(run)?;
     let client = session.client().await?;
     let mut watcher = Watcher::new(&client);
-    let mut consumers = Consumers { printer: session.printer, queues: Vec::new(), tasks: JoinSet::new() };
+    let mut consumers =
+        Consumers { printer: Printer::of(&session), queues: Vec::new(), tasks: JoinSet::new() };
     let mut lines = read_lines().map_err(exit::with(exit::ERROR))?;
 
     loop {

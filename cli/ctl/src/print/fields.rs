@@ -1,6 +1,6 @@
 //! The fields format: lines `"Name" : value`.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write as _};
 
 use notation::quote;
 use proto::etcdserverpb::ResponseHeader;
@@ -40,7 +40,7 @@ impl Fields {
     }
 
     pub fn value(&mut self, name: &str, value: impl Display) -> &mut Self {
-        self.out.push_str(&format!("\"{name}\" : {value}\n"));
+        _ = writeln!(self.out, "\"{name}\" : {value}");
         self
     }
 

@@ -18,7 +18,7 @@ fn simple_kv(out: &mut Vec<u8>, style: Style, kv: &KeyValue) {
 
 fn simple_bytes(out: &mut Vec<u8>, style: Style, bytes: &[u8]) {
     if style.hex {
-        bytes.iter().for_each(|byte| out.extend_from_slice(format!("\\x{byte:02x}").as_bytes()));
+        out.extend(bytes.iter().flat_map(|byte| notation::hex_escape(*byte)));
     } else {
         out.extend_from_slice(bytes);
     }

@@ -237,6 +237,23 @@ fn a_restore_takes_the_directory_of_a_newcomer() {
 }
 
 #[test]
+fn a_restore_takes_the_directory_of_a_member_that_refuses_to_bootstrap() {
+    let disk = disk_with_snapshot();
+    let restore = plan("data/member/wal", 0);
+    disk.create_dir_all(Path::new("data/member/snap")).unwrap();
+    restore.check(&disk).unwrap_err();
+
+    disk.open(Path::new("data/earlier-cluster"), disk::OpenMode::Create).unwrap();
+    restore.check(&disk).unwrap();
+    restore.run(&(Arc::new(disk.clone()) as Arc<dyn Disk>)).unwrap();
+    assert_eq!(disk.list(Path::new("data")).unwrap(), ["member"]);
+
+    disk.open(Path::new("data/earlier-cluster"), disk::OpenMode::Create).unwrap();
+    restore.check(&disk).unwrap_err();
+    assert_restored(&open(&disk, "data/member/wal").unwrap(), ROWS + 1);
+}
+
+#[test]
 fn the_default_wal_directory_may_be_spelled_in_another_way() {
     let disk = disk_with_snapshot();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());

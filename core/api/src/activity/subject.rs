@@ -1,14 +1,15 @@
-//! Finds the key that a message is about, without decoding it. A transaction counts for its first key.
+//! Extracts the key from an encoded request or watch response for the request statistics, without decoding the whole
+//! message. A transaction is attributed to its first key.
 
 use proto::{
     fields::{self, Value},
     method::{Kind, Rpc},
 };
 
-/// The levels of a prefix, as in `/registry/pods/`.
+/// The number of path segments by which keys are grouped. With 2, a prefix looks like `/registry/pods/`.
 const DEPTH: usize = 2;
 
-/// Returns the empty key for a request that has none.
+/// Returns the key that an encoded request names, or the empty key if it names none.
 pub fn key(rpc: Rpc, request: &[u8]) -> &[u8] {
     use Rpc::{
         Campaign, DeleteRange, Leader, Lock, Observe, Proclaim, Put, Range, RangeStream, Resign, Txn, Unlock,
@@ -43,13 +44,15 @@ pub fn event_key(response: &[u8]) -> &[u8] {
     fields::bytes(response, &[11, 2, 1]).unwrap_or_default()
 }
 
-/// The first levels of a key, without its last part. It is empty for a key without a slash.
+/// Returns the prefix under which a key is counted: at most [`DEPTH`] path segments, up to and including a slash. It is
+/// empty for a key without a slash.
 pub fn folder(key: &[u8]) -> &[u8] {
     let group = mvcc::group_of(key, DEPTH);
     &group[..group.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1)]
 }
 
-/// True for the calls that come in masses, and whose response usually holds one value at most.
+/// True for the frequent calls whose response usually holds at most one value. The request statistics may count only a
+/// sample of these calls, but count all other calls exactly.
 #[inline]
 pub fn is_brief(rpc: Rpc, request: &[u8]) -> bool {
     const KEY_TAG: u8 = 0x0a;
@@ -60,13 +63,20 @@ pub fn is_brief(rpc: Rpc, request: &[u8]) -> bool {
         (Rpc::Range, [KEY_TAG, length @ ..0x80, rest @ ..]) => {
             rest.get(usize::from(*length)) != Some(&RANGE_END_TAG)
         }
+        (Rpc::Txn, _) => !is_compaction(rpc, key(rpc, request)),
         (rpc, _) => {
-            matches!(rpc, Rpc::Put | Rpc::DeleteRange | Rpc::Txn | Rpc::LeaseGrant | Rpc::LeaseRevoke)
+            matches!(rpc, Rpc::Put | Rpc::DeleteRange | Rpc::LeaseGrant | Rpc::LeaseRevoke)
         }
     }
 }
 
-/// True if a call's duration says nothing about the member.
+/// True for a `Compact` request, and for the transaction on `compact_rev_key` that kube-apiserver sends before it compacts.
+#[inline]
+pub fn is_compaction(rpc: Rpc, key: &[u8]) -> bool {
+    rpc == Rpc::Compact || rpc == Rpc::Txn && key == b"compact_rev_key"
+}
+
+/// True for streams and blocking calls such as `Lock`, whose long duration does not mean that the member is slow.
 pub fn waits_by_design(rpc: Rpc) -> bool {
     rpc.kind() == Kind::Bidirectional
         || matches!(rpc, Rpc::Lock | Rpc::Campaign | Rpc::Observe | Rpc::HealthWatch)

@@ -1,10 +1,12 @@
-//! Counts by name, in bounded memory. A full table merges its lighter half into one sum, so the heavy rows stay.
+//! A table of request counts by name (a client, a key prefix or a method), in bounded memory. When the table is full,
+//! the less busy half of its rows is merged into one unnamed row, so the busiest names stay.
 
 use messages::top::{Counts, Row};
 use std::{borrow::Borrow, cmp::Reverse, collections::BTreeMap};
 
 const ROWS_MAX: usize = 512;
-/// Limits the named rows in a report, which the main loop encodes.
+/// Maximum number of clients, prefixes or methods that one table of a `quorate top` report lists by name. The limit
+/// keeps the report quick to encode on the main loop.
 const REPORTED_MAX: usize = 100;
 
 #[derive(Debug)]
@@ -20,7 +22,7 @@ impl<K> Default for Table<K> {
 }
 
 impl<K: Ord> Table<K> {
-    /// `own` makes the name of a new row.
+    /// Adds `counts` to the row `name`. If the row is new, `own` converts `name` to an owned key.
     pub fn add<Q: Ord + ?Sized>(&mut self, name: &Q, own: impl FnOnce(&Q) -> K, counts: Counts)
     where
         K: Borrow<Q>,
@@ -45,7 +47,7 @@ impl<K: Ord> Table<K> {
         self.rows.insert(own(name), counts);
     }
 
-    /// Sums two tables, heaviest row first.
+    /// Returns the rows of both tables summed by name, highest load first. `show` formats a name for the report.
     pub fn rows_with<N>(&self, other: &Table<K>, show: impl Fn(&K) -> N) -> Vec<Row<N>> {
         let mut sums = BTreeMap::<&K, Counts>::new();
         for (name, counts) in self.rows.iter().chain(&other.rows) {

@@ -1,7 +1,9 @@
-//! The caller of a request. It is resolved once, where the call starts.
+//! The credentials with which a client identifies its user. They are read from the call's metadata once, when the call
+//! starts.
 //!
 //! A call can outlive its token, its user or the auth revision at its start. So each permission check asks
-//! [`Credentials::identify`] whether the caller is still valid. An invalid token fails only a call that reaches a check.
+//! [`Credentials::identify`] whether the caller is still valid. An invalid token causes an error only if the call needs a
+//! permission check.
 
 use super::tokens::{Session, Tokens};
 use crate::metadata;
@@ -12,15 +14,16 @@ use state::auth::{Auth, Caller, Refusal};
 use std::sync::Arc;
 use units::Time;
 
-/// A call's proof of identity, if it has one. Boxed to keep waiting calls small while authentication is off.
+/// The token or certificate name with which a call identifies its user, if it has one. Boxed to keep waiting calls
+/// small while authentication is off.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials(Option<Box<Proof>>);
 
 #[derive(Clone, Debug)]
 enum Proof {
     Session(Session),
-    /// A token that this member did not know when the call started. Its login may be applied later, or its signature
-    /// may be unverified.
+    /// A token that this member did not know when the call started. The login that issued it may not be applied here yet,
+    /// or, for a JWT, its signature may not be verified yet.
     UnknownToken(Bytes),
     /// The common name in the client's certificate.
     Certificate(Arc<str>),
@@ -34,7 +37,7 @@ impl Credentials {
         Credentials(certified_name(metadata).map(|name| Box::new(Proof::Certificate(name))))
     }
 
-    /// Reads a plain HTTP request by the same rules as a gRPC call.
+    /// Takes the credentials of a plain HTTP request, by the same rules as for a gRPC call.
     pub fn resolve_http(origin: &Origin, request: &HttpRequest, tokens: &Tokens) -> Credentials {
         Credentials::resolve(&Metadata::of_http(origin, request), tokens)
     }
@@ -44,7 +47,12 @@ impl Credentials {
         Credentials(Some(Box::new(proof)))
     }
 
-    /// Returns the anonymous caller if there is no proof or authentication is off. Only an invalid token is an error.
+    pub fn is_token(&self) -> bool {
+        matches!(self.0.as_deref(), Some(Proof::Session(_) | Proof::UnknownToken(_)))
+    }
+
+    /// Returns the user that these credentials identify at this time. That is the anonymous caller if they are empty or
+    /// authentication is off. Only an invalid token is an error.
     pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now: Time) -> Result<Caller, Refusal> {
         if !auth.is_enabled() {
             return Ok(Caller::default());
@@ -65,10 +73,12 @@ impl Credentials {
     }
 }
 
-/// The header in which a follower names a caller whose certificate it has verified. Go etcd ignores it.
+/// The HTTP header of a forwarded request in which a follower names the user whose client certificate it has verified.
+/// Go etcd ignores it.
 const USER_HEADER: &str = "X-Quorate-User";
 
-/// The caller of a request that a follower forwards. The leader believes its peer, as it does for a proposal.
+/// The identity of the client whose request a follower forwards to the leader. The leader trusts a user name that the
+/// follower states, just as it trusts the user name in a forwarded raft proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Forwarded {
     Anonymous,
@@ -111,13 +121,15 @@ impl Forwarded {
     }
 }
 
-/// The certificate of a call from a gateway identifies the gateway, and not the client.
+/// Returns the common name in the client's certificate. Returns `None` for a call through an HTTP gateway, whose
+/// certificate identifies the gateway and not the client.
 fn certified_name(metadata: &Metadata) -> Option<Arc<str>> {
     let name = metadata.common_name.as_ref()?;
     if metadata::is_from_gateway(metadata) { None } else { Some(name.clone()) }
 }
 
-/// The name under which a call is counted and audited. It grants nothing, and does not count as a use of a token.
+/// The user name under which a call appears in statistics and in the audit log. It grants no permission, and looking it
+/// up does not extend a token's TTL.
 #[derive(Clone, Debug)]
 pub enum Identity {
     Known(Option<Arc<str>>),

@@ -1,27 +1,30 @@
-//! Defers a call until this member can judge the call's token. That is typically needed when the client has logged in
-//! at another member.
+//! Defers a call until this member can tell whether the call's token is valid. That is typically needed when the client
+//! has logged in at another member.
 //!
-//! All events of such a call are queued in order until its wait ends or the request timeout has passed. Invariant:
-//! `by_awaited` and `by_time` have exactly one item for each deferred call.
+//! All network events of such a call are queued in order until its token can be checked or the request timeout has passed.
+//! Invariant: `by_awaited` and `by_time` have exactly one item for each deferred call.
 
 use crate::waits::Ticket;
 use call::{Budget, CallId, Charge, Event, Metadata};
 use std::collections::{BTreeMap, BTreeSet};
 use units::{Index, Time};
 
-/// Maximum number of events queued for one deferred call; the call fails if more arrive. A client may send all its
-/// watches or renewals as soon as it has opened a stream.
+/// Maximum number of network events queued for one call that waits until its auth token can be checked; the call fails if
+/// more arrive. The limit is high because a client may send all its watch or keep-alive requests right after opening a
+/// stream.
 const EVENTS_MAX: usize = 100_000;
-/// [`DeferredCalls::release`] stops after the call with which it reaches this many events, about a millisecond of work.
+/// Approximate limit on the queued events that one call of [`DeferredCalls::release`] returns, about a millisecond of work.
+/// The events of one client call are never split, so the limit can be exceeded.
 const EVENTS_PER_SLICE: usize = 512;
 
 const FIRST_CALL: CallId = CallId { connection: 0, stream: 0 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Awaited {
-    /// The entry with this index, which is the login that issued a simple token, must be applied.
+    /// The call waits until the log entry with this index is applied. That entry is the login that issued the call's simple
+    /// token.
     Login(Index),
-    /// The job with this ticket must verify a signed token.
+    /// The call waits until the background job with this ID has verified the signature of the call's JWT.
     Verification(Ticket),
 }
 
@@ -37,7 +40,7 @@ pub struct DeferredCalls {
     calls: BTreeMap<CallId, DeferredCall>,
     by_awaited: BTreeSet<(Awaited, CallId)>,
     by_time: BTreeSet<(Time, CallId)>,
-    /// The memory of all queued events.
+    /// Counts the memory of all queued events against the budget.
     charge: Option<Charge>,
     has_more: bool,
 }
@@ -46,7 +49,8 @@ pub struct DeferredCalls {
 pub enum Intercepted {
     NotDeferred(Event),
     Queued,
-    /// There was no room for the event, and its call was dropped.
+    /// The event would have exceeded the queue's limit on events or on memory, so all events of this client call were
+    /// dropped. The code that gets this value must send the client an error.
     Overflow(CallId),
 }
 
@@ -55,7 +59,8 @@ impl DeferredCalls {
         self.calls.is_empty()
     }
 
-    /// True if the last [`DeferredCalls::release`] may have left calls whose wait has ended.
+    /// True if the last [`DeferredCalls::release`] stopped at its limit of events, so that more calls may be ready to
+    /// resume.
     pub fn has_more(&self) -> bool {
         self.has_more
     }
@@ -74,7 +79,8 @@ impl DeferredCalls {
         self.queue(id, event, budget)
     }
 
-    /// Queues a later event of a call if that call is deferred.
+    /// If `event` belongs to a call that is waiting for its auth token to be checked, queues it behind that call's earlier
+    /// events.
     pub fn intercept(&mut self, event: Event, budget: &Budget) -> Intercepted {
         match event {
             Event::Message { id, .. } | Event::HalfClose { id } => self.queue(id, event, budget),
@@ -99,14 +105,14 @@ impl DeferredCalls {
         Intercepted::Queued
     }
 
-    /// Ends the wait of the calls with such metadata.
+    /// Marks deferred calls as ready to resume, whatever they wait for. `expires` selects the calls by their gRPC metadata.
     pub fn expire_if(&mut self, expires: impl Fn(&Metadata) -> bool) {
         for (id, deferred) in &mut self.calls {
             deferred.expire_if(*id, &expires, &mut self.by_time);
         }
     }
 
-    /// Like [`DeferredCalls::expire_if`], among the calls that wait for `awaited`.
+    /// Marks the calls that wait for `awaited` as ready to resume. `expires` selects among them by their gRPC metadata.
     pub fn end_wait(&mut self, awaited: Awaited, expires: impl Fn(&Metadata) -> bool) {
         for (_, id) in
             self.by_awaited.range((awaited, FIRST_CALL)..).take_while(|(other, _)| *other == awaited)
@@ -116,11 +122,13 @@ impl DeferredCalls {
         }
     }
 
-    /// Removes a slice of the calls whose wait has ended, and returns their queued events.
+    /// Removes the deferred calls that can resume, and returns their queued events. A call can resume once its login is
+    /// applied, its token is verified or its deadline has passed. Returns about [`EVENTS_PER_SLICE`] events at most.
     pub fn release(&mut self, applied: Index, now: Time) -> Vec<Event> {
         let mut events = Vec::new();
         while !self.is_empty() && events.len() < EVENTS_PER_SLICE {
-            // Every `Login` sorts before every `Verification`, so this selects only applied logins.
+            // `Awaited::Login` sorts before `Awaited::Verification`, so this comparison matches only a call that waits for a
+            // login whose log entry is applied.
             let logged_in =
                 self.by_awaited.first().filter(|(awaited, _)| *awaited <= Awaited::Login(applied));
             let expired = self.by_time.first().filter(|(until, _)| *until <= now);
@@ -158,7 +166,8 @@ impl DeferredCall {
             return;
         }
 
-        // The time 0 has always passed, so `DeferredCalls::release` takes the call.
+        // Move the call's deadline to time 0, which is always in the past, so that the next `DeferredCalls::release` resumes
+        // it.
         by_time.remove(&(self.until, id));
         self.until = Time::ZERO;
         by_time.insert((Time::ZERO, id));

@@ -1,14 +1,14 @@
-//! Jobs that hash or compare a password or sign or verify a token. They are slow or need random numbers, so the driver
-//! runs them.
+//! Jobs that hash or compare a password or sign or verify a token. They are slow or need random numbers, so they run outside
+//! the deterministic core, in the *driver* (the code that does the server's I/O).
 //!
-//! The driver reports each job exactly once, with its ticket.
+//! The driver reports the result of each job exactly once, together with the job's ID (`ticket`).
 
 use super::signed::Claims;
 use crate::waits::Ticket;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The length of the random part of a simple token, before the dot.
+/// The length of the random part of a simple token, which precedes the dot and the log index.
 pub const TOKEN_LETTERS: usize = 16;
 
 /// The operation that a job performs, with its input.
@@ -26,7 +26,8 @@ pub enum Secret {
         user: String,
         revision: u64,
     },
-    /// Check a token's signature. Calls wait for this, so it must not be queued behind password jobs.
+    /// Verify the signature of a JWT. Client calls wait for the result, so this job must not be queued behind slow password
+    /// hashing.
     Verify {
         token: Arc<str>,
     },
@@ -36,11 +37,11 @@ pub enum Secret {
 pub enum SecretResult {
     /// The password's hash in base64, as the `hashed_password` field of a request expects it.
     Hash(String),
-    /// The password is correct. The string has [`TOKEN_LETTERS`] random letters for a simple token.
+    /// The password is correct. The string has [`TOKEN_LETTERS`] random letters, from which the login's simple token is made.
     Match(String),
     Mismatch,
     Token(String, Claims),
-    /// `claims` is `None` if the token is forged.
+    /// The result of checking the signature of `token`. `claims` is `None` if the token is forged.
     Verified {
         token: Arc<str>,
         claims: Option<Claims>,
@@ -55,7 +56,7 @@ pub struct SecretJob {
     pub secret: Secret,
 }
 
-/// Omits passwords and hashes.
+/// Prints only the operation's name, so that no password or hash reaches a log.
 impl std::fmt::Debug for Secret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {

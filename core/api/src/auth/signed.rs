@@ -1,8 +1,8 @@
 //! Caches the verification of signed tokens (JWT), so that a token's signature is checked once.
 //!
-//! A cached result says only what was signed. Every call compares the claims with the wall clock and the auth revision.
-//! A slow signature is checked by a job while the token's calls wait. Valid and forged tokens are evicted separately,
-//! oldest first, so forged tokens cannot evict valid ones.
+//! The cache records only a token's claims, not whether they are still valid. Every call compares the claims with the wall
+//! clock and the auth revision. If the signature algorithm is slow, a background job verifies the token while the calls that
+//! carry it wait. Valid and forged tokens are evicted separately, oldest first, so forged tokens cannot evict valid ones.
 
 use call::{Budget, Charge};
 use state::auth::Caller;
@@ -13,15 +13,17 @@ use std::{
     sync::Arc,
 };
 
-/// Limit on the bytes of cached valid tokens, about 15,000 tokens. It is at most a sixteenth of the memory budget.
-/// Forged tokens and the tokens in jobs may each use as much again.
+/// Limit on the bytes of cached valid tokens, about 15,000 tokens. The limit is lowered to a sixteenth of the memory budget
+/// if that is less. Cached forged tokens, and the tokens that are being verified, each have a separate limit of the same
+/// size.
 const BYTES_MAX: usize = 8 << 20;
 /// Estimated bytes of memory per token, excluding its text and its user's name.
 const ENTRY_BYTES: usize = 200;
-/// Maximum number of tokens in jobs. With the slowest signature, the last one waits for half a second.
+/// Maximum number of tokens that wait for a verification job. With the slowest signature algorithm, the last of them
+/// waits for half a second.
 const JOBS_MAX: usize = 1000;
-/// Maximum number of slow signatures that the main loop checks between two ticks, a few milliseconds of work. That is
-/// needed for the few requests that cannot wait for a job, such as plain HTTP requests.
+/// Maximum number of JWTs with a slow signature algorithm that the main loop verifies itself between two ticks, a few
+/// milliseconds of work. It does so only for requests that cannot wait for a background job, such as plain HTTP requests.
 const INLINE_PER_TICK_MAX: usize = 8;
 
 /// The content of a token whose signature is valid.
@@ -37,11 +39,11 @@ pub trait Verify: Debug + Send + Sync {
     /// Returns the token's claims if its signature is valid.
     fn verify(&self, token: &str) -> Option<Claims>;
 
-    /// True if a verification takes too long for the main loop.
+    /// True if verifying a signature takes too long to do on the main loop, so that a background job should do it.
     fn is_slow(&self) -> bool;
 }
 
-/// The cached tokens of one kind, oldest first, each with its bytes.
+/// The eviction order of either the valid or the forged tokens: oldest first, each with its size in bytes.
 struct Ages {
     tokens: VecDeque<(Arc<str>, usize)>,
     charge: Charge,
@@ -49,10 +51,10 @@ struct Ages {
 
 pub struct SignedTokens {
     verifier: Arc<dyn Verify>,
-    /// `None` for a forged token. Clients choose the keys of this map and the next, so the hashers are randomly keyed.
-    /// Iterating over them would break determinism.
+    /// The claims of each verified token; `None` for a forged one. Clients choose the keys of this map and of `jobs`,
+    /// so both use randomly keyed hashers. Iterating over either map would break determinism.
     results: HashMap<Arc<str>, Option<Arc<Claims>>>,
-    /// The ticket of the job for each token that is being verified.
+    /// Maps each token whose signature is being verified to the ID of the background job that verifies it.
     jobs: HashMap<Arc<str>, u64>,
     jobs_charge: Charge,
     valid: Ages,
@@ -61,7 +63,7 @@ pub struct SignedTokens {
     inline_count: usize,
 }
 
-/// Omits the tokens.
+/// Prints only the number of cached tokens, so that no token reaches a log.
 impl Debug for SignedTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SignedTokens").field("cached", &self.results.len()).finish_non_exhaustive()
@@ -92,12 +94,13 @@ impl SignedTokens {
         self.verifier.is_slow() && !self.results.contains_key(token)
     }
 
-    /// Returns the ticket of the job that is verifying this token.
+    /// Returns the ID of the background job that is verifying this token's signature, if there is one.
     pub fn job(&self, token: &str) -> Option<u64> {
         self.jobs.get(token).copied()
     }
 
-    /// Records a new job, and returns the copy of the token for it. Returns `None` if too many jobs are in flight.
+    /// Records that the job `ticket` verifies `token`, and returns a copy of the token for the job. Returns `None` if
+    /// too many jobs are in flight.
     pub fn begin_job(&mut self, token: &str, ticket: u64) -> Option<Arc<str>> {
         if self.jobs.len() == JOBS_MAX || self.jobs_charge.bytes() > self.bytes_max {
             return None;
@@ -116,8 +119,9 @@ impl SignedTokens {
         self.insert(token, claims);
     }
 
-    /// Returns a token's claims without a job. Beyond [`INLINE_PER_TICK_MAX`], an unknown token counts as invalid. Its
-    /// client then logs in again, and this member knows the token that it has signed.
+    /// Returns a token's claims from the cache, or verifies it on the calling thread. After [`INLINE_PER_TICK_MAX`]
+    /// slow verifications in one tick, an uncached token counts as invalid. Its client then logs in again, and the new
+    /// token is cached when this member signs it.
     pub fn verify_now(&mut self, token: &str) -> Option<Arc<Claims>> {
         if let Some(result) = self.results.get(token) {
             return result.clone();
@@ -138,7 +142,8 @@ impl SignedTokens {
         self.inline_count = 0;
     }
 
-    /// Caches a result, and evicts older ones to make room for it.
+    /// Caches the result of verifying `token`: its claims, or `None` if it is forged. Evicts the oldest entries to make
+    /// room.
     pub fn insert(&mut self, token: Arc<str>, claims: Option<Claims>) {
         if self.results.contains_key(&token) {
             return;

@@ -1,8 +1,8 @@
 //! Maps authentication tokens to users. Tokens are not persisted.
 //!
-//! Every member that has applied a login knows the resulting simple token. Each member expires the token on its own,
-//! once no call to that member has used the token for one TTL. A signed token (JWT) contains its user, auth revision
-//! and expiry time. The driver signs and verifies such tokens.
+//! Every member that has applied a login knows the resulting simple token. Each member expires the token on its own, once no
+//! call to that member has used the token for one TTL. A signed token (JWT) contains its user, auth revision and expiry
+//! time. Such tokens are signed and verified outside this crate.
 
 use super::signed::{Claims, SignedTokens, Verify};
 use call::Budget;
@@ -24,13 +24,13 @@ use units::{Index, Time};
 
 /// Maximum number of simple tokens that one tick examines for expiry, about a millisecond of work.
 const EXAMINED_PER_TICK: usize = 2048;
-/// Each login examines this many, so that logins cannot add tokens faster than they are removed.
+/// Each login checks this many simple tokens for expiry, so that logins cannot add tokens faster than they are removed.
 const EXAMINED_PER_LOGIN: usize = 2;
 
 /// The kind of token that `--auth-token` selects.
 #[derive(Clone, Debug)]
 pub enum Kind {
-    /// Every login fails.
+    /// No tokens are issued, so every login fails.
     None,
     Simple {
         ttl_ms: u64,
@@ -41,13 +41,15 @@ pub enum Kind {
 /// The state of one simple token, which the calls that carry the token share.
 #[derive(Debug)]
 pub struct Login {
-    /// Points into [`Tokens::users`], so a logout invalidates all tokens of a user without visiting them.
+    /// The token's user, as a weak reference into [`Tokens::users`]. Removing the user from that map thus invalidates all
+    /// its tokens without visiting them.
     user: Weak<LoggedIn>,
     /// When the token expires. Each use of the token postpones this.
     until: AtomicU64,
 }
 
-/// A user that has logged in. Only [`Tokens::users`] may keep one, since its tokens are valid for as long as it exists.
+/// A user that has logged in. Only [`Tokens::users`] may keep a strong reference, because dropping this value is what
+/// invalidates the user's tokens.
 #[derive(Debug)]
 struct LoggedIn {
     name: Arc<str>,
@@ -59,26 +61,29 @@ impl Login {
     }
 }
 
-/// A token that this member has recognized. It may have expired, and [`Tokens::holder`] checks that without a lookup.
+/// An auth token that this member has looked up successfully. It may have expired since; [`Tokens::holder`] checks that
+/// without looking the token up again.
 #[derive(Clone, Debug)]
 pub enum Session {
     Simple(Arc<Login>),
-    /// A long-lived stream keeps these claims even if the cache evicts them.
+    /// The claims of a JWT. A long-lived stream keeps them even if the cache evicts the token.
     Signed(Arc<Claims>),
 }
 
 #[derive(Debug)]
 pub struct Tokens {
     kind: Kind,
-    /// The Unix time at which the member's clock was 0.
+    /// The Unix time, in milliseconds, at which the member's monotonic clock was 0.
     unix_origin_ms: u64,
-    /// The simple tokens. Members draw them at random, so clients cannot cause collisions.
+    /// The simple tokens. An unkeyed hash is safe here: members draw the tokens at random, so clients cannot cause
+    /// collisions.
     logins: FxHashMap<Arc<str>, Arc<Login>>,
-    /// One item for each simple token, with a time at or before its expiry.
+    /// A min-heap with one item per simple token, used to find expired tokens. An item's time may be earlier than the
+    /// token's real expiry, because using a token does not update the heap.
     expiries: BinaryHeap<Reverse<(Time, Arc<str>)>>,
-    /// The users that have logged in since their last logout.
+    /// The users that have logged in. A user is removed when its tokens are invalidated, for example by a password change.
     users: BTreeMap<Arc<str>, Arc<LoggedIn>>,
-    /// `None` unless tokens are signed.
+    /// The cache of verified JWTs; `None` with any other kind of token.
     pub(crate) signed: Option<SignedTokens>,
 }
 
@@ -128,19 +133,22 @@ impl Tokens {
         }
     }
 
-    /// Returns the log index that must be applied before an unknown simple token can be refused.
+    /// Returns the log index up to which this member must apply before it may refuse `token` as unknown. Until then, the
+    /// login that issued this simple token may just not be applied here yet.
     pub fn required_index(&self, token: &str, cluster: Option<Version>) -> Option<Index> {
         if !matches!(self.kind, Kind::Simple { .. }) {
             return None;
         }
 
-        // The number is the index of the login in etcd 3.4, and may be that of the entry before it in later releases.
+        // A simple token ends in a log index. etcd 3.4 uses the index of the login's own entry. Later releases may use the
+        // index of the entry before it, so add 1 unless the cluster version is 3.4.
         let (_, number) = split(token)?;
         number.checked_add(u64::from(cluster != Some(V3_4))).map(Index)
     }
 
-    /// Finds a simple token. Its number is the index of its login up to etcd 3.5.2, and that of the entry before in later
-    /// releases. So the member that has issued it may differ from this one by 1.
+    /// Looks up a simple token (`secret.index`), and also tries the log indexes one below and one above. The member that
+    /// issued the token may have numbered it differently: etcd up to 3.5.2 uses the index of the login's entry, and later
+    /// releases the index before it.
     fn login(&self, token: &str) -> Option<&Arc<Login>> {
         self.logins.get(token).or_else(|| {
             let (secret, number) = split(token)?;
@@ -220,7 +228,7 @@ impl Tokens {
     }
 }
 
-/// Splits a simple token such as `abc.12` into its secret and its number.
+/// Splits a simple token such as `abc.12` into its random secret and its log index.
 fn split(token: &str) -> Option<(&str, u64)> {
     let (secret, number) =
         token.split_once('.').filter(|(_, number)| number.bytes().all(|b| b.is_ascii_digit()))?;

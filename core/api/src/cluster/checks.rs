@@ -41,8 +41,8 @@ pub fn add(added: &membership::Member, env: &Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// Checks that a quorum remains after removing member `id`. A learner may always be removed. For a disconnected peer,
-/// the check of connections is skipped, because its removal does not reduce the number of connected voters.
+/// Checks that a quorum remains after removing member `id`. A learner may always be removed. If `id` is a disconnected peer,
+/// the connected voters are not counted, because removing it does not reduce their number.
 pub fn remove(id: MemberId, env: &Env<'_>) -> Result<(), Status> {
     let members = env.member.state().members();
     // Removing the last voter is refused even without `--strict-reconfig-check`, because a cluster without voters can
@@ -113,7 +113,8 @@ fn voters(member: &Member) -> Vec<MemberId> {
     member.state().members().voters().map(|voter| voter.id).collect()
 }
 
-/// A host at an `http` URL would get all data without proving that it has the secret.
+/// Refuses an `http` peer URL if the members authenticate each other with a shared secret. Without TLS, the host at
+/// that URL would get all data without proving that it has the secret.
 pub(super) fn peer_tls(urls: &[String], env: &Env<'_>) -> Result<(), Status> {
     if env.config.needs_peer_tls && urls.iter().any(|url| url.starts_with("http:")) {
         return Err(status::new(

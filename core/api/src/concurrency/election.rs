@@ -1,14 +1,15 @@
-//! The Election methods. Each election name has a [`queue`] of candidates' keys. The oldest key belongs to the leader,
-//! and holds the value that the leader has proclaimed.
+//! The Election methods. Each candidate creates a key under the election's name, and these keys form a [`queue`]. The oldest
+//! key belongs to the leader, and holds the value that the leader has proclaimed.
 
 use super::{
-    queue::{self, Waiter},
     recipe::{Recipe, Step, Subrequest, decode},
+    waiter::{self, Waiter},
 };
 use crate::request::Call;
 use bytes::Bytes;
 use call::Status;
 use prost::Message;
+use proto::queue;
 use proto::{
     etcdserverpb as pb,
     method::Rpc,
@@ -39,26 +40,28 @@ pub fn recipe(rpc: Rpc, call: &mut Call) -> Result<Box<dyn Recipe>, Status> {
 const NO_LEADER_KEY: &str = "\"leader\" field must be provided";
 const NOT_LEADER: &str = "election: not leader";
 
-/// Updates the value of the leader's key, unless the key was deleted since the campaign.
+/// Builds the transaction that sets the value of an election leader's key. It has no effect if the key has been deleted
+/// since the leader's campaign.
 fn proclaim(leader: &LeaderKey, value: Bytes, lease: i64) -> Subrequest {
     let put = queue::put(&leader.key, value, lease);
-    queue::if_created(&leader.key, leader.rev, vec![put], Vec::new())
+    Subrequest::Txn(queue::if_created(&leader.key, leader.rev, vec![put], Vec::new()))
 }
 
 fn resign(leader: &LeaderKey) -> Subrequest {
-    queue::leave(&leader.key, leader.rev)
+    Subrequest::Txn(queue::leave(&leader.key, leader.rev))
 }
 
 #[derive(Debug)]
 enum Stage {
     /// The candidate's key is being created, or looked up if it exists.
     Entering,
-    /// The key existed with another value, which is being replaced.
+    /// The candidate's key already existed with another value, which is being replaced.
     Proclaiming,
     Waiting(Waiter),
-    /// All predecessors are gone; the candidate checks that its own key still exists.
+    /// All candidates ahead of this one have left the election. The candidate checks that its own key still exists before it
+    /// is reported as the leader.
     Confirming,
-    /// Replacing the value failed with this status, and the key is being deleted.
+    /// Replacing the value of the candidate's key failed with this status, and the key is being deleted.
     Resigning(Status),
 }
 
@@ -66,8 +69,8 @@ enum Stage {
 struct Campaign {
     request: CampaignRequest,
     leader: LeaderKey,
-    /// The header of the transaction that entered the queue. As in etcd, the Campaign response carries this header,
-    /// even if the election is won much later.
+    /// The header of the transaction that created or found the candidate's key. As in etcd, the Campaign response
+    /// carries this header, even if the election is won much later.
     header: Option<pb::ResponseHeader>,
     stage: Stage,
 }
@@ -101,7 +104,12 @@ impl Recipe for Campaign {
     fn start(&mut self, lease: i64) -> Step {
         let name = self.request.name.clone();
         self.leader = LeaderKey { key: queue::key(&name, lease), name, rev: 0, lease };
-        Step::Request(queue::enter(&self.leader.key, self.request.value.clone(), lease, None))
+        Step::Request(Subrequest::Txn(queue::enter(
+            &self.leader.key,
+            self.request.value.clone(),
+            lease,
+            None,
+        )))
     }
 
     fn on_response(&mut self, response: Bytes) -> Step {
@@ -130,7 +138,7 @@ impl Recipe for Campaign {
                 Step::Request(resign(&self.leader))
             }
             Stage::Resigning(cause) => Step::Fail(cause.clone()),
-            // The candidate keeps its key and its place in the queue.
+            // The call fails, but the candidate's key is not deleted, so it keeps its place in the election.
             Stage::Entering | Stage::Waiting(_) | Stage::Confirming => Step::Fail(status),
         }
     }
@@ -201,15 +209,15 @@ impl Recipe for Leader {
 
 #[derive(Clone, Copy, Debug)]
 enum ObserveStage {
-    /// A range for the current leader is in flight.
+    /// A Range request for the current leader's key is in flight.
     ReadingLeader,
-    /// The queue is empty, and the observer watches for its first key.
+    /// The election has no candidates. The `Observe` call watches the election's prefix until a candidate creates its key.
     WatchingQueue,
     /// The observer watches the leader's key.
     WatchingLeader,
 }
 
-/// Streams each leader and each of its proclamations.
+/// The Observe method: streams each leader of an election, and each value that the leader proclaims.
 #[derive(Debug)]
 struct Observe {
     request: LeaderRequest,
@@ -226,10 +234,10 @@ impl Observe {
         Subrequest::Range(queue::owner(&queue::prefix(&self.request.name)))
     }
 
-    /// Reports a new leader and starts to watch its key.
+    /// Sends `kv`, the key of the election's new leader, to the client, and starts to watch that key.
     fn follow(&mut self, header: pb::ResponseHeader, kv: KeyValue) -> Step {
         self.stage = ObserveStage::WatchingLeader;
-        let follow = queue::watch(kv.key.clone(), Bytes::new(), header.revision + 1, None);
+        let follow = waiter::watch(kv.key.clone(), Bytes::new(), header.revision + 1, None);
         Step::Send(vec![leader_message(Some(header), kv)], Some(follow))
     }
 
@@ -238,7 +246,7 @@ impl Observe {
             return Step::Finish;
         }
         if response.canceled {
-            // The events were compacted, so the leader must be read again.
+            // The watch was canceled because its events were compacted, so read the election's current leader again.
             return Step::Request(self.lookup());
         }
 
@@ -283,7 +291,7 @@ impl Recipe for Observe {
             None => {
                 self.stage = ObserveStage::WatchingQueue;
                 let prefix = queue::prefix(&self.request.name);
-                Step::Request(queue::watch_all(&prefix, header.revision + 1))
+                Step::Request(waiter::watch_all(&prefix, header.revision + 1))
             }
         }
     }

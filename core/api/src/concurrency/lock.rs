@@ -1,12 +1,13 @@
 //! The Lock methods. Each lock name has a [`queue`] of keys, and the owner of the oldest key holds the lock.
 
 use super::{
-    queue::{self, Waiter},
     recipe::{Recipe, Step, Subrequest, decode},
+    waiter::Waiter,
 };
 use crate::request::Call;
 use bytes::Bytes;
 use call::Status;
+use proto::queue;
 use proto::{
     etcdserverpb::{self as pb, request_op::Request},
     method::Rpc,
@@ -28,10 +29,11 @@ fn delete(key: &Bytes) -> Subrequest {
 
 #[derive(Debug)]
 enum Stage {
-    /// The caller's key is being created, or looked up if it exists.
+    /// The key with which this client queues for the lock is being created, or looked up if it exists.
     Entering,
     Waiting(Waiter),
-    /// All predecessors are gone; the caller checks that its own key still exists.
+    /// All clients ahead in the lock's queue have left. This client checks that its own key still exists before it gets the
+    /// lock.
     Confirming,
 }
 
@@ -53,7 +55,7 @@ impl Lock {
         let revision = queue::create_revision(&response);
         self.revision = revision;
 
-        // The transaction's second operation has read the oldest key of the queue.
+        // The transaction's second operation has read the oldest key under the lock's prefix, whose creator holds the lock.
         let owner = response.responses.get(1).and_then(queue::first_kv);
         if owner.is_none_or(|owner| owner.create_revision == revision) {
             return self.locked(response.header);
@@ -74,7 +76,7 @@ impl Recipe for Lock {
     fn start(&mut self, lease: i64) -> Step {
         self.key = queue::key(&self.request.name, lease);
         let owner = Request::RequestRange(queue::owner(&queue::prefix(&self.request.name)));
-        Step::Request(queue::enter(&self.key, Bytes::new(), lease, Some(owner)))
+        Step::Request(Subrequest::Txn(queue::enter(&self.key, Bytes::new(), lease, Some(owner))))
     }
 
     fn on_response(&mut self, response: Bytes) -> Step {
@@ -99,7 +101,8 @@ impl Recipe for Lock {
     }
 
     fn cleanup(&self) -> Option<Subrequest> {
-        (!matches!(self.stage, Stage::Entering)).then(|| queue::leave(&self.key, self.revision))
+        (!matches!(self.stage, Stage::Entering))
+            .then(|| Subrequest::Txn(queue::leave(&self.key, self.revision)))
     }
 }
 

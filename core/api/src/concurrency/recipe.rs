@@ -1,4 +1,5 @@
-//! A lock or election method as a state machine: it takes the response to one request and returns the next step.
+//! A lock or election method as a state machine: it makes internal KV, lease and watch requests, and each response
+//! determines its next step.
 
 use crate::status;
 use bytes::Bytes;
@@ -7,14 +8,14 @@ use prost::Message;
 use proto::{etcdserverpb as pb, method::Rpc};
 use std::fmt::Debug;
 
-/// A request that the server makes on behalf of a recipe.
+/// An internal request that the server makes to its own services on behalf of a lock or election call.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Subrequest {
     LeaseGrant(pb::LeaseGrantRequest),
     Range(pb::RangeRequest),
     DeleteRange(pb::DeleteRangeRequest),
     Txn(pb::TxnRequest),
-    /// Yields responses until the recipe makes its next request.
+    /// Opens a watch, whose responses arrive until the lock or election call makes its next request.
     Watch(pb::WatchCreateRequest),
 }
 
@@ -37,14 +38,15 @@ impl Subrequest {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     Request(Subrequest),
-    /// Send messages of a streaming response. Then make a new request, or keep listening to the current watch.
+    /// Send these messages to the client of a streaming call. Then make the given internal request or, with `None`, keep
+    /// waiting for events from the current watch.
     Send(Vec<Bytes>, Option<Subrequest>),
     /// End a unary call with this response.
     Reply(Bytes),
     /// End a streaming response with OK.
     Finish,
     Fail(Status),
-    /// Run [`Recipe::cleanup`], then fail.
+    /// Send the request from [`Recipe::cleanup`], which removes the caller's key, then fail the call with this status.
     Abort(Status),
 }
 
@@ -61,8 +63,8 @@ impl Step {
 }
 
 pub trait Recipe: Debug + Send {
-    /// The lease ID that the request names. If it is 0, a new lease is granted before [`Recipe::start`]. The default,
-    /// -1, is for methods that use no lease.
+    /// The lease ID in the client's lock or election request. If it is 0, a new lease is granted before [`Recipe::start`].
+    /// Methods that use no lease return -1.
     fn lease(&self) -> i64 {
         -1
     }
@@ -79,8 +81,9 @@ pub trait Recipe: Debug + Send {
         Step::Fail(status)
     }
 
-    /// Returns the request that removes the caller's key from the queue if the call is aborted. As in etcd, the request
-    /// is sent without credentials. It therefore fails if authentication is on, and the key stays until its lease ends.
+    /// Returns the request that deletes the client's key from the lock's or election's queue if the call is aborted. As in
+    /// etcd, the request is sent without credentials. It therefore fails if authentication is on, and the key stays until
+    /// its lease ends.
     fn cleanup(&self) -> Option<Subrequest> {
         None
     }

@@ -1,6 +1,6 @@
 //! Resumes calls whose wait has ended. Each call goes to the service that is named in its [`Continuation`].
 //!
-//! A read whose round ends with the loss of its leader joins the next round. Only a health check fails instead.
+//! A read whose ReadIndex request is aborted by a leader change is retried with a new one. Only a health check fails instead.
 
 use super::Services;
 use crate::{
@@ -23,8 +23,8 @@ use state::{Reject, Reply};
 use std::mem;
 
 impl Services {
-    /// Resumes the calls that the member's turn has unblocked, then lets each service do a bounded amount of pending
-    /// work.
+    /// Runs after every `Member::turn`. Resumes the calls whose proposal was applied or whose other wait has ended,
+    /// then lets each service do a bounded amount of pending work.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
         if !env.out.logins.is_empty() {
             self.auth.observe(mem::take(&mut env.out.logins), env);
@@ -43,7 +43,8 @@ impl Services {
         }
 
         self.watches.advance(env);
-        // Locks and elections come last, because they consume the responses of the other services.
+        // Advance the lock and election calls last, because they consume the responses that the other services have
+        // just produced for their internal requests.
         let (concurrency, mut keys) = self.concurrency();
         concurrency.advance(&mut keys, env);
     }
@@ -51,11 +52,17 @@ impl Services {
     fn resume_unblocked(&mut self, env: &mut Env<'_>) {
         let mut replies = mem::take(&mut env.out.replies);
         for (request_id, result) in replies.drain(..) {
+            env.room.on_applied(request_id);
             self.on_proposal_result(request_id, result, env);
         }
-        // Keep the allocation for the next turn.
+        // Put the drained vector back, so that the next iteration of the main loop reuses its allocation.
         replies.append(&mut env.out.replies);
         env.out.replies = replies;
+
+        env.room.take_read(env.out);
+        if env.room.has_woken() {
+            env.resume_held();
+        }
 
         for request_id in mem::take(&mut env.out.dropped) {
             if let Some(wait) = env.waits.take(request_id) {
@@ -76,7 +83,8 @@ impl Services {
             }
         }
 
-        // No batch is sealed while a snapshot is being installed, so the file may lack applied entries until then.
+        // The backend commits nothing while a snapshot is being installed, so the database file may lack applied
+        // entries. The calls that wait for a commit stay waiting until the installation ends.
         let is_installing = env.member.installing_index().is_some();
         if !is_installing {
             for wait in env.waits.take_committed(env.member.batches_committed()) {
@@ -89,7 +97,7 @@ impl Services {
         }
     }
 
-    /// Moves a read whose round has ended with its leader into the next round. The call keeps its deadline. A health
+    /// Retries a read whose ReadIndex request was aborted by a leader change. The call keeps its deadline. A health
     /// probe fails instead, because its caller asks whether the member can serve now.
     fn on_read_cut_off(&mut self, ticket: Ticket, env: &mut Env<'_>) {
         let Some(wait) = env.waits.get(ticket) else { return };
@@ -100,14 +108,14 @@ impl Services {
         }
     }
 
-    /// Resumes a call whose wait delivers no value, such as a wait for a read index, an applied index or a backend
-    /// commit.
+    /// Resumes a call that has waited for an event without a result value, such as a read index, an applied index or a
+    /// backend commit.
     fn resume(&mut self, wait: Wait, env: &mut Env<'_>) {
         let Wait { requester, reason, next, since, timing } = wait;
         env.timer.current = CallTiming { read_index_ms: env.now - since, ..timing };
 
         match next {
-            Continuation::Propose(postponed) => env.propose_postponed(requester.client(), &postponed),
+            Continuation::Propose(postponed) => env.propose_postponed(requester.client(), postponed),
             Continuation::Read(step) => self.ranges.read(requester.client(), step, env),
             Continuation::Lease(step) => self.leases.resume(requester, step, reason, env),
             Continuation::Auth(step) => self.auth.resume(requester.client(), step, env),
@@ -116,6 +124,7 @@ impl Services {
             Continuation::Maintenance(step) => self.maintenance.resume(requester.client(), &step, env),
             Continuation::Probe => self.health.finish_probe(requester.client(), Ok(())),
             Continuation::Respond
+            | Continuation::Held
             | Continuation::Fetch { .. }
             | Continuation::Watch { .. }
             | Continuation::Recipe => {
@@ -126,7 +135,8 @@ impl Services {
 
     fn on_proposal_result(&mut self, request_id: u64, result: Result<Reply, Reject>, env: &mut Env<'_>) {
         let Some(Wait { requester, reason, next, since, timing }) = env.waits.take(request_id) else {
-            // The call has ended, so nobody will read the ranges of its write.
+            // No client waits for this result any more. If it is a transaction whose range reads were left for after
+            // the apply, release the revision that those reads have pinned against compaction.
             if let Ok(Reply::Deferred(unread)) = result {
                 env.member.state_mut().discard_deferred(&unread);
             }
@@ -138,7 +148,8 @@ impl Services {
 
         match (next, result) {
             (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
-            // This proposal was to clear a lease's checkpoint. Retry the renewal even if the proposal was rejected.
+            // A lease renewal has waited for a proposal that clears the lease's checkpoint. Retry the renewal, even if
+            // that proposal was rejected.
             (Continuation::Lease(step), _) => self.leases.resume(requester, step, reason, env),
             (Continuation::Auth(step), Ok(Reply::Auth { revision, response: answer })) => {
                 self.auth.on_applied(requester.client(), step, revision, answer, env);
@@ -188,15 +199,20 @@ impl Services {
             | ReadDone::Chunk { tag, .. }
             | ReadDone::Events { tag, .. }
             | ReadDone::Image { tag, .. } => *tag,
-            ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Log(_) => {
+            ReadDone::History(_)
+            | ReadDone::Compaction(_)
+            | ReadDone::Count(_)
+            | ReadDone::Rows
+            | ReadDone::Log(_) => {
                 unreachable!("the member started this job")
             }
-            ReadDone::Scrub(_) | ReadDone::Census(_) | ReadDone::Usage { .. } => {
+            ReadDone::Compared(_) | ReadDone::Scrub(_) | ReadDone::Usage { .. } => {
                 unreachable!("the server started this job")
             }
         };
 
-        // Queued jobs must start even if the client of this one has gone.
+        // Tell the services that this reader-thread job has ended, even if its client has gone, so that they can start
+        // their queued jobs.
         self.ranges.on_job_finished(ticket);
         self.watches.on_job_finished(ticket);
         self.maintenance.on_job_finished(ticket, env);
@@ -239,7 +255,8 @@ impl Services {
 
     /// Serves a request locally instead of forwarding it, because this member has become the leader meanwhile.
     fn serve_as_leader(&mut self, wait: Wait, env: &mut Env<'_>) {
-        // A renewal need not wait for unapplied entries here. Its keep-alive stream does that when necessary.
+        // A lease renewal need not wait here for committed entries to be applied. Its keep-alive stream waits for them
+        // when necessary.
         if env.is_all_applied() || matches!(wait.next, Continuation::Lease(LeaseStep::Forward(_))) {
             self.resume(Wait { timing: env.timer.current, ..wait }, env);
         } else {

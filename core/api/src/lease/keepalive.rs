@@ -1,8 +1,8 @@
 //! One keep-alive stream. Its requests are answered strictly in order.
 //!
 //! The oldest request may have to wait for a confirmation of the leadership, for a read index, for entries to be applied,
-//! for a checkpoint to be cleared or for the leader's response. After a wait it is tried again from the start.
-//! A follower forwards the requests behind the oldest along with it, so that they share one round trip.
+//! for a checkpoint to be cleared or for the leader's response. After a wait it is tried again from the start. A follower
+//! forwards the oldest request to the leader together with the later ones, so that they share one round trip.
 
 use crate::{
     auth::{access, credentials::Credentials},
@@ -21,15 +21,15 @@ use proto::etcdserverpb as pb;
 use state::{auth::Access, kv::HeaderFields, lease::Renewal};
 use std::{collections::VecDeque, mem};
 
-/// Maximum number of unanswered requests per stream. The stream fails if its client sends more. A client may renew all
-/// its leases at once, and all those requests wait for one confirmation.
+/// Maximum number of unanswered requests per stream. The stream fails if its client sends more. A client may renew all its
+/// leases at once, and all those requests queue up while the leader confirms its leadership.
 const QUEUED_MAX: usize = 100_000;
 
 /// A queue with room for at most this many requests (1 KiB) is not charged to the memory budget.
 const UNCHARGED_MAX: usize = 64;
 
-/// A follower forwards this many times as many requests as the leader has last answered. Go answers only one, and so is
-/// spared long lists.
+/// Limits the lease renewals that a follower forwards in one request: at most this factor times the number that the leader
+/// answered in its last response. A Go leader answers only one renewal per request, so long batches would be wasted on it.
 const FORWARD_GROWTH: usize = 64;
 
 /// A request to renew a lease.
@@ -45,36 +45,39 @@ pub struct Stream {
     credentials: Credentials,
     requires_leader: bool,
     is_half_closed: bool,
-    /// The unanswered requests after the oldest. It is usually empty and unallocated.
+    /// The unanswered requests after the oldest one. The queue is usually empty and unallocated.
     queue: VecDeque<KeepAlive>,
-    /// The memory of a long queue.
+    /// Counts `queue` against the memory budget; `None` while the queue is small (a capacity of at most [`UNCHARGED_MAX`]
+    /// requests).
     charge: Option<Charge>,
     oldest: Progress,
-    /// The number of requests that may be forwarded along with the oldest.
+    /// Maximum number of queued requests that are forwarded to the leader along with the oldest one.
     further_max: usize,
 }
 
-/// The progress of a stream's oldest request.
+/// The state of the oldest unanswered request on a keep-alive stream.
 #[derive(Debug, Default)]
 struct Progress {
-    /// `None` if all requests are answered.
+    /// The oldest unanswered request; `None` if all requests are answered.
     request: Option<KeepAlive>,
     is_waiting: bool,
-    /// The response's header and revision. They are read first, so that the revision is never newer than the renewal.
+    /// The response's header and revision. They are read before the lease is renewed, so that the revision is never
+    /// newer than the renewal.
     header: Option<(HeaderFields, i64)>,
     has_waited_for_apply: bool,
 }
 
-/// The result of a read round that a renewal waits for.
+/// What a ReadIndex round must establish before a lease renewal can be answered.
 #[derive(Clone, Copy, Debug)]
 pub enum Proof {
     Leadership(Confirmation),
-    /// This follower knows the keys that the lease had when the request arrived.
+    /// The round must show that this follower has applied all entries that were committed when the keep-alive request
+    /// arrived. The follower then knows all keys of the lease, and can check the client's permission for them.
     CurrentKeys(Confirmation),
 }
 
 impl Proof {
-    /// Starts a round if necessary.
+    /// True if the renewal must still wait for its ReadIndex round. Starts a round if necessary.
     pub fn is_pending(self, env: &mut Env<'_>) -> bool {
         match self {
             Proof::Leadership(round) => env.member.awaits_confirmation(round),
@@ -85,9 +88,10 @@ impl Proof {
 
 pub enum StreamState {
     Open,
-    /// The lease of the oldest request has expired. Call [`Stream::retry`] after the next turn.
+    /// The lease of the oldest request has expired. Call [`Stream::retry`] after the next turn of the main loop, by which
+    /// time the lease may be revoked.
     AwaitsRevocation,
-    /// Call [`Stream::retry`] once the proof is no longer pending.
+    /// The oldest request waits for a ReadIndex round. Call [`Stream::retry`] once [`Proof::is_pending`] is false.
     AwaitsProof(Proof),
     /// The client has closed its side, and all its requests are answered.
     Finished,
@@ -124,18 +128,23 @@ impl Stream {
         Ok(state)
     }
 
-    /// Does the part of a waiting request that must not wait for the requests before it.
+    /// Does the urgent part of a keep-alive request that cannot be answered yet. A leader extends the lease, so that it does
+    /// not expire meanwhile. A follower starts the ReadIndex round that it needs before it can check the client's
+    /// permissions.
     fn prepare(&self, request: KeepAlive, env: &mut Env<'_>) {
-        // As in Go etcd, this check sees only the applied keys. The response has a check of its own.
+        // As in Go etcd, this permission check sees only the keys that applied entries have attached to the lease. `serve`
+        // checks the permission again before it responds.
         if env.is_leader() && self.is_permitted(request.lease, env) {
             env.member.extend_lease(request.lease);
         }
 
-        // Start the round now, so that it overlaps the forwarding of earlier requests. A Go leader takes one at a time.
+        // Start this request's ReadIndex round now, so that it runs while earlier requests are being forwarded to the
+        // leader. Forwarding can take long, because a Go leader answers one renewal at a time.
         self.awaits_current_keys(request.confirmation, env);
     }
 
-    /// True if this follower's keys may be too old for a check of the permission. Starts a round if necessary.
+    /// True if this member is a follower that must catch up with the leader's commit index before it can check the client's
+    /// permission for the lease's keys. Starts a ReadIndex round if necessary.
     #[inline]
     fn awaits_current_keys(&self, confirmation: Confirmation, env: &mut Env<'_>) -> bool {
         !env.is_leader()
@@ -174,7 +183,8 @@ impl Stream {
         self.oldest.is_waiting = false;
     }
 
-    /// Records a successful wait, so that the next attempt does not repeat it.
+    /// Lets the stream's oldest request be tried again after a wait. If it has waited for committed entries to be applied,
+    /// it does not wait for that a second time.
     pub fn end_wait(&mut self, waited_for: WaitFor) {
         self.oldest.has_waited_for_apply |= matches!(waited_for, WaitFor::Applied(_));
         self.retry();
@@ -182,7 +192,8 @@ impl Stream {
 
     pub fn on_renewed_by_leader(&mut self, renewed: &Renewed, env: &mut Env<'_>) {
         let header = self.oldest.header;
-        // `respond` takes the header, which all these responses share.
+        // The responses to all renewals of the forwarded batch use the same header. `respond` clears `oldest.header`, so set
+        // it again for each response.
         for ttl in [renewed.ttl].iter().chain(&renewed.further) {
             self.oldest.header = header;
             self.respond(*ttl, env);
@@ -195,7 +206,8 @@ impl Stream {
         let Some(KeepAlive { lease, .. }) = self.oldest.request else { return };
         let header = mem::take(&mut self.oldest).header;
         self.oldest.request = self.queue.pop_front();
-        // Free a long queue together with its charge.
+        // If the queue had grown large enough to be charged to the memory budget and is empty again, free its memory and the
+        // charge.
         if self.queue.is_empty() && self.charge.take().is_some() {
             self.queue = VecDeque::new();
         }
@@ -218,7 +230,7 @@ impl Stream {
             self.oldest
                 .header
                 .get_or_insert_with(|| (headers::fields(env.member), env.member.state().revision()));
-            // `respond` resets this. Every other path below waits, and so ends the loop.
+            // Assume that the request has to wait, which ends the loop. If it is answered, `respond` clears the flag.
             self.oldest.is_waiting = true;
 
             if env.member.awaits_confirmation(confirmation) {
@@ -237,7 +249,8 @@ impl Stream {
             match env.member.renew(lease) {
                 Renewal::Renewed { ttl } => self.respond(ttl, env),
                 Renewal::NotFound if self.is_caught_up(env) => self.respond(0, env),
-                // The grant may be committed but not applied yet.
+                // The lease's grant may be committed but not applied yet, so apply all committed entries before reporting it
+                // as missing.
                 Renewal::NotFound => env.wait_for_apply(self.id, next),
                 Renewal::NotPrimary => self.forward(lease, env),
                 Renewal::Expired => return Ok(StreamState::AwaitsRevocation),
@@ -250,19 +263,21 @@ impl Stream {
         Ok(StreamState::Open)
     }
 
-    /// Forwards the oldest request, and the next ones up to the first that is not known to be permitted.
+    /// Forwards the stream's oldest renewal to the leader, in one batch with those queued behind it. The batch ends before
+    /// the first renewal that the client is not permitted to make, or whose permissions cannot be checked yet.
     fn forward(&mut self, lease: i64, env: &mut Env<'_>) {
         let further = self.queue.iter().take(self.further_max).take_while(|request| {
             !self.awaits_current_keys(request.confirmation, env) && self.is_permitted(request.lease, env)
         });
         let further = further.map(|request| request.lease).collect();
 
-        // All responses share this header, so it must not be older than any of the requests.
+        // The responses to the whole batch of renewals share one header. Take the revision now, so that it is not older than
+        // the arrival of any request in the batch.
         self.oldest.header = Some((headers::fields(env.member), env.member.state().revision()));
         env.forward(self.id, LeaseStep::Forward(Renewals { lease, follower: None, further }));
     }
 
-    /// True if this leader's state may be too old to decide the oldest request.
+    /// True if this member leads, and must apply all committed entries before it answers the oldest renewal.
     fn must_apply_first(&self, env: &mut Env<'_>) -> bool {
         env.is_leader()
             && !self.is_caught_up(env)

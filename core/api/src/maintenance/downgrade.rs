@@ -77,7 +77,7 @@ pub fn respond(id: CallId, env: &mut Env<'_>) {
 
 pub fn fail(requester: Requester, step: DowngradeStep, status: &Status, env: &mut Env<'_>) {
     match (requester, step) {
-        // etcd only logs a failed cancellation.
+        // As in etcd, a failed cancellation is only logged, and the client gets a successful response.
         (Requester::Client(id), DowngradeStep::Request(DowngradeAction::Cancel, _)) => {
             log::warn!(error = status.message.as_str(); "failed to cancel downgrade");
             respond(id, env);

@@ -1,6 +1,7 @@
 //! Hashes of the key space or the database file.
 //!
-//! A hash reads everything, and holds the changed keys in memory, so only one is computed at a time.
+//! Computing a hash reads all rows, and needs memory for each key changed since the last compaction. So only one is computed
+//! at a time.
 
 use crate::{
     call_queue::CallQueue,
@@ -23,7 +24,8 @@ const PEERS_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub enum HashTarget {
-    /// Revision 0 means the current one when the computation starts.
+    /// The keys at `revision`. Revision 0 means the current one when the computation starts. If `rests` is true, hashing
+    /// pauses regularly, to leave time for other work.
     Keys {
         revision: i64,
         rests: bool,
@@ -40,11 +42,12 @@ struct HashRequest {
 
 #[derive(Debug, Default)]
 pub struct Hashes {
-    /// Requests from peers, which are corruption checks. They go before those from clients.
+    /// Queued hash requests from peers, which check for corruption. They are served before those from clients.
     peers: VecDeque<HashRequest>,
     clients: CallQueue<HashRequest>,
     running: Option<Ticket>,
-    /// The client of the latest hash. Its job ends early once this is dropped.
+    /// The client call for which a hash job was last started. Dropping the `Interest` when that call is canceled stops the
+    /// job early.
     interest: Option<(CallId, Interest)>,
 }
 
@@ -72,7 +75,7 @@ impl Hashes {
         self.peers.pop_front().or_else(|| self.clients.pop().map(|(_, request)| request))
     }
 
-    /// Starts the next queued hash if the finished job, `ticket`, was the running hash.
+    /// Called when the reader job `ticket` has finished. If that job was computing a hash, starts the next queued hash.
     pub fn on_job_finished(&mut self, ticket: Ticket, env: &mut Env<'_>) {
         if self.running.take_if(|running| *running == ticket).is_some() {
             self.start_next(env);
@@ -107,7 +110,7 @@ impl Hashes {
     }
 }
 
-/// Returns the ticket of the reader job, or `None` if the request was answered at once.
+/// Starts to compute a hash. Returns the ticket of the reader job, or `None` if the request was answered at once.
 fn start(requester: Requester, target: HashTarget, pace: Pace, env: &mut Env<'_>) -> Option<Ticket> {
     let next = MaintenanceStep::Hash;
     let HashTarget::Keys { revision, .. } = target else {

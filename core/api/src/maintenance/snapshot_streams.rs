@@ -10,22 +10,23 @@ use proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use units::Time;
 
-/// Limit on the reader jobs in flight, whose results no charge covers. It keeps both threads for long reads busy.
+/// Maximum number of jobs that read chunks for `Snapshot` streams at the same time. A limit is needed because the memory
+/// budget does not count their results. Four are enough to keep busy the two reader threads that run long jobs.
 const JOBS_MAX: usize = 4;
 
 #[derive(Debug)]
 struct Backup {
     image: Box<ImageReader>,
-    /// The storage version of the image.
+    /// The storage schema version of the database that is being sent.
     version: String,
 }
 
 #[derive(Debug, Default)]
 pub struct SnapshotStreams {
-    /// The backups for which no reader job is running.
+    /// The snapshot streams for which no reader job is running.
     waiting: StreamQueue<Backup>,
     jobs: Vec<Ticket>,
-    /// The start of each backup, also while a reader job has its image.
+    /// When each snapshot stream started. Unlike `waiting`, this includes the streams whose reader job is running.
     started_at: BTreeMap<CallId, Time>,
 }
 
@@ -42,7 +43,7 @@ impl SnapshotStreams {
         );
     }
 
-    /// Starts a reader job for the next chunks of each backup whose client has read enough of the earlier ones.
+    /// Starts a reader job for the next chunks of each snapshot stream whose client has read enough of the earlier ones.
     pub fn advance(&mut self, env: &mut Env<'_>) {
         while self.has_work()
             && let Some((id, Backup { image, version })) = self.waiting.ready.pop_with_memory(env)

@@ -15,7 +15,7 @@ use units::MemberId;
 
 #[derive(Debug, Default)]
 pub struct Transfers {
-    /// The waiting calls, by the ID of their target.
+    /// The waiting `MoveLeader` calls, ordered by the ID of the member that is to become the leader.
     pending: BTreeSet<(MemberId, Ticket)>,
 }
 
@@ -40,17 +40,17 @@ impl Transfers {
         let ticket =
             env.wait(call.id, WaitFor::Transfer, MaintenanceStep::MoveLeader, call.deadline.client_only());
         self.pending.insert((target_id, ticket));
-        // The target may be this member, which leads already.
+        // Respond at once if the target of the transfer is this member, which is already the leader.
         self.advance(env);
         Ok(())
     }
 
-    /// Forgets the calls that have expired or were canceled.
+    /// Forgets the `MoveLeader` calls that have timed out or were canceled.
     pub fn forget_ended(&mut self, env: &Env<'_>) {
         self.pending.retain(|(_, ticket)| env.waits.contains(*ticket));
     }
 
-    /// Responds to the calls whose target leads.
+    /// Responds to the `MoveLeader` calls whose target has become the leader.
     pub fn advance(&mut self, env: &mut Env<'_>) {
         if self.pending.is_empty() {
             return;

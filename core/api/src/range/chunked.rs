@@ -1,9 +1,11 @@
 //! Large unary responses, encoded chunk by chunk as their clients read them.
 //!
-//! A response keeps a view (an immutable snapshot) of the database open, which prevents the reuse of that view's pages. It moves on to
-//! newer views while they have its rows.
-//! To release its view, the rest of the response is loaded into memory after [`VIEW_MS_MAX`], or sooner if the view crowds the quota.
-//! If the rest does not fit, the call fails once its client stops reading, or before the pages fill the quota.
+//! A response keeps a view (an immutable snapshot) of the database open, which prevents the reuse of that view's pages. The
+//! response switches to a newer view whenever the newer view still has all rows that it needs.
+//!
+//! To release its view, the rest of the response is loaded into memory after [`VIEW_MS_MAX`], or sooner if the pinned
+//! pages take too much of the database's quota. If the rest does not fit in memory, the call fails once its client
+//! stops reading, or before the pages fill the quota.
 
 use super::views::{self, Job};
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
@@ -14,47 +16,53 @@ use state::{ChunkedResponse, KvReply, space::PinnedSpace};
 use std::collections::BTreeMap;
 use units::Time;
 
-/// Limit on the chunks that reader threads are asked for at a time, which no charge covers. It keeps both threads busy.
+/// Maximum number of chunks that reader threads encode at a time. The memory budget does not count these chunks, so they
+/// need a limit. Four are enough to keep busy the two reader threads that run long jobs.
 const JOBS_MAX: usize = 4;
 
-/// Milliseconds after which a response gives up its view if it can.
+/// Milliseconds after which a chunked response loads all its remaining rows into memory, if they fit. It can then close its
+/// read snapshot of the database, whose pages cannot be reused while it is open.
 const VIEW_MS_MAX: u64 = 60_000;
 
-/// A client that takes this many milliseconds for a chunk, less than a kilobyte a second, has stopped reading.
+/// A client that takes this many milliseconds to read one chunk, less than a kilobyte a second, counts as having stopped.
 const CHUNK_MS_MAX: u64 = 300_000;
 
-/// While other lists wait for the memory of its keys, a list may go unread for only this many milliseconds.
+/// While other range reads wait for memory, a chunked response may be failed to free its memory once its client has read
+/// nothing for this many milliseconds.
 const SILENT_MS_MAX: u64 = 2000;
 
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
     responses: BTreeMap<CallId, Response>,
-    /// The calls whose clients have room for another chunk, and for which no job runs.
+    /// The calls that are ready for their next chunk: the client has read enough of the earlier ones, and no reader thread
+    /// is encoding one.
     ready: CallQueue<()>,
     jobs: Vec<Job>,
 }
 
 #[derive(Debug)]
 struct Response {
-    /// `None` while a reader thread encodes the next chunk.
+    /// The part of the response that is still to be sent; `None` while a reader thread encodes the next chunk.
     rest: Option<Box<ChunkedResponse>>,
     started_at: Time,
     last_chunk_at: Time,
-    /// The share of the memory budget that covers the list of rows still to send.
+    /// Counts the list of rows that are still to be sent against the memory budget.
     charge: Charge,
 }
 
-/// The step that a response takes about its view.
+/// What a chunked response does about the view (read snapshot) of the database that it keeps open.
 #[derive(Debug)]
 enum ViewAction {
     Keep,
-    /// Reads all remaining rows into memory, and so releases the view.
+    /// Reads all remaining rows of the response into memory, so that its read snapshot of the database can be closed.
     LoadRest,
     Fail(Status),
 }
 
 impl Response {
-    /// Renews the view if it can. `may_load` is true if another job may start.
+    /// Moves the response to the newest read snapshot (view) of the database if possible. Then decides whether the response
+    /// keeps its snapshot, loads its remaining rows into memory, or fails. `may_load` is true if a reader job may start to
+    /// load the rows.
     fn review(
         &mut self,
         id: CallId,
@@ -66,7 +74,8 @@ impl Response {
         let pinned = views::renew(rest.view_mut(), env);
         let age_ms = env.now - self.started_at;
 
-        // All jobs together must not make memory short.
+        // Several responses (up to `JOBS_MAX`) may load all their remaining rows at the same time, so each gets only its
+        // share of the free memory.
         let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
         let is_due = age_ms >= VIEW_MS_MAX || pinned >= PinnedSpace::High;
         if is_due && may_load && rest.remaining() <= bytes_max {
@@ -143,7 +152,8 @@ impl ChunkedResponses {
         }
     }
 
-    /// Starts the next job of a response that has none, or fails the response.
+    /// Starts the next reader job of a response, or fails the response, as `action` says. No job of the response may be
+    /// running.
     fn continue_with(&mut self, id: CallId, action: ViewAction, env: &mut Env<'_>) {
         self.ready.remove(id);
         let rest = self.responses.get_mut(&id).and_then(|response| response.rest.take());
@@ -180,13 +190,15 @@ impl ChunkedResponses {
         }
     }
 
-    /// Fails the lists that have been unread longest, until the keys of the others fit the budget.
+    /// Frees memory by failing the chunked responses whose clients have stopped reading, longest idle first. Stops once the
+    /// key lists of the remaining responses fit the memory budget.
     pub fn evict_stopped(&mut self, env: &mut Env<'_>) {
         let mut paused = Vec::new();
         for (id, response) in &self.responses {
             let waits_for_client = response.rest.is_some() && !self.ready.contains(*id);
             if waits_for_client && response.charge.bytes() > super::FEW_KEYS_BYTES {
-                // Before its last chunk, the list may have waited for the server.
+                // Count the client as idle only since its last chunk was queued. Before that, it may have been waiting for
+                // the server.
                 paused.push((env.backlogs.silent_ms(*id).min(env.now - response.last_chunk_at), *id));
             }
         }

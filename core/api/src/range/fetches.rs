@@ -1,7 +1,7 @@
-//! The responses of many rows that wait for a reader thread.
+//! Queues the *fetches* of large responses: the reader jobs that read the values of many rows and encode them.
 //!
-//! Each [`FetchStage`] has queues of its own, and one running job, which bounds the memory of responses that are being built.
-//! A short list therefore never waits for a long one to be measured or built.
+//! Each kind of job ([`FetchStage`]) has its own queues and runs one job at a time, which bounds the memory of responses
+//! that are being built. A short response therefore never waits for a long one to be measured or built.
 
 use super::views::{self, Job};
 use crate::{
@@ -23,10 +23,11 @@ struct Queued {
 
 #[derive(Debug, Default)]
 struct Stage {
-    /// The fetches of few keys, which wait while their connection is congested.
+    /// The responses with few keys that wait for a reader thread. Unlike those in `many`, they hold little memory, and so
+    /// may be paused while their connection is congested.
     few: CallQueue<Queued>,
     many: CallQueue<Queued>,
-    /// The two queues take turns.
+    /// True if `few` is tried before `many` next time. It alternates, so that neither queue starves.
     prefers_few: bool,
     running: Option<(Job, [Charge; 2])>,
 }
@@ -62,7 +63,8 @@ impl Fetches {
         queue.push(id, Queued { step, fetch, timing: env.timer.current, queued_at: env.now, charge, window });
     }
 
-    /// Starts a job in each idle stage, if there is memory for its response.
+    /// Starts the next queued reader job of each [`FetchStage`] that has none running, if the memory budget has room for the
+    /// response.
     pub fn start(&mut self, env: &mut Env<'_>) {
         for stage in self.stages.iter_mut().filter(|stage| stage.running.is_none()) {
             let Some((id, Queued { step, mut fetch, timing, charge, window, .. })) = stage.pop(env) else {
@@ -80,7 +82,8 @@ impl Fetches {
         }
     }
 
-    /// Renews the views of the queued fetches, and fails those whose old pages would fill the quota.
+    /// Moves the responses that wait for a reader thread to the newest read snapshot (view) of the database where possible.
+    /// Fails a response if its old snapshot keeps so many pages from being reused that the quota would fill.
     pub fn release_old_views(&mut self, env: &mut Env<'_>) {
         let mut ended = Vec::new();
         for Stage { few, many, running, .. } in &mut self.stages {

@@ -1,16 +1,19 @@
-//! The reads that walk the index, and those that wait for the memory to do so.
+//! The *scans*: range reads that collect their keys from the index over several turns, and those that wait for the
+//! memory to do so.
 //!
-//! The keys that scans have found share half of the memory budget. A scan's need is unknown until it ends, so each one
-//! just begins. If it outgrows what the others leave, it drops its keys and waits, to begin again with twice the memory
-//! reserved. A waiting scan holds no keys, so the others can always finish. The largest scans are the first to wait, and
-//! the last to go on. A waiting scan gives its revision up to a compaction, or history would fill the quota.
+//! The keys that scans have collected share half of the memory budget. The memory that a scan needs is unknown until it
+//! ends, so each one starts without a reservation. If it outgrows what the other scans leave, it drops its keys and waits.
+//! It later restarts with twice that memory reserved. A waiting scan holds no keys, so the running ones can always finish.
+//! The largest scans are the first to wait, and the last to restart. A waiting scan does not block the compaction of its
+//! revision, because old revisions would otherwise fill the quota.
 
 use crate::{call_queue::CallQueue, env::Env, slow::CallTiming, status};
 use call::{Budget, CallId, Charge, Purpose};
 use state::{RangeTask, State, kv::RangeStream};
 use std::collections::BTreeMap;
 
-/// A scan of up to this many bytes never waits. It is a page of 2,000 keys with their values.
+/// A scan whose keys take at most this many bytes never waits for memory. That is enough for a paginated read of 2,000
+/// keys with their values.
 const SMALL_BYTES: usize = 32 << 10;
 
 #[derive(Debug)]
@@ -28,7 +31,7 @@ impl Task {
         }
     }
 
-    /// Releases the revision of an abandoned task.
+    /// Releases the revision that an abandoned scan has pinned against compaction.
     pub fn end(self, state: &mut State) {
         match self {
             Task::Unary(mut task) => state.end_range(&mut task),
@@ -41,14 +44,16 @@ impl Task {
 pub struct Scan {
     pub task: Task,
     pub timing: CallTiming,
-    /// Covers the keys found so far, or the reservation if that is larger.
+    /// The scan's charge against the memory budget: the size of the keys found so far. A scan that has restarted after
+    /// waiting for memory is charged at least the amount reserved for it.
     pub charge: Charge,
 }
 
-/// The position of a waiting scan: the smallest goes first, and the oldest among equals.
+/// The sort key of a scan in the queue of those that wait for memory. The scan that needs least goes first; among equals,
+/// the oldest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
-    /// The memory to reserve when the scan begins again.
+    /// The bytes of memory to reserve for the scan when it restarts: twice what it held when it had to stop.
     bytes: usize,
     arrival: u64,
 }
@@ -61,9 +66,12 @@ pub struct Scans {
     arrivals: u64,
 }
 
-/// True if a scan may hold `bytes` beside the `others` of all other scans. It must leave three times as much for smaller ones,
-/// unless the others are so few that it counts as alone. The lists that are being sent have a limit of their own, because their
-/// clients may be slow. Smaller scans may go beyond it, so that a page does not wait for whole lists.
+/// True if a scan may hold `bytes` of keys while all other scans together hold `others`.
+///
+/// All scans together get half of the memory budget. Once the other scans use more than half of that, a scan must leave
+/// three times its own size free for smaller scans. A scan must also wait while the responses that are being sent to
+/// possibly slow clients ([`Purpose::Lists`]) exceed a separate memory limit. That limit is higher for smaller scans, so
+/// that a paginated read does not wait behind reads of whole ranges.
 fn fits(bytes: usize, others: usize, budget: &Budget) -> bool {
     let share = budget.limit() / 2;
     let has_room = others <= share / 2 || others + 4 * bytes <= share;
@@ -73,7 +81,8 @@ fn fits(bytes: usize, others: usize, budget: &Budget) -> bool {
 }
 
 impl Scans {
-    /// Queues a scan for its next step.
+    /// Queues a scan of the key index for its next step. If the keys found so far do not fit the available memory, the scan
+    /// discards them and waits for memory, to start over later.
     pub fn push(&mut self, id: CallId, mut scan: Scan, state: &mut State, budget: &Budget) {
         let bytes = scan.task.bytes();
         let charged = scan.charge.bytes();
@@ -95,7 +104,9 @@ impl Scans {
         self.waiting.insert(place, (id, scan));
     }
 
-    /// Moves the waiting scans past the last compaction, and fails those that cannot move. A waiting stream pins no revision.
+    /// Keeps the scans that wait for memory from blocking a compaction. If a scan's pinned revision has been compacted, the
+    /// pin is released and the scan restarts at the current revision. It fails instead if it is a transaction or has asked
+    /// for that revision. A waiting `RangeStream` pins no revision, and is left alone.
     pub fn renew_waiting(&mut self, env: &mut Env<'_>) {
         self.waiting.retain(|place, (id, scan)| {
             let Task::Unary(task) = &mut scan.task else { return true };
@@ -113,7 +124,7 @@ impl Scans {
         });
     }
 
-    /// Lets the smallest waiting scan begin again, if it fits.
+    /// Restarts the smallest scan that waits for memory, if its reservation fits the budget.
     pub fn admit(&mut self, budget: &Budget) {
         if self.may_admit(budget)
             && let Some((Place { bytes, .. }, (id, mut scan))) = self.waiting.pop_first()

@@ -1,6 +1,6 @@
 //! Encodes events once for all streams that send them, whether they get them live or from history.
 //!
-//! The table only finds encodings. The streams own them, so each is freed when its last stream has sent it.
+//! The table holds only weak references. The streams own the encodings, so each is freed when its last stream has sent it.
 
 use call::{Budget, SharedBytes};
 use mvcc::watch::{Event, EventId, SHARED_BYTES_MIN};
@@ -9,26 +9,28 @@ use std::{
     sync::{Arc, Weak},
 };
 
-/// The table is purged when it has doubled, and has grown by this many entries.
+/// The table of shared event encodings is purged of dead entries when its length reaches twice its length after the last
+/// purge, plus this constant.
 const PURGE_STEP: usize = 64;
 
 #[derive(Debug)]
 struct Encoding {
-    /// The events after the first. Different watchers may select different ones.
+    /// The IDs of the encoded events after the first. A lookup must compare them, because two watchers may select
+    /// different events that begin with the same one.
     rest: Vec<EventId>,
     bytes: Weak<SharedBytes>,
 }
 
 #[derive(Debug, Default)]
 pub struct Encodings {
-    /// Keyed by the first event and the number of events.
+    /// The known encodings, keyed by the ID of their first event and their number of events.
     table: BTreeMap<(EventId, usize), Encoding>,
     len_after_purge: usize,
 }
 
 impl Encodings {
-    /// Returns the encoding of `events` in pieces. A large event is a piece of its own, so that watchers share it even
-    /// if they differ in the events around it.
+    /// Returns the protobuf encoding of `events` as buffers that are shared between watch streams. Each large event gets its
+    /// own buffer, so that watchers can share it even if the events around it differ.
     pub fn pieces(&mut self, events: &[Event], budget: &Budget) -> impl Iterator<Item = Arc<SharedBytes>> {
         let is_small = |event: &Event| event.encoded_len() < SHARED_BYTES_MIN;
         events.chunk_by(move |a, b| is_small(a) && is_small(b)).map(|run| self.piece(run, budget))
@@ -44,7 +46,8 @@ impl Encodings {
             return bytes;
         }
 
-        // A row is a slice of a page or of a larger block. A copy keeps only itself alive, so its charge is exact.
+        // Copy the events. Their data is a slice of a database page or of a larger buffer, which sharing would keep
+        // alive. A copy keeps only itself alive, so the memory budget counts it exactly.
         let mut bytes = Vec::with_capacity(events.iter().map(Event::encoded_len).sum());
         for event in events {
             event.encode(&mut bytes);

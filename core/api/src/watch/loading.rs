@@ -1,7 +1,8 @@
-//! Has reader threads load the stored events of watch streams. Connections take turns.
+//! Schedules the reader-thread jobs that load watch events from the database. Client connections are served round-robin.
 //!
-//! A stream that waits for its client moves on to the newest view of the database at each tick, so it pins no old pages.
-//! Only after a compaction of its events must it keep a view, for at most [`VIEW_MS_MAX`], and while the quota has room.
+//! A stream that waits for its client switches to the newest view (read snapshot) of the database at each tick, so it
+//! pins no old pages. It must keep an old view only if its events have been compacted. It may do so for at most
+//! [`VIEW_MS_MAX`], and only while the quota has room.
 
 use super::{Watches, sender::Sender};
 use crate::{call_queue::CallQueue, continuation::Continuation, env::Env, status, waits::Ticket};
@@ -12,19 +13,22 @@ use state::space::PinnedSpace;
 use std::{collections::BTreeMap, sync::Arc};
 use units::Time;
 
-/// Limit on a lane's reader jobs in flight, whose results no charge covers. It leaves threads for other short reads.
+/// Maximum number of jobs that load watch events at the same time, counted separately for long and for short jobs
+/// ([`Lane`]). The memory budget does not count their results, so they need a limit. This value leaves threads free for
+/// other short reads.
 const JOBS_MAX: usize = 2;
 
-/// Milliseconds for which a stream may keep a view. A list whose client has stopped gets as long.
+/// Milliseconds for which a watch stream may keep an old read snapshot of the database open, which prevents the reuse of its
+/// pages. The stream is then ended. A range response whose client has stopped reading gets the same time.
 const VIEW_MS_MAX: u64 = 300_000;
 
-/// Limit on the responses that a stream holds. Events stop long before, so only a client that sends requests without
-/// reading gets there.
+/// Maximum number of responses that one watch stream may queue behind events that are being loaded from the database. New
+/// events stop being queued long before that, so only a client that sends requests without reading reaches this limit.
 const HELD_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
 struct Lane {
-    /// The holding streams whose backlog has room, and for which no job runs.
+    /// The streams that have events to load, room in their backlog, and no running job.
     ready: CallQueue<StreamId>,
     jobs: Vec<(Ticket, StreamId)>,
 }
@@ -38,20 +42,28 @@ impl Lane {
 
 #[derive(Debug, Default)]
 pub struct Loading {
-    /// The streams that hold responses, each with the time at which its views were last current.
+    /// The watch streams whose responses are queued behind events that must be loaded from the database. The value is the
+    /// last time at which the stream held no outdated read snapshot.
     holding: BTreeMap<StreamId, Time>,
-    /// One lane for long jobs and one for short ones, so that a single event never waits for large revisions.
+    /// Two job queues, for long and for short loads, so that loading a single event never waits behind loading a large
+    /// revision.
     lanes: [Lane; 2],
-    /// Covers the held responses as of the last tick.
+    /// Counts the responses that wait in the `holding` streams against the memory budget. It is updated at each tick.
     charge: Option<Charge>,
 }
 
 impl Loading {
-    /// Notes a stream that holds responses, and queues it for a job if its client has room.
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        self.lanes.iter().any(Lane::has_work)
+    }
+
+    /// Records that a stream has events to load, and queues it for a reader job if its backlog has room.
     pub fn request(&mut self, stream: StreamId, sender: &Sender, env: &Env<'_>) {
         self.holding.entry(stream).or_insert(env.now);
 
-        // Only the result of its job changes a stream's lane.
+        // Check only this lane (the queue for short or for long jobs) for an existing job of the stream. A stream moves to
+        // the other lane only after its job has finished.
         let call = sender.call;
         let lane = &mut self.lanes[usize::from(sender.is_next_job_short())];
         let has_job = lane.ready.contains(call) || lane.jobs.iter().any(|(_, loaded)| *loaded == stream);
@@ -69,11 +81,6 @@ impl Loading {
 }
 
 impl Watches {
-    #[inline]
-    pub fn has_work(&self) -> bool {
-        self.loading.lanes.iter().any(Lane::has_work)
-    }
-
     pub(super) fn start_jobs(&mut self, env: &mut Env<'_>) {
         while let Some(lane) = self.loading.lanes.iter_mut().find(|lane| lane.has_work())
             && let Some((call, id)) = lane.ready.pop()
@@ -115,7 +122,9 @@ impl Watches {
         }
     }
 
-    /// Renews the views and the charge of the held responses, and ends the streams that exceed a limit.
+    /// Checks the streams whose responses wait for events to be loaded. Moves them to the newest read snapshot of the
+    /// database, and updates their charge against the memory budget. Ends a stream if its old snapshot holds too many pages
+    /// or is too old, or if it has queued too many responses.
     pub(super) fn check_held(&mut self, env: &mut Env<'_>) {
         if self.loading.holding.is_empty() {
             self.loading.charge = None;

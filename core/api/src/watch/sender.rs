@@ -1,7 +1,7 @@
 //! Sends the responses of one watch stream, in order.
 //!
-//! Most responses go straight to the outbox. [`StoredEvents`] need a reader thread, and take as long as their client does.
-//! Later responses of the stream are *held* behind them, already encoded.
+//! Most responses go straight to the outbox. [`StoredEvents`] must first be loaded by a reader thread, and are sent only as
+//! fast as the client reads. The stream's later responses are *held*: they are encoded, and queued behind those events.
 
 use super::encodings::Encodings;
 use crate::{env::Env, headers, range::MESSAGE_BYTES_MAX, status};
@@ -15,10 +15,12 @@ use prost::Message;
 use proto::etcdserverpb as pb;
 use std::{collections::VecDeque, sync::Arc};
 
-/// Limit on the deliveries in one reader job. Small ones would otherwise each cost a round trip between threads.
+/// Maximum number of event lists ([`StoredEvents`]) that one reader job loads from the database for a watch stream. They are
+/// batched because small ones would otherwise each cost a round trip between threads.
 const DELIVERIES_PER_JOB: usize = 64;
 
-/// The watcher and the revision that a message names. clientv3 joins fragments under the header of the first.
+/// The watch ID and the header revision to put into a watch response. When clientv3 joins the fragments of a response, it
+/// keeps the header of the first fragment.
 #[derive(Clone, Copy, Debug)]
 pub struct Address {
     pub watch_id: i64,
@@ -26,7 +28,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// Returns a function that encodes the fields before the events.
+    /// Returns a function that encodes the fields of a `WatchResponse` that precede its events.
     #[inline]
     fn head(self, is_fragment: bool, env: &Env<'_>) -> impl FnOnce(&mut BytesMut) + use<> {
         let header = headers::fields(env.member);
@@ -49,7 +51,8 @@ impl Address {
 
 #[derive(Debug)]
 enum Held {
-    /// The start of a message, with `remaining` shared bytes to follow.
+    /// An encoded watch response. If `remaining` is not 0, this is only its start, and that many more bytes follow in the
+    /// next queue items ([`Held::Shared`]).
     Message {
         bytes: BytesMut,
         remaining: usize,
@@ -63,7 +66,7 @@ enum Held {
 }
 
 impl Held {
-    /// The bytes that this counts towards the stream's limit.
+    /// The bytes that this queued response counts towards the limit on its watch stream's unsent bytes.
     fn weight(&self) -> usize {
         let content = match self {
             Held::Message { bytes, .. } => bytes.len(),
@@ -77,10 +80,11 @@ impl Held {
 #[derive(Debug)]
 pub struct Sender {
     pub call: CallId,
-    /// The first item is always [`Held::Stored`].
+    /// The responses that are queued, in order, behind events that must first be loaded from the database. The first item is
+    /// always such a list of events ([`Held::Stored`]).
     held: VecDeque<Held>,
     held_weight: usize,
-    /// The stream's backlog had room after the last response.
+    /// True if, after the last response was sent, the stream's unsent bytes were still low enough to send more.
     pub had_room: bool,
 }
 
@@ -97,12 +101,13 @@ impl Sender {
         self.held.len()
     }
 
-    /// The bytes that the held responses count towards the stream's limit.
+    /// The bytes that the queued responses count towards the limit on the stream's unsent bytes.
     pub fn held_weight(&self) -> usize {
         self.held_weight
     }
 
-    /// The memory of the held responses. Shared bytes have their own charge.
+    /// The memory of the queued responses, in bytes. It excludes event encodings that are shared between streams, which the
+    /// memory budget counts separately.
     pub fn memory_bytes(&self) -> usize {
         let content = self.held.iter().map(|held| match held {
             Held::Message { bytes, .. } => bytes.capacity(),
@@ -116,7 +121,8 @@ impl Sender {
         self.message(0, 0, |out| response.encode_raw(out), env);
     }
 
-    /// Sends the events of one delivery in fragments below `limit` bytes. An event is never split.
+    /// Sends `events` to one watcher, split into fragments of less than `limit` bytes each. A single event is never split,
+    /// even if it is larger.
     #[inline]
     pub fn send_events(
         &mut self,
@@ -170,21 +176,24 @@ impl Sender {
         matches!(self.held.front(), Some(Held::Stored { events, .. }) if events.is_short())
     }
 
-    /// The deliveries for the next reader job. Its result goes to [`Sender::on_loaded`].
+    /// Returns the queued events that the next reader job should load from the database. The job's result goes to
+    /// [`Sender::on_loaded`].
     pub fn next_job(&mut self) -> Vec<StoredEvents> {
         let is_short = self.is_next_job_short();
         let deliveries = self.stored_mut().take_while(|events| !is_short || events.is_short());
         deliveries.take(DELIVERIES_PER_JOB).map(|events| events.clone()).collect()
     }
 
-    /// Sends the loaded parts, and the held responses that no longer have to wait. An error ends the stream.
+    /// Sends the events that a reader job has loaded, and the responses queued behind them, up to the next events that
+    /// are not loaded yet. After an error, the caller must end the stream.
     pub fn on_loaded(
         &mut self,
         loaded: Vec<(Vec<Part>, StoredEvents)>,
         encodings: &mut Encodings,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        // With the queue taken out, responses go to the outbox.
+        // Take the queue out of `self`. While `self.held` is not empty, `self.message` and `self.shared` would queue their
+        // data again instead of sending it.
         let mut queue = std::mem::take(&mut self.held);
         let mut loaded = loaded.into_iter();
 
@@ -241,13 +250,15 @@ impl Sender {
         Ok(())
     }
 
-    /// Begins a message whose events follow as shared bytes.
+    /// Sends the fields of a watch response that precede its events. `events` is the encoded length of those events, which
+    /// the caller must send next as [`SharedBytes`].
     fn begin(&mut self, address: Address, events: Length, is_fragment: bool, env: &mut Env<'_>) {
         let json_len = if self.call.is_json() { address.json_len(events.json, is_fragment, env) } else { 0 };
         self.message(events.protobuf, json_len, address.head(is_fragment, env), env);
     }
 
-    /// Sends a whole message, or the start of one that has `remaining` shared bytes.
+    /// Sends a whole message, or the start of one whose `remaining` bytes follow as [`SharedBytes`]. If earlier
+    /// responses are queued, queues it behind them instead.
     #[inline]
     fn message(
         &mut self,

@@ -1,8 +1,7 @@
 //! Recognizes members that are reachable but do not work: the disk hangs, or the process restarts again and again.
 //!
-//! Being behind is no evidence, so a member that catches up, receives a snapshot or repairs itself never counts. The
-//! evidence is the member's own report of a hung disk while a majority's disks are fast, or restarts that a majority has
-//! seen.
+//! Lag is no evidence, so a member that catches up, receives a snapshot or repairs itself never counts as failing. The evidence
+//! is the member's own report of a hung disk while a majority's disks are fast, or restarts that a majority has seen.
 
 use member::Member;
 use std::collections::BTreeMap;
@@ -10,14 +9,14 @@ use units::{MemberId, Time};
 
 /// A disk is slow while a write has waited for this many election timeouts.
 const SLOW_TIMEOUTS: u64 = 2;
-/// A disk hangs once a write has waited for this many election timeouts. No cluster works on disks that are so slow.
+/// A disk counts as hung once a write has waited for this many election timeouts. No working cluster has disks that slow.
 pub(super) const HUNG_TIMEOUTS: u64 = 10;
 /// A peer has recovered from a crash loop once it has stayed connected for this many election timeouts.
 const STEADY_TIMEOUTS: u64 = 60;
-/// A crash loop takes at least this many lost connections. A restart and a repair make fewer.
+/// The number of lost connections from which a peer counts as crash-looping. A single restart or repair causes fewer.
 const LOSSES_MIN: u32 = 3;
 
-/// How long the member's log or database has had work without finishing any.
+/// How long the member's WAL or database has had pending writes without completing any.
 pub(super) fn disk_wait_ms(member: &Member) -> u64 {
     let node = member.consensus().node();
     node.log_wait_ticks().max(member.database_wait_ticks()) * member.settings().election_ms
@@ -54,23 +53,24 @@ impl Losses {
         }
     }
 
-    /// The time from the first loss to the last; 0 if there are too few for a crash loop.
+    /// The time from the first lost connection to the last; 0 if too few were lost to indicate a crash loop.
     pub fn span_ms(&self) -> u64 {
         if self.count >= LOSSES_MIN { self.last_at - self.first_at } else { 0 }
     }
 }
 
-/// The leader's record of slow disks. One disk can be blamed only for the time in which a majority of them was fast.
+/// The leader's record of which members have slow disks. The time for which a member's disk hangs counts toward its
+/// replacement only while a majority of the voters has fast disks.
 #[derive(Debug, Default)]
 pub(super) struct Disks {
-    /// When each member last reported a slow disk, or else when it first reported.
+    /// For each member, the time since which its disk has been fast: its last report of a slow disk, or else its first report.
     fast_since: BTreeMap<MemberId, Time>,
-    /// True if a disk was slow in the last inspection.
+    /// True if any member reported a slow disk in the leader's last poll.
     pub has_slow: bool,
 }
 
 impl Disks {
-    /// Takes the waits that members have reported in one inspection, and forgets the other members.
+    /// Records how long each member's writes have been waiting, as reported in one poll. Forgets the members not in `waits_ms`.
     pub fn record(&mut self, waits_ms: &BTreeMap<MemberId, u64>, now: Time, election_ms: u64) {
         self.fast_since.retain(|id, _| waits_ms.contains_key(id));
 

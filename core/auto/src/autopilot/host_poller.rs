@@ -1,11 +1,13 @@
-//! Polls the other hosts, to find out whether a member under `auto` still belongs to the cluster that runs on them.
+//! Polls the other hosts, to find out whether this member still belongs to the cluster that runs on them. Only members
+//! with `--initial-cluster-state=auto` do this.
 //!
-//! A member without a leader asks its peers. They may all be gone, so it also asks the hosts that the source lists now.
+//! A member without a leader polls its peers. They may all be gone, so it also looks up the current host list, and
+//! polls those hosts.
 //!
-//! A member with a leader asks too while a voter is missing. An operator may have recovered the cluster from that voter.
-//! For the same reason, a member that starts asks before it takes part in an election. And a recovered cluster looks for
-//! the old one now and then, since each may have replaced the other's members. [`Rivalry`] judges the answers.
-//! A cluster that lacks voters looks too, because the missing hosts may run clusters of their own.
+//! An operator may have restored a new cluster from any voter's data. So a member with a leader also polls while a
+//! voter is unreachable, and a starting member polls before it takes part in an election. A restored cluster
+//! periodically looks for the old one, since each may have replaced the other's members. A cluster that lacks voters
+//! polls too, because the missing hosts may run clusters of their own. [`Rivalry`] evaluates the answers.
 //! `tests/models/founding.pml` checks these rules.
 
 use super::{
@@ -23,27 +25,30 @@ use member::Member;
 use std::collections::BTreeSet;
 use units::{MemberId, Term, Time, quorum};
 
-/// A founding has failed once this many rounds in a row say so. Until then, the other founders may still follow.
+/// A new cluster's bootstrap counts as failed once this many consecutive polls of the hosts suggest that it will never
+/// get a leader. One poll is not enough, because the other initial members may still start.
 const FAILED_FOUNDING_ROUNDS: u32 = 4;
-/// A member that starts stays out of elections for at most this many election timeouts. One round takes up to one, and an
-/// ordinary election begins after one or two.
+/// Maximum election timeouts for which a starting member stays out of elections while it polls the other hosts. A poll
+/// takes up to one timeout, and an ordinary election begins after one or two.
 const START_TIMEOUTS_MAX: usize = 3;
-/// Election timeouts between two searches for a rival. Each costs a lookup, and they never end.
+/// Election timeouts between two searches of the configured hosts for another cluster (a split brain). The interval is
+/// long because a restored cluster never stops searching, and each search costs a lookup of the hosts' addresses.
 const SEARCH_TIMEOUTS: u64 = 60;
-/// Election timeouts between two searches while the cluster lacks voters, as it does right after a recovery.
+/// Election timeouts between two searches for a split brain while the cluster lacks voters, as it does right after a restore.
 const EAGER_SEARCH_TIMEOUTS: u64 = 5;
-/// The error about separate clusters is logged again after this long.
+/// The interval between two error logs that say that the configured hosts run several separate clusters.
 const SPLIT_REMINDER_MS: u64 = 60_000;
 
-/// The progress of a search, which asks the listed hosts even though the member may have a leader.
+/// The progress of a search for other clusters. A search polls all hosts on the configured host list, even if this member
+/// has a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Search {
-    /// The search waits for a lookup. A member begins with one.
+    /// The search for other clusters waits for a lookup of the hosts' addresses. Every member starts in this state.
     #[default]
     Wanted,
-    /// The lookup has ended, and the next round includes the listed hosts.
+    /// The hosts' addresses have been looked up. The next poll will query all of them, in search of other clusters.
     Listed,
-    /// The round in flight includes the listed hosts.
+    /// A poll that queries all hosts on the configured host list is in flight.
     Asking,
     Done {
         at: Time,
@@ -66,12 +71,14 @@ pub(super) struct HostPoller {
 }
 
 impl HostPoller {
+    /// Keeps a starting member out of elections until it has polled the other hosts, which may run a restored cluster.
     /// Call this before the member's first tick.
     pub fn postpone_elections(member: &mut Member) {
         let node = member.consensus().node();
         let voters = member.state().members().voters().count();
-        // The database may lack a membership that the log has. A founder's entries have term 1, and a sole voter has nobody
-        // to ask.
+        // Only a member with peers has to poll them before it takes part in elections. If the database lists no voters,
+        // peers may still be recorded in the log, so poll then too, unless the log has only the bootstrap entries (term
+        // 1).
         if voters > 1 || voters == 0 && node.term_of(node.last_index()) > Some(Term(1)) {
             let ticks = START_TIMEOUTS_MAX * node.election_ticks();
             member.node_mut().postpone_elections(ticks);
@@ -82,7 +89,7 @@ impl HostPoller {
         HostPoller { rivalry: Rivalry::new(lineage), ..HostPoller::default() }
     }
 
-    /// Asks the listed hosts soon, unless a search is under way.
+    /// Schedules a poll of all configured hosts, to look for other clusters, unless such a search is under way.
     pub fn search(&mut self) {
         if matches!(self.search, Search::Done { .. }) {
             self.search = Search::Wanted;
@@ -96,7 +103,7 @@ impl HostPoller {
     pub fn on_addresses(&mut self, addresses: Addresses) {
         self.is_looking_up = false;
         if self.search == Search::Wanted {
-            // A member that starts is waiting for this round.
+            // Poll the hosts at once, because a starting member stays out of elections until it has polled them.
             self.search = Search::Listed;
             self.next_round_at = Time::ZERO;
         }
@@ -106,7 +113,8 @@ impl HostPoller {
         }
     }
 
-    /// Returns a reason if the member must give up its data.
+    /// Polls the other hosts when that is due, and evaluates their answers. Returns a reason if this member must move its
+    /// data aside and rejoin as an empty host.
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
         let now = cx.now;
         let election_ms = cx.election_ms();
@@ -116,7 +124,8 @@ impl HostPoller {
         self.plan_search(auto, cx);
         let is_searching = !matches!(self.search, Search::Done { .. });
         if has_leader && !is_searching {
-            // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
+            // Forget the hosts' addresses, which will be stale by the time this member loses its leader. Allow the next
+            // address lookup only an election timeout from now, so that an ordinary election causes no lookup.
             self.addresses = Vec::new();
             self.next_lookup_at = now + election_ms;
         }
@@ -136,7 +145,9 @@ impl HostPoller {
             self.start_round(auto, cx);
         }
 
-        // A silent host makes each round last an election timeout, so a member that starts avoids a second one.
+        // A search for other clusters must poll all configured hosts. If the poll in flight already covers them, do not
+        // start a second one: a silent host makes each poll last an election timeout, and a starting member waits for the
+        // result.
         let has_asked_all = |round: &Round| {
             let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
             known.chain(&self.addresses).all(|urls| round.includes(urls))
@@ -180,8 +191,9 @@ impl HostPoller {
         }
     }
 
-    /// Lets the member take part in elections once it has asked the listed hosts. If all voters answer as the members
-    /// that they were, none of them has been recovered, and it need not wait for the list.
+    /// Ends a starting member's abstention from elections once it has polled all configured hosts for a restored cluster.
+    /// The abstention ends sooner if all voters answer with their known IDs, since none of them has then been restored
+    /// into a new cluster.
     fn end_search(&mut self, round: &Round, cx: &mut Context<'_>) {
         let cluster_id = cx.member.settings().cluster_id;
         let members = cx.member.state().members();
@@ -196,7 +208,8 @@ impl HostPoller {
         }
     }
 
-    /// Returns a reason to give up the data for a rival. Has the driver record what the member has learned.
+    /// Looks for a split brain in the hosts' answers (`round`), and has the member's record of restores and split brains
+    /// persisted if it changes. Returns a reason if the member must move its data aside and join the other cluster.
     fn check_rivals(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
         let before = self.rivalry.lineage().clone();
         let own = rivalry::report(&self.rivalry, cx.member, cx.seen);
@@ -206,14 +219,16 @@ impl HostPoller {
             cx.out
                 .events
                 .push(Event::Record { cluster_id: own.cluster_id, lineage: self.rivalry.lineage().clone() });
-            // The queries of the next round tell the peers.
+            // The record of restores and split brains has changed. Poll the hosts again, because each query carries that
+            // record, and so tells the peers of the change.
             self.search = Search::Wanted;
         }
         reason
     }
 
-    /// Logs an error if this cluster lacks voters while listed hosts run others, as after a restore on each host. With the
-    /// same flags, those even have this member's ID.
+    /// Logs an error if this cluster lacks voters while hosts on the configured host list run other clusters. That
+    /// happens when a backup is restored on each host separately. If each restore had the same flags, those hosts even
+    /// have this member's ID.
     fn report_split(&mut self, auto: &Auto, round: &Round, cx: &Context<'_>) {
         let settings = cx.member.settings();
         let members = cx.member.state().members();
@@ -224,7 +239,8 @@ impl HostPoller {
 
         let is_separate = |report: &MemberReport| {
             if report.cluster_id != settings.cluster_id {
-                // With a lineage on either side, the cluster is for `Rivalry` to judge.
+                // Report the other cluster here only if neither cluster has a record of a restore. Otherwise the module
+                // `rivalry` reports the two as a split brain.
                 return report.lineage.is_empty() && self.rivalry.lineage().is_empty();
             }
 
@@ -250,8 +266,8 @@ impl HostPoller {
         }
     }
 
-    /// Has the transport dial each peer at the URLs where it has answered. If a majority has new addresses, only this
-    /// lets it elect the leader that can register them.
+    /// Makes the transport dial each peer at the URLs where it has answered. If a majority has moved, the cluster could
+    /// otherwise never elect the leader that it needs to register the new addresses.
     fn follow_moved_peers(&mut self, round: &Round, cx: &mut Context<'_>) {
         let settings = cx.member.settings();
         for peer in cx.member.state().members().iter().filter(|peer| peer.id != settings.member_id) {
@@ -275,7 +291,8 @@ impl HostPoller {
         }
     }
 
-    /// Returns a reason to give up the data, if a complete round shows one.
+    /// Acts on the hosts' answers in `round`, once all have arrived. Returns a reason if this member must move its data
+    /// aside and rejoin as an empty host.
     fn evaluate(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
         if let Some(reason) = self.check_rivals(round, cx) {
             return Some(reason);
@@ -288,7 +305,7 @@ impl HostPoller {
             return Some(Rejoin::Removed);
         }
 
-        // The leader may be a member that has joined since this one last had contact.
+        // Tell the transport about members that have joined since this one last had contact. One of them may be the leader.
         if let Some(latest) = peers().max_by_key(|report| report.applied_index) {
             let mut unknown = latest.members.clone();
             unknown.retain(|m| {
@@ -299,7 +316,8 @@ impl HostPoller {
             }
         }
 
-        // The other hosts may have founded a cluster without this one, and have lost its fellow founders since.
+        // Check whether other hosts run a different cluster that has a leader. They may have bootstrapped it without this
+        // host, while the peers with which this member bootstrapped its own cluster are gone.
         let is_overtaken = round
             .members()
             .any(|report| report.cluster_id != settings.cluster_id && report.leader != MemberId::NONE);
@@ -312,9 +330,11 @@ impl HostPoller {
 }
 
 fn has_usable_leader(cx: &Context<'_>) -> bool {
-    // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
+    // A member at a new address may hear from the leader, but gets no snapshot until the leader learns that address. So
+    // this member counts as having a usable leader only once it has caught up and published its attributes.
     let is_published = cx.member.is_published();
-    // It cannot answer a leader that has moved too and released its address, so it looks for that leader.
+    // A leader that has moved to a new address may be registered with a placeholder URL, which cannot be dialled. This
+    // member then cannot answer that leader, and must poll the hosts to find it.
     let has_no_address = |id| {
         let peer = cx.member.state().members().get(id);
         id != cx.member.settings().member_id
@@ -323,7 +343,8 @@ fn has_usable_leader(cx: &Context<'_>) -> bool {
     is_published && cx.seen.live_leader(cx.member).is_some_and(|id| !has_no_address(id))
 }
 
-/// False if so many founders have lost their disk or turned to another plan that the rest is no quorum.
+/// False if a bootstrapped cluster can never elect a leader: so many of its initial members have lost their disk, or
+/// chosen another cluster, that the rest is no quorum.
 fn may_elect(member: &Member, round: &Round) -> bool {
     let members = member.state().members();
     let cluster_id = member.settings().cluster_id;

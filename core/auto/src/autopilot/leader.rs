@@ -1,9 +1,12 @@
-//! The leader's cycle: inspect the cluster, take at most one step, and wait until that step is applied.
+//! The leader's control loop: poll the members and the hosts that ask to join (an *inspection*), append at most one
+//! membership change (a *step*), and wait until that step is applied.
 //!
-//! An inspection is void if the membership changes before it ends. A step goes straight into the leader's own log, so it
-//! is never forwarded to a later leader that has decided otherwise. A healthy cluster is inspected only
-//! while a spare waits, because a hung disk shows in nothing but its member's report, while it has more voters than its
-//! size, and until its [`AttributeSync`] is done.
+//! An inspection is discarded if the membership changes before it ends. A step goes straight into the leader's own log,
+//! so it is never forwarded to a later leader that has decided otherwise.
+//!
+//! A healthy cluster is inspected only in four cases: a member asks for permission to stop, the cluster has too many
+//! voters, the members have yet to agree on who runs in `auto` mode ([`AttributeSync`]), or an empty host is waiting to
+//! join. That host could replace a member with a hung disk, and only an inspection reveals a hung disk.
 //! `tests/models/replacement.pml` checks these rules.
 
 use super::{
@@ -14,6 +17,7 @@ use super::{
     list_members,
     obstacle::Obstacle,
     policy::{Finding, Findings, Surplus, UNREACHABLE_TIMEOUTS},
+    screening::Screening,
     step::{Step, StepKind},
     stopping::{self, StopRequests},
 };
@@ -29,34 +33,36 @@ use state::member::Member;
 use std::{collections::BTreeMap, time::Duration};
 use units::{Index, MemberId, Term, Time, quorum};
 
-/// A member that has stored all entries still counts as behind if it has more than this many left to apply. It refuses
-/// writes from that number on.
+/// A member that has stored all entries still counts as lagging if it has more than this many left to apply. With a
+/// larger backlog, a member refuses writes.
 const UNAPPLIED_ENTRIES_MAX: u64 = 5000;
-/// An inspection that takes more election timeouts than this is void: the leader has stalled, and the answers are old.
+/// The leader discards a poll of the members' health that takes more than this many election timeouts. Such a delay means
+/// that the leader itself has stalled, so the answers are stale.
 const INSPECTION_TIMEOUTS_MAX: u64 = 2;
-/// A silent learner is removed after this many election timeouts if another newcomer waits for its place.
+/// A silent learner is removed after this many election timeouts if another empty host is waiting to join.
 const CONTESTED_LEARNER_TIMEOUTS: u64 = 3;
-/// A learner that answers, but stores no further entry, is removed after this many election timeouts if another newcomer
-/// waits. The time must suffice for copying a snapshot.
+/// A learner that answers, but stores no further entry, is removed after this many election timeouts if another empty
+/// host is waiting to join. The time must suffice for sending a snapshot.
 const STUCK_LEARNER_TIMEOUTS: u64 = 600;
-/// Both times double with each removal, up to this many times. Otherwise hosts that start slowly would displace each other
-/// for ever.
+/// The time that a silent or stuck learner gets before the leader removes it doubles with each learner removed, up to
+/// this many times. Otherwise hosts that start slowly would displace each other for ever.
 const CONTESTED_DOUBLINGS_MAX: u32 = 3;
-/// The time after which a silent learner is removed if voters are never replaced.
+/// The time after which the leader removes a silent learner if no other host is waiting to join, and
+/// `--quorate-replace-after` is 0 (never replace voters).
 const SILENT_LEARNER_MS: u64 = 300_000;
-/// While a spare waits, a cluster that seems healthy is inspected once in this many election timeouts.
+/// Election timeouts between two routine polls of the members by the leader, while the cluster seems healthy.
 const ROUTINE_TIMEOUTS: u64 = 5;
 
 #[derive(Debug)]
 struct Inspection {
     round: Round,
     started_at: Time,
-    /// The commit index and the members at the start.
+    /// The leader's commit index when it began this poll of the members. `members` is the membership at the same moment.
     commit: Index,
     members: Vec<peer::Member>,
 }
 
-/// A step that is in the log, but not applied yet.
+/// A membership change that the leader has appended to its log, but not applied yet.
 #[derive(Debug)]
 struct PendingStep {
     index: Index,
@@ -67,7 +73,7 @@ struct PendingStep {
 #[derive(Clone, Copy, Debug)]
 struct LaggingLearner {
     id: MemberId,
-    /// The last index that it has stored.
+    /// The last log index that the learner has stored (raft's match index).
     matched: Index,
     /// The time since which `matched` is unchanged.
     since: Time,
@@ -80,9 +86,11 @@ pub(super) struct Leader {
     inspection: Option<Inspection>,
     pending: Option<PendingStep>,
     pub stop_requests: StopRequests,
-    /// Why no applicant was admitted last time.
+    pub screening: Screening,
+    /// The latest reason why the leader cannot add a new member. It is sent to the empty hosts that ask to join.
     obstacle: Option<Obstacle>,
-    /// The number of learners removed since the last promotion.
+    /// The number of silent, stuck or failing learners that the leader has removed since it last promoted one. Each
+    /// removal doubles the time that the next learner gets before it is removed too.
     cleared: u32,
     lagging: Option<LaggingLearner>,
     disks: Disks,
@@ -104,8 +112,8 @@ impl Leader {
         self.obstacle.clone()
     }
 
-    pub fn round_mut(&mut self) -> Option<&mut Round> {
-        self.inspection.as_mut().map(|inspection| &mut inspection.round)
+    pub fn rounds_mut(&mut self) -> impl Iterator<Item = &mut Round> {
+        self.inspection.iter_mut().map(|inspection| &mut inspection.round).chain(self.screening.round_mut())
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>) {
@@ -120,13 +128,15 @@ impl Leader {
             self.finish(applied.step, cx);
         }
 
-        // The steps of earlier leaders are known to be applied only once an entry of this term is.
+        // Decide nothing until an entry of this term is applied. Only then are the changes of earlier leaders known to
+        // be applied.
         if self.pending.is_some() || cx.member.state().applied_term() != self.term {
             return;
         }
         self.watch_learner(cx);
 
-        // Half an election timeout gives every live member the time to answer a heartbeat.
+        // Let a poll of the members last at least half an election timeout, so that every live member has time to answer
+        // a heartbeat.
         let is_over = |inspection: &mut Inspection| {
             inspection.round.is_complete() && now >= inspection.started_at + cx.election_ms() / 2
         };
@@ -159,7 +169,8 @@ impl Leader {
         }
     }
 
-    /// True if the membership calls for an inspection now. Also updates the obstacle that applicants are told.
+    /// True if the leader should poll the members, because the membership may need a change. Also updates
+    /// `self.obstacle`, which tells the empty hosts that ask to join why they are not admitted.
     fn needs_repair(&mut self, cx: &Context<'_>) -> bool {
         let Some(auto) = &cx.config.auto else { return false };
         let members = cx.member.state().members();
@@ -201,7 +212,8 @@ impl Leader {
         }
     }
 
-    /// Returns a learner under `auto` that has been stuck or silent for so long that it must be removed.
+    /// Returns a learner that runs in `auto` mode and must be removed, because it has been silent, or has stored no
+    /// further entry, for too long.
     fn overdue_learner<'a>(&self, auto: &Auto, cx: &'a Context<'_>) -> Option<&'a Member> {
         let contested_ms = (CONTESTED_LEARNER_TIMEOUTS * auto.election_ms) << self.cleared;
         let silence_ms_max = match cx.seen.applicants().next() {
@@ -223,11 +235,14 @@ impl Leader {
         })
     }
 
-    /// Returns the next step. A repair goes before a reservation. Refuses the stop requests that are not safe.
+    /// Returns the next change that the leader should append to its log, given a finished poll of the members. A
+    /// membership change takes priority over granting a member permission to stop. Also answers those requests for such
+    /// permission that need no log entry, such as the ones that it refuses.
     fn decide(&mut self, inspection: &Inspection, cx: &mut Context<'_>) -> Option<Step> {
         assert!(self.pending.is_none(), "the leader takes one step at a time");
 
-        // After an outage of the whole network, the members that reconnect last must not count as dead.
+        // A new leader counts nobody as dead at first. After an outage of the whole network, some members reconnect
+        // later than others.
         let is_settled = cx.now >= self.elected_at + UNREACHABLE_TIMEOUTS * cx.election_ms();
         self.next_routine_at = cx.now + ROUTINE_TIMEOUTS * cx.election_ms();
         self.disks.record(&inspection.disk_waits_ms(cx), cx.now, cx.election_ms());
@@ -239,8 +254,14 @@ impl Leader {
                 return None;
             }
 
-            let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
-            // This runs even if a repair goes first, because it measures how long a surplus has lasted.
+            let repair = match findings.next_repair(auto, self.overdue_learner(auto, cx)) {
+                Ok(step) if step.kind == StepKind::Admit => {
+                    self.screening.confirm(auto, cx.now).map(|()| step)
+                }
+                other => other,
+            };
+            // Look for a surplus member to remove even if the change in `repair` will be made instead, because this call
+            // also measures how long the cluster has had too many members.
             let reduction = self.surplus.next_step(&findings, auto, cx.now);
             if repair.is_ok() || reduction.is_some() {
                 assert!(findings.has_quorum(), "a change of membership needs a quorum that is up to date");
@@ -269,13 +290,14 @@ impl Leader {
     }
 }
 
-/// The part of a member that changes of membership set. Members may disagree on the name of one that has never started.
+/// The fields of a member that conf changes set. The name is left out, because members may disagree on the name of one
+/// that has never started.
 fn configuration(member: &peer::Member) -> (MemberId, bool, &[String]) {
     (member.id, member.is_learner, &member.peer_urls)
 }
 
 impl Inspection {
-    /// Asks the applicants, and the peers that are not known to be down.
+    /// Starts a poll of the hosts that ask to join, and of the peers that are not known to be down.
     fn start(cx: &mut Context<'_>) -> Inspection {
         let members = list_members(cx.member);
         let query = cx.query();
@@ -304,7 +326,7 @@ impl Inspection {
                 true => cx.is_stopping,
                 false => self.report(member.id, cx).is_some_and(|report| report.is_stopping),
             },
-            is_legacy: matches!(self.round.answers.get(&member.peer_urls), Some(Answer::Legacy)),
+            is_go: matches!(self.round.answers.get(&member.peer_urls), Some(Answer::Go)),
             size: match member.id == settings.member_id {
                 true => cx.config.auto.as_ref().map(|auto| auto.size),
                 false => self.report(member.id, cx).and_then(|report| report.size),
@@ -334,7 +356,8 @@ impl Inspection {
         }
     }
 
-    /// See [`Finding::is_current`].
+    /// True if the member has responded during this poll by the leader, and is up to date: it has stored all entries that
+    /// were committed before the poll, and has applied the last membership change.
     fn is_current(&self, member: &Member, cx: &Context<'_>) -> bool {
         let progress = cx.member.consensus().node().progress();
         let has_stored = progress.iter().any(|peer| peer.id == member.id && peer.matched >= self.commit);
@@ -345,14 +368,14 @@ impl Inspection {
         let has_applied = match self.round.answers.get(&member.peer_urls) {
             Some(Answer::Member(report)) => {
                 report.member_id == member.id
-                    // The database may have outgrown the quota of a spare.
+                    // Do not promote a learner whose quota the database has outgrown since it asked to join.
                     && (!member.is_learner || check_quota(report.quota_bytes, cx.member).is_ok())
                     && report.members.iter().map(configuration).eq(self.members.iter().map(configuration))
                     && self.commit.since(report.applied_index) <= UNAPPLIED_ENTRIES_MAX
                     && report.disk_wait_ms < HUNG_TIMEOUTS * cx.election_ms()
             }
-            // Go etcd does not say what it has applied.
-            Some(Answer::Legacy) => true,
+            // Go etcd does not report its applied index, so only the match index is checked.
+            Some(Answer::Go) => true,
             _ => false,
         };
 
@@ -373,7 +396,8 @@ impl Inspection {
         self.members.iter().filter_map(reported).chain([own]).collect()
     }
 
-    /// How long the member's disk has hung while those of the leader and a majority were fast.
+    /// How long member `id` has had a hung disk while the disks of the leader and of a majority were fast. Returns 0 if
+    /// that is too short to count as a hang ([`HUNG_TIMEOUTS`]).
     fn hung_ms(&self, id: MemberId, disks: &Disks, cx: &Context<'_>) -> u64 {
         let fast_ms = |voter| disks.fast_ms(voter, cx.now);
         let others_ms = agreed_ms(fast_ms(cx.member.settings().member_id), |voter| Some(fast_ms(voter)), cx);
@@ -381,12 +405,13 @@ impl Inspection {
         if hung_ms >= HUNG_TIMEOUTS * cx.election_ms() { hung_ms } else { 0 }
     }
 
-    /// How long a majority has lost the member again and again. It must be gone now, or have restarted at the last loss:
-    /// a process that has outlived its connections has a bad network, and is not in a crash loop.
+    /// How long member `id` has been in a crash loop, judging by how long a majority of the voters has kept losing its
+    /// connections to it. Returns 0 if the member's process has kept running since the last disconnect, because then only
+    /// its network is bad.
     fn looping_ms(&self, id: MemberId, cx: &Context<'_>) -> u64 {
         let losses = cx.seen.losses(id);
         let has_crashed = match self.report(id, cx) {
-            Some(report) => report.uptime_ms.is_some_and(|ms| ms <= cx.now - losses.last_at),
+            Some(report) => report.uptime_ms <= cx.now - losses.last_at,
             None => self.unreachable_ms(id, cx) > 0,
         };
 
@@ -408,7 +433,9 @@ impl Inspection {
     }
 }
 
-/// The longest time that the leader and a majority of the voters, including the leader, have all measured.
+/// Combines the voters' measurements of one duration, such as how long a member has been unreachable. Returns the longest
+/// duration that a majority, including the leader, has reached. `own_ms` is the leader's measurement, and `reported_ms`
+/// returns another voter's.
 fn agreed_ms(own_ms: u64, reported_ms: impl Fn(MemberId) -> Option<u64>, cx: &Context<'_>) -> u64 {
     let voters = || cx.member.state().members().voters().map(|voter| voter.id);
     let others = voters().filter(|id| *id != cx.member.settings().member_id);

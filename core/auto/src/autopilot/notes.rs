@@ -1,4 +1,4 @@
-//! The notes of `etcdctl member list -w table`.
+//! Builds the notes that `etcdctl member list -w table` shows for members in an unusual state, and for hosts that wait to join.
 
 use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS, step::placeholder_urls};
 use crate::Config;
@@ -46,7 +46,8 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now: Ti
             });
         }
 
-        // The note shows whole seconds.
+        // Mention a flapping connection only if it has flapped for at least a second. The text shows whole seconds, and
+        // would say 0.
         if auto.is_some() && seen.losses(member.id).span_ms() >= 1000 {
             parts.push(format!("has kept disconnecting for {}", seconds(seen.losses(member.id).span_ms())));
         }

@@ -1,6 +1,8 @@
-//! Records when this member last had contact with each peer, which newcomers have applied, and the age of reservations.
+//! Records when this member last had contact with each peer, which empty hosts ask to join, and how long ago each
+//! member got permission to stop.
 //!
-//! All times start again with the process. That can only delay a replacement or an expiry.
+//! Nothing is persisted, so all durations restart with the process. That can only delay the replacement of a member, or
+//! the expiry of a permission to stop.
 
 use super::{failing::Losses, obstacle::Obstacle};
 use crate::protocol::Host;
@@ -9,29 +11,30 @@ use member::Member;
 use std::collections::BTreeMap;
 use units::{MemberId, Time};
 
-/// Maximum number of applicants that a member remembers. Only one at a time is admitted.
+/// Maximum number of hosts waiting to join that a member remembers. Only one at a time is admitted.
 const APPLICANTS_MAX: usize = 16;
-/// An applicant is forgotten after this many election timeouts without a request. It asks at least every second one.
-const APPLICATION_TIMEOUTS: u64 = 4;
+/// A host that asks to join is forgotten after this many election timeouts without a request. A live host asks at least
+/// once in two election timeouts.
+pub(super) const APPLICATION_TIMEOUTS: u64 = 4;
 
 #[derive(Debug)]
 struct Peer {
     /// When the peer was last connected or heard, or else when it first appeared in the membership.
     contact_at: Time,
-    /// When its last raft message arrived, or else when it first appeared in the membership.
+    /// When the peer's last raft message arrived, or else when the peer first appeared in the membership.
     heard_at: Time,
-    /// The number of its reservation to stop.
+    /// The number that identifies the permission to stop that the leader has granted to this peer; 0 if the peer has none.
     reservation: u64,
-    /// When that number was first seen.
+    /// When this member first saw the peer's current permission to stop. The age of the permission is measured from here.
     reserved_at: Time,
     losses: Losses,
 }
 
-/// A newcomer that asks to be admitted.
+/// An empty host that asks to join the cluster.
 #[derive(Debug)]
 struct Applicant {
     host: Host,
-    /// The time of its last request.
+    /// When the host last asked to join.
     asked_at: Time,
 }
 
@@ -39,9 +42,10 @@ struct Applicant {
 pub(super) struct Observations {
     /// All members, including the local one.
     peers: BTreeMap<MemberId, Peer>,
-    /// The applicants in the order of their arrival.
+    /// The empty hosts that ask to join, in the order of their first requests.
     applicants: Vec<Applicant>,
-    /// The time of the last tick. Silence is measured up to here, so that a stall of this process does not count as one.
+    /// The time of the last tick. A peer's silence is measured up to this time, not up to the present, so that a stall of
+    /// this process does not count as silence of the peer.
     ticked_at: Time,
 }
 
@@ -100,7 +104,7 @@ impl Observations {
         self.peers.get(&id).map_or_else(Losses::default, |peer| peer.losses)
     }
 
-    /// Records an application, or returns the reason for refusing it.
+    /// Records a host's request to join, or returns the reason for refusing it.
     pub fn on_application(&mut self, host: Host, now: Time) -> Result<(), Obstacle> {
         if state::member::peer_urls(&host.peer_urls).as_ref() != Ok(&host.peer_urls) {
             return Err(Obstacle::InvalidUrls);
@@ -114,6 +118,10 @@ impl Observations {
             None => return Err(Obstacle::TooManyApplicants(APPLICANTS_MAX)),
         }
         Ok(())
+    }
+
+    pub fn retain_applicants(&mut self, keeps: impl Fn(&Host) -> bool) {
+        self.applicants.retain(|applicant| keeps(&applicant.host));
     }
 
     pub fn applicants(&self) -> impl Iterator<Item = &Host> {

@@ -1,9 +1,10 @@
-//! The reasons why a cluster does not admit an applicant. The applicant gets their text, and logs it.
+//! The reasons why a cluster does not admit an empty host that asks to join. The host receives the message, and logs it.
 
 use state::space::QuotaTooLow;
 use units::MemberId;
 
-/// In the texts, "it" is the cluster and "this host" is the applicant.
+/// Why a cluster does not admit an empty host. That host logs the message, so in the messages below, "it" means the
+/// cluster and "this host" means the empty host.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Obstacle {
     #[error(
@@ -20,6 +21,16 @@ pub(super) enum Obstacle {
     Quota(#[from] QuotaTooLow),
     #[error("the advertised peer URLs are invalid")]
     InvalidUrls,
+    #[error("its leader is looking for this host in its list of hosts")]
+    ReadingList,
+    #[error("its leader cannot read its list of hosts; the leader's log says why")]
+    ListUnreadable,
+    #[error(
+        "this host does not answer at any address in its leader's list of hosts; add it to the list of every member \
+         (--initial-cluster changes only with a restart), or make the members verify peer certificates, with \
+         --quorate-secret-file or --peer-trusted-ca-file (docs/auto.md)"
+    )]
+    Unlisted,
     #[error("{0} other hosts are waiting already")]
     TooManyApplicants(usize),
     #[error("its leader cannot reach this host at --initial-advertise-peer-urls")]
@@ -28,7 +39,7 @@ pub(super) enum Obstacle {
     Admitting,
     #[error("too few of its voters are up to date and staying")]
     NoQuorum,
-    #[error("the CORRUPT alarm is active; see docs/recovery.md")]
+    #[error("the CORRUPT alarm is active; see docs/split-brain.md")]
     Corrupt,
     #[error("{0} is joining first")]
     OtherJoining(String),

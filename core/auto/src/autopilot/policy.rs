@@ -1,12 +1,14 @@
-//! The leader's decisions, as functions of one inspection of the cluster.
+//! The leader's membership decisions, as pure functions of one *inspection*: a poll of all members and of the empty
+//! hosts that ask to join.
 //!
-//! A replacement admits a learner, waits until it has caught up, removes the dead voter, and only then promotes the
-//! learner. In the other order, a cluster of three would briefly need three of four votes, and would stop for good if the
-//! successor died. In this order no quorum ever depends on the successor, except when a single voter gets its second.
+//! To replace a dead voter, the leader admits a learner (the *successor*), waits until it has caught up, removes the
+//! dead voter, and only then promotes the learner. If it promoted first, a cluster of three would briefly need three of
+//! four votes, and would stop for good if the successor died. In this order no quorum ever depends on the successor,
+//! except when a cluster grows from one voter to two.
 //! `tests/models/replacement.pml` checks these rules.
 //!
-//! The price is that a cluster of three has two voters for about a second. If the successor dies just then, that lasts
-//! until the next newcomer arrives.
+//! The price of this order is that a cluster of three has two voters for about a second. If the successor dies just
+//! then, the cluster stays at two until the next empty host arrives.
 
 mod surplus;
 
@@ -20,23 +22,24 @@ use crate::{Auto, protocol::Host};
 use state::member::Member;
 use units::{MemberId, quorum};
 
-/// A voter counts as unreachable, and a successor may start to catch up, after this many election timeouts.
+/// Election timeouts without contact after which a voter counts as unreachable. A replacement may then join as a learner.
 pub(super) const UNREACHABLE_TIMEOUTS: u64 = 2;
 
-/// The result of an inspection for one member.
+/// What the leader's poll of the cluster has found out about one member.
 #[derive(Debug)]
 pub(super) struct Finding<'a> {
     pub member: &'a Member,
-    /// True if the member has responded during the inspection, has stored all entries that were committed before it, and
-    /// has applied the last change of membership.
+    /// True if the member is up to date: it has responded during the poll, has stored all entries that were committed
+    /// before the poll, and has applied the last membership change.
     pub is_current: bool,
-    /// True if the member has yet to publish its attributes, which would erase a reservation.
+    /// True if the member has yet to publish its attributes after a start. It cannot get permission to stop until then,
+    /// because that permission is stored as an attribute, and publishing would erase it.
     pub is_starting: bool,
     /// True if the member has been told to stop, and waits until that is safe.
     pub is_stopping: bool,
-    /// True if the member runs, but makes no reports: it is Go etcd or an older Quorate.
-    pub is_legacy: bool,
-    /// The member's `--quorate-cluster-size`, if it has answered and runs under `auto`.
+    /// True if the member is Go etcd, which runs but does not answer the leader's status query.
+    pub is_go: bool,
+    /// The member's `--quorate-cluster-size`, if it has answered the leader's poll and runs with `--initial-cluster-state=auto`.
     pub size: Option<usize>,
     /// How long a majority of the voters, including the leader, has had no contact with the member.
     pub unreachable_ms: u64,
@@ -47,24 +50,26 @@ pub(super) struct Finding<'a> {
 #[derive(Debug)]
 pub(super) struct Findings<'a> {
     pub members: Vec<Finding<'a>>,
-    /// The applicants that have answered at their advertised URLs, in the order of their arrival.
+    /// The empty hosts that ask to join and have answered at their advertised URLs, in the order of their first requests.
     pub applicants: Vec<&'a Host>,
-    /// True if an applicant was asked, and has not answered.
+    /// True if a host that asks to join has not answered the leader at its advertised URLs.
     pub has_silent_applicant: bool,
     pub leader_id: MemberId,
     pub learners_max: usize,
-    /// True while the CORRUPT alarm is active. The damaged data may be the leader's, which a successor would copy.
+    /// True while the CORRUPT alarm is active. The corrupt data may be the leader's, which a new member would copy.
     pub is_corrupt: bool,
 }
 
 impl Finding<'_> {
-    /// True if the member is current and not about to restart. A leaving member counts while it runs: it does not come
-    /// back, so a repair that waited for the end of its reservation would wait for ever.
+    /// True if the member is up to date, and has no permission to stop for a restart. A member that has permission to
+    /// leave for good still counts while it runs. That permission ends only when the member is removed, so the member
+    /// could never be replaced if its replacement had to wait for the permission to end.
     fn is_dependable(&self) -> bool {
         self.is_current && (!self.member.is_reserved() || self.member.is_leaving())
     }
 
-    /// True if the member was allowed to leave and has stopped, so that its return is not worth waiting for.
+    /// True if the leader has permitted the member to leave the cluster for good, and the member has since become
+    /// unreachable. The leader then need not wait for it to come back.
     fn has_left(&self, auto: &Auto) -> bool {
         self.member.is_leaving()
             && auto.replace_after_ms.is_some()
@@ -89,20 +94,21 @@ impl Findings<'_> {
         self.members.iter().find(|found| found.member.is_learner && found.member.attributes.is_auto)
     }
 
-    /// True if the voters that seem to stay are fewer than the size.
+    /// True if the cluster has room for another voter: it has fewer than the desired number, not counting dead or failing ones.
     fn has_place(&self, auto: &Auto) -> bool {
         self.voters().count() - self.replaceable(auto, 0).count() < self.size(auto)
     }
 
-    /// True if a voter is missing, and the larger quorum would not depend on the new one. A sole voter has no such
-    /// choice.
+    /// True if the cluster may gain a voter: it has too few, and the voters that are up to date and not about to restart
+    /// would be a quorum even of the enlarged cluster. A cluster with one voter is exempt from the second condition,
+    /// since a quorum of two must include the new voter.
     fn may_grow(&self, auto: &Auto) -> bool {
         let voters = self.voters().count();
         voters < self.size(auto) && (voters == 1 || self.dependable() >= quorum(voters + 1))
     }
 
-    /// The voters that were started with `auto` and have been unreachable or failing for at least `for_ms`. A failing
-    /// voter may still help the quorum, so it counts only while a quorum of the others is sound.
+    /// The voters that were started with `auto` and have been unreachable or failing for at least `for_ms`. A failing voter
+    /// (hung disk, crash loop) may still help the quorum, so it is included only while the healthy voters are a quorum.
     fn replaceable(&self, auto: &Auto, for_ms: u64) -> impl Iterator<Item = &Finding<'_>> {
         let for_ms =
             auto.replace_after_ms.map_or(u64::MAX, |_| for_ms.max(UNREACHABLE_TIMEOUTS * auto.election_ms));
@@ -117,8 +123,8 @@ impl Findings<'_> {
         })
     }
 
-    /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that has been silent
-    /// or stuck for too long.
+    /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that must be
+    /// removed, because it has been silent or has made no progress for too long.
     pub fn next_repair(&self, auto: &Auto, overdue: Option<&Member>) -> Result<Step, Obstacle> {
         if !self.has_quorum() {
             return Err(Obstacle::NoQuorum);
@@ -144,8 +150,9 @@ impl Findings<'_> {
         }
     }
 
-    /// Removes a member that an operator has added, and whose absence keeps a newcomer out. A newcomer takes the ID of such a
-    /// learner at its address, but not that of a voter, which may have voted.
+    /// Returns the removal of a member that an operator has added but never started, if that member keeps an empty host
+    /// from joining. An unstarted learner is kept if an empty host has its address, because the host can take over its
+    /// ID. An unstarted voter's ID cannot be taken over, because it may have voted.
     fn withdraw_unstarted(&self, auto: &Auto) -> Option<Step> {
         let is_in_the_way = |found: &&Finding<'_>| match found.member.is_learner {
             false => {
@@ -166,7 +173,8 @@ impl Findings<'_> {
         added.find(is_in_the_way).map(|found| Step::new(StepKind::Withdraw, found.member))
     }
 
-    /// True if a learner has been failing for as long as a voter may, and another newcomer waits.
+    /// True if the learner should be removed so that a waiting empty host can join instead: the learner has had a hung
+    /// disk, or has been in a crash loop, for `--quorate-replace-after`.
     fn should_yield(&self, learner: &Finding<'_>, auto: &Auto) -> bool {
         !self.applicants.is_empty() && auto.replace_after_ms.is_some_and(|ms| learner.failing_ms >= ms.max(1))
     }
@@ -177,13 +185,14 @@ impl Findings<'_> {
             return None;
         }
 
-        // Growing comes first. Otherwise successors that die before their promotion would shrink the cluster step by step.
+        // If the cluster has too few voters, promote the learner before removing any dead voter. If the removal came
+        // first, each learner that died between that removal and its own promotion would shrink the cluster further.
         if self.may_grow(auto) {
             return Some(Step::new(StepKind::Promote, successor));
         }
 
-        // The successor replaces the voter that has its name, or else one that has released its address, or else the
-        // one that has been gone for longest.
+        // Choose the dead voter that the learner replaces. Prefer one with the learner's name, then one whose peer URL
+        // was freed for a new member to use, and then the one that has been unreachable for longest.
         let dead = self.replaceable(auto, auto.replace_after_ms?).max_by_key(
             |Finding { member, unreachable_ms, failing_ms, .. }| {
                 let is_namesake = member.attributes.name == successor.attributes.name;
@@ -203,8 +212,8 @@ impl Findings<'_> {
             return Err(Obstacle::TooManyLearners);
         }
 
-        // A host with the name or the address of a dead voter goes first. The stable sort keeps the others in the
-        // order of their arrival.
+        // Among the empty hosts that ask to join, prefer one with the name or the address of a dead voter. The sort is
+        // stable, so the other hosts stay in the order of their arrival.
         let mut applicants = self.applicants.clone();
         applicants.sort_by_key(|host| {
             !dead().any(|dead| dead.attributes.name == host.name || has_address(dead, host))
@@ -239,19 +248,20 @@ impl Findings<'_> {
         }
     }
 
-    /// Explains why a member that is in a newcomer's way is not replaced. Only an obstacle that will last needs an operator.
+    /// Explains why the leader does not replace `member`, which keeps an empty host from joining. The reasons that need
+    /// an operator are checked first.
     fn why_kept(&self, member: &Member, auto: &Auto) -> Obstacle {
         let name = member.name_or_id();
         let id = member.id;
 
-        let witnesses = self.voters().filter(|found| !found.is_legacy && found.member.id != id).count();
+        let witnesses = self.voters().filter(|found| !found.is_go && found.member.id != id).count();
         if !member.is_started() && !member.attributes.is_auto {
             Obstacle::Unstarted(name)
         } else if !member.attributes.is_auto {
             Obstacle::NotAuto { name, id }
         } else if auto.replace_after_ms.is_none() {
             Obstacle::ReplacementOff { name, id }
-        } else if witnesses < quorum(self.voters().count()) && self.voters().any(|found| found.is_legacy) {
+        } else if witnesses < quorum(self.voters().count()) && self.voters().any(|found| found.is_go) {
             Obstacle::NoWitnesses { name, id }
         } else {
             Obstacle::NotYetUnreachable(name)

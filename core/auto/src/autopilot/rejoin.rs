@@ -1,24 +1,25 @@
-//! The reasons for which a member under `auto` gives up its data.
+//! The reasons for which a member with `--initial-cluster-state=auto` abandons its data and starts again as an empty host.
 //!
-//! The server then exits, and [`crate::set_aside`] moves the files to `aside/N`. They are never deleted if they may
-//! hold writes that no running cluster has. The only other way to give up data is a repair (`upkeep::repair`).
+//! The server exits, and [`crate::set_aside`] moves the files to `aside/N`. They are never deleted if they may hold writes that
+//! no running cluster has. The only other case in which a member abandons data is the repair of corrupt files (`upkeep::repair`).
 
 use std::fmt;
 
-/// The reason why a member under `auto` sets its data aside and becomes a newcomer.
+/// The reason why a member in `auto` mode moves its data to the directory `aside/N`, and starts again as an empty host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejoin {
     /// The cluster has removed this member's ID.
     Removed,
-    /// An operator has recovered a new cluster from this one. No reachable member of this one has a leader, and none is
-    /// known or suspected to hold a committed entry that the new cluster lacks. `rivalry` decides this.
+    /// An operator has restored a new cluster from this cluster's data. No reachable member of the old cluster has a leader, and
+    /// none is known or suspected to hold a committed entry that the new cluster lacks. The module `rivalry` decides this.
     Recovered,
-    /// An operator has run `quorate cluster keep` on a rival cluster, and that cluster has a leader.
+    /// An operator has resolved a split brain with `quorate cluster keep` in favor of the other cluster, which has a leader.
     Defeated,
-    /// This member is a founder without any entry of a leader, and so are the peers that answer. Too few founders are
-    /// left for a quorum, or the hosts run another cluster.
+    /// The bootstrap has failed. Neither this member nor any peer that answers has ever received an entry from a
+    /// leader, and either too few initial members are left for a quorum, or the listed hosts run another cluster.
     FoundingFailed,
-    /// Another process answers for this member at its registered peer URLs. `upkeep` finds this out.
+    /// This process runs on a copy of a member's disk: another process answers with the same ID at the registered peer
+    /// URLs. The crate `upkeep` detects this.
     Cloned,
 }
 

@@ -1,11 +1,11 @@
-//! Updates the peer URLs of a member under `auto` that has started with its data at a new address.
+//! Updates the registered peer URLs of a member in `auto` mode that has started with its data at a new address.
 //!
-//! The registered URLs stay if the member still answers there. They are also left alone after they have matched once,
-//! because an operator may run `member update` ahead of a restart. But a sole voter leaves a URL such as `localhost`, which
-//! a restore registers by default: it answers there only to itself.
+//! The registered URLs are kept if the member still answers there. They are also left alone once they have matched the
+//! advertised ones, because an operator may run `member update` ahead of a restart. The exception is a sole voter at a
+//! URL such as `localhost`, which a restore registers by default. That URL is replaced, since no other host can use it.
 //!
-//! A member proposes the update itself once it has caught up. That may never happen, because snapshots go to the
-//! registered URLs. So a starting member also states its URLs to the leader, which makes the same checks for it.
+//! A member proposes the update itself once it has caught up. It may never catch up, because snapshots go to the registered
+//! URLs. So a starting member also sends its URLs to the leader, which makes the same checks and proposes the update for it.
 
 use super::{
     Context, Event,
@@ -24,7 +24,7 @@ use state::{
 use std::{collections::BTreeMap, net::IpAddr};
 use units::{MemberId, Time};
 
-/// True if the URLs lead each host to itself.
+/// True if every URL is `localhost`, a loopback address or an unspecified address, which no other host can dial.
 pub(super) fn are_local(urls: &[String]) -> bool {
     let is_local = |url: Url| {
         url.host() == "localhost"
@@ -33,7 +33,8 @@ pub(super) fn are_local(urls: &[String]) -> bool {
     urls.iter().all(|url| Url::parse(url).is_ok_and(is_local))
 }
 
-/// Refuses an applicant on another machine, which could not dial the local member.
+/// Refuses a joining host on another machine if the local member is registered only at loopback URLs, because that host
+/// could not dial the local member.
 pub(super) fn check_reachable(local: &member::Member, applicant: &[String]) -> Result<(), Obstacle> {
     match local.state().members().get(local.settings().member_id) {
         Some(own) if are_local(&own.peer_urls) && !are_local(applicant) => {
@@ -47,7 +48,7 @@ pub(super) fn check_reachable(local: &member::Member, applicant: &[String]) -> R
 pub(super) struct Relocation {
     /// True once the local member's registered URLs are known to be right.
     is_settled: bool,
-    /// The URLs that members advertise in place of their registered ones, by member ID.
+    /// The peer URLs that members advertise, by member ID, where they differ from the URLs registered in the membership.
     advertised: BTreeMap<MemberId, Urls>,
     round: Option<Round>,
     next_round_at: Time,
@@ -59,9 +60,9 @@ impl Relocation {
         self.round.as_mut()
     }
 
-    /// Records the URLs that a member advertises, if they are valid and new.
+    /// Records the peer URLs that member `id` advertises, if they are valid and differ from its registered ones.
     pub fn on_advertised_urls(&mut self, id: MemberId, urls: Urls, members: &Membership) {
-        // The default of --initial-advertise-peer-urls is no address for peers.
+        // Ignore the default of --initial-advertise-peer-urls, which no peer can dial.
         if members.get(id).is_some_and(|member| member.attributes.is_auto && member.peer_urls != urls)
             && urls != ["http://localhost:2380"]
             && peer_urls(&urls).as_ref() == Ok(&urls)
@@ -95,7 +96,7 @@ impl Relocation {
         }
 
         let Some(round) = self.round.take_if(|round| round.is_complete()) else { return };
-        // `None` if the round has not asked at these URLs.
+        // Whether member `id` has answered the status query at `urls`; `None` if no query was sent to those URLs.
         let answers_at = |id: MemberId, urls: &Urls| {
             Some(matches!(round.answers.get(urls)?, Answer::Member(report) if report.member_id == id))
         };
@@ -116,7 +117,8 @@ impl Relocation {
             let has_address =
                 |other: &&Member| other.id != id && other.peer_urls.iter().any(|url| peer_urls.contains(url));
             match members.iter().find(has_address) {
-                // The registered owner of the address has died or moved too.
+                // Another member is still registered at the moved member's new address, so that other member has died or
+                // moved too. Peer URLs must be unique, so first give the other member a placeholder URL.
                 Some(owner) => owner.attributes.is_auto.then(|| Step::new(StepKind::Vacate, owner)),
                 None => Some(Step { peer_urls, ..Step::new(StepKind::Relocate, member) }),
             }

@@ -1,15 +1,18 @@
 //! Decides what a member does about a *rival*: another cluster that continues the same data, because an operator has
 //! recovered a cluster whose majority was not lost for good.
 //!
-//! A member of the old cluster gives up its data by itself only if no acknowledged write goes with it, and no member that
-//! it reaches has a leader. Otherwise both clusters go on and report a *dispute*, until an operator keeps one. The winner
-//! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
+//! A member of the old cluster moves its data aside and joins the recovered cluster by itself (it *yields*) only if
+//! that loses no acknowledged write, and no peer that it reaches has a leader. Otherwise both clusters keep running and
+//! report a split brain (a *dispute*), until an operator chooses one. The chosen cluster records that decision in its
+//! [`Lineage`], and each member of the other cluster yields when it next polls a member of the chosen one.
 //!
-//! A recovery by an earlier release has recorded no end of its log. Only the leader is checked then, and the data stays in `aside`.
+//! The record of a recovery may not say where the old log ended. The member then only checks that it has no leader. Its
+//! data is still kept in `aside/N`.
 //!
-//! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader, or without peers,
-//! also disputes with any cluster that serves on its hosts, with its cluster token. Such an unrelated cluster is never
-//! defeated, since nothing shows whose data it is. `quorate restore --join` compares the keys instead.
+//! A restore from a snapshot, or by another tool, may record nothing about the old cluster. So a member without a
+//! leader, or without peers, also reports a dispute with any cluster that serves on its listed hosts with its cluster
+//! token. An operator cannot decide against such an unrelated cluster, since nothing shows whose data it has.
+//! `quorate restore --join` compares the keys instead.
 
 #[cfg(test)]
 mod tests;
@@ -29,7 +32,7 @@ use notation::hex;
 use std::collections::{BTreeMap, BTreeSet};
 use units::{MemberId, Time, quorum};
 
-/// Why an operator cannot keep the cluster with this ID.
+/// Why `quorate cluster keep` cannot resolve a split brain in favor of the local cluster. Each variant has that cluster's ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeepRefusal {
     #[error("cluster {0:x} has detected no split brain")]
@@ -40,32 +43,36 @@ pub enum KeepRefusal {
     NoLeader(u64),
 }
 
-/// A rival becomes a dispute after this many election timeouts. By then the members that started together have answered,
-/// and a leader that was only paused has stepped down.
+/// Election timeouts from the first answer of another cluster that competes for this one's data or hosts, until a split
+/// brain is reported. The delay lets members that started at the same time answer, and lets a leader that was only paused
+/// step down.
 const DISPUTE_TIMEOUTS: u64 = 5;
-/// A rival is forgotten when it has not answered for this many election timeouts.
+/// The other cluster of a possible split brain is forgotten when none of its members has answered for this many election
+/// timeouts.
 const FORGET_TIMEOUTS: u64 = 10;
-/// The error about a dispute is logged again after this long.
+/// The interval at which the error about an unresolved split brain is logged again.
 const REMINDER_MS: u64 = 60_000;
 
-/// The risk that acknowledged writes are lost if the local cluster gives up its data, in ascending order.
+/// The risk of losing acknowledged writes if the local cluster discards its data and joins a cluster that was restored
+/// from it. The variants are in ascending order of risk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum LossRisk {
     None,
-    /// A majority may hold entries that the recovered cluster lacks.
+    /// A majority of the local cluster may hold log entries that the other, restored cluster lacks.
     Possible,
     /// The local cluster has a leader, and so may acknowledge a write at any time.
     HasLeader,
-    /// Entries that the recovered cluster lacks are committed, or the dispute is on record.
+    /// The local cluster has committed entries that the other, restored cluster lacks, or a split brain between the two
+    /// is already on record.
     Certain,
 }
 
-/// The local member's conclusion about one other cluster, from one round.
+/// The local member's conclusion about another cluster, from one poll of the hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Judgement {
     /// The other cluster has nothing to do with the local one.
     Irrelevant,
-    /// An operator has kept the other cluster, so the local member must give up its data.
+    /// An operator has chosen the other cluster with `quorate cluster keep`, so the local member must move its data aside.
     Defeated,
     Rival(RivalFinding),
 }
@@ -74,31 +81,35 @@ enum Judgement {
 struct RivalFinding {
     relation: Relation,
     risk: LossRisk,
-    /// True if the rival reports a dispute with the local cluster.
+    /// True if the other cluster reports a split brain with the local one.
     reports_dispute: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Relation {
-    /// The rival was recovered from the local cluster. Only to such a rival does a member yield by itself.
+    /// The other cluster was restored from the local one. Only in this case may a local member discard its data and join
+    /// the other cluster without an operator's decision.
     Successor,
-    /// The lineages link the two clusters in another way.
+    /// The other cluster was not restored from the local one, but their restore records link them. For example, both were
+    /// restored from the same cluster.
     Related,
-    /// The two clusters only compete for the same hosts.
+    /// No restore record links the other cluster to the local one. The two only compete for the same hosts.
     Unrelated,
 }
 
-/// A rival that has answered lately.
+/// Another cluster that has answered a recent poll, and may form a split brain with the local one: it continues the same
+/// data, or runs on the same hosts.
 #[derive(Debug, Default)]
 struct Rival {
     first_at: Time,
     last_at: Time,
-    /// Since when this cluster has had a leader in every round that saw the rival.
+    /// Since when the local cluster has had a leader whenever this other cluster answered a poll; `None` if it had none
+    /// last time.
     led_since: Option<Time>,
     is_dispute: bool,
-    /// True if no lineage links the two clusters.
+    /// True if no restore record links this other cluster to the local one.
     is_unrelated: bool,
-    /// The rival's members that answered last, by the URLs at which they did.
+    /// The latest status reports of this other cluster's members, by the peer URLs at which they answered.
     reports: BTreeMap<Urls, MemberReport>,
 }
 
@@ -106,12 +117,12 @@ struct Rival {
 pub(super) struct Rivalry {
     lineage: Lineage,
     reachable: BTreeMap<u64, Rival>,
-    /// The disputes that were last logged.
+    /// The IDs of the clusters that the last log line about a split brain named.
     logged_disputes: Vec<u64>,
     logged_at: Time,
 }
 
-/// The part of the local member's report that concerns rivals.
+/// Builds the local member's status report, but fills in only the fields that are needed to detect a split brain.
 pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) -> MemberReport {
     MemberReport {
         cluster_id: member.settings().cluster_id,
@@ -119,7 +130,7 @@ pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) ->
         former_cluster_ids: rivalry.lineage.ancestors.keys().copied().collect(),
         lineage: rivalry.lineage.clone(),
         disputes: rivalry.disputes(),
-        position: Some(position(member)),
+        position: position(member),
         leader: seen.live_leader(member).unwrap_or(MemberId::NONE),
         members: list_members(member),
         is_unused: is_unused(member),
@@ -148,19 +159,21 @@ impl Rivalry {
         &self.lineage
     }
 
-    /// The IDs of the rivals that need an operator. A rival on record needs one even while it does not answer.
+    /// The IDs of the clusters that form a split brain with this one, which an operator must resolve. Once a split brain
+    /// is recorded on disk (in `self.lineage`), the other cluster counts even while it does not answer.
     pub fn disputes(&self) -> Vec<u64> {
         let recorded = self.lineage.rivals.iter().filter(|id| self.lineage.decision_against(**id) == 0);
         let seen = self.reachable.iter().filter(|(_, rival)| rival.is_dispute).map(|(id, _)| id);
         recorded.chain(seen).copied().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// The addresses of the rivals that have answered lately.
+    /// The peer URLs at which members of other clusters, which may form a split brain with this one, have answered recently.
     pub fn urls(&self) -> impl Iterator<Item = &Urls> {
         self.reachable.values().flat_map(|rival| rival.reports.keys())
     }
 
-    /// True if the sender of a query claims to be a rival, or a peer whose lineage has more than the local one.
+    /// True if the query may reveal a split brain. It does if it comes from another cluster that is related to this one
+    /// by a restore, or from a peer whose record of restores and split brains has entries that the local record lacks.
     pub fn is_news(&self, query: &Query, cluster_id: u64) -> bool {
         if query.cluster_id != cluster_id {
             return self.lineage.is_related(cluster_id, query.cluster_id, &query.lineage);
@@ -171,7 +184,8 @@ impl Rivalry {
         merged != self.lineage
     }
 
-    /// Merges the lineages of the peers, and returns the other reports by their cluster.
+    /// Merges the records of restores and split brains that the local cluster's members have sent into `self.lineage`.
+    /// Returns the reports from members of all other clusters, grouped by cluster ID.
     fn merge_and_group_reports(
         &mut self,
         own: &MemberReport,
@@ -192,7 +206,8 @@ impl Rivalry {
         others
     }
 
-    /// Evaluates a complete round. `own` is the local member's current report. Returns a reason to give up the data.
+    /// Looks for a split brain in the answers of all polled hosts (`round`). `own` is the local member's current status
+    /// report. Returns a reason if the member must move its data aside and join another cluster.
     pub fn evaluate(
         &mut self,
         own: &MemberReport,
@@ -216,11 +231,14 @@ impl Rivalry {
         }
 
         assert!(!may_yield || own.leader == MemberId::NONE, "a member with a leader never yields by itself");
-        // If two recovered clusters answer, one may lack writes that the other has.
+        // Do not join a restored cluster while any split brain is unresolved: if two restored clusters answer, one may
+        // lack writes that the other has.
         (may_yield && self.disputes().is_empty()).then_some(Rejoin::Recovered)
     }
 
-    /// Notes that a rival has answered. A certain loss, or a leader that lasts, goes into the lineage, which is durable.
+    /// Records that cluster `id`, which may form a split brain with the local one, has answered a poll. The split brain
+    /// is also added to the persistent record (`self.lineage`) if joining that cluster would certainly lose writes, or if
+    /// the local cluster has kept a leader for several election timeouts ([`DISPUTE_TIMEOUTS`]).
     fn record(
         &mut self,
         id: u64,
@@ -241,12 +259,13 @@ impl Rivalry {
             self.lineage.rivals.insert(id);
         }
 
-        // Only the recovered side repeats the other's report. Otherwise a dispute could never end.
+        // Report a split brain if the other cluster reports one, unless that cluster was restored from the local one.
+        // Without this exception, each cluster would echo the other's report for ever.
         let is_reported = reports_dispute && relation != Relation::Successor;
         rival.is_dispute = has_lasted(rival.first_at) && (risk > LossRisk::None || is_reported);
     }
 
-    /// Logs the disputes when they change, and once a minute.
+    /// Logs the unresolved split brains whenever they change, and once a minute while there are any.
     pub fn log(&mut self, cluster_id: u64, now: Time) {
         let disputes = self.disputes();
         let needs_reminder = !disputes.is_empty() && now >= self.logged_at + REMINDER_MS;
@@ -266,7 +285,7 @@ impl Rivalry {
             };
             log::error!(
                 "cluster-id":% = hex(cluster_id), "rival-cluster-ids":serde = rivals,
-                "rival-peer-urls":serde = self.urls().flatten().collect::<Vec<_>>(), action, see = "docs/auto.md";
+                "rival-peer-urls":serde = self.urls().flatten().collect::<Vec<_>>(), action, see = "docs/split-brain.md";
                 "two clusters continue the same data after a recovery; each may have acknowledged writes that the other lacks"
             );
         }
@@ -275,7 +294,8 @@ impl Rivalry {
         self.logged_at = now;
     }
 
-    /// The number of the rival's decision against the local cluster; 0 if none is known.
+    /// If an operator has chosen cluster `rival_id` over the local one with `quorate cluster keep`, returns the sequence
+    /// number of that decision. Returns 0 if no such decision is known.
     fn decision_of(&self, rival_id: u64, own_id: u64) -> u64 {
         let reports = self.reachable.get(&rival_id).into_iter().flat_map(|rival| rival.reports.values());
         reports.map(|report| report.lineage.decision_against(own_id)).max().unwrap_or(0)
@@ -285,7 +305,7 @@ impl Rivalry {
         self.lineage.decision_against(rival_id) > self.decision_of(rival_id, own_id)
     }
 
-    /// Describes the local cluster, and then each rival in a dispute.
+    /// Describes the local cluster, and then each cluster that forms a split brain with it.
     pub fn sides(&self, own: &MemberReport) -> Vec<Side> {
         let seen = |id: u64| self.reachable.get(&id).into_iter().flat_map(|rival| rival.reports.values());
         let disputes = self.disputes();
@@ -299,7 +319,8 @@ impl Rivalry {
         [local].into_iter().chain(rivals).collect()
     }
 
-    /// Decides for the local cluster, against all known rivals and ancestors. Returns their IDs, or why it refuses.
+    /// Records that an operator has chosen to keep the local cluster. The losers are the clusters from which it was
+    /// restored, and the related clusters that form a split brain with it. Returns their IDs, or the reason for refusing.
     pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, KeepRefusal> {
         let Lineage { ancestors, rivals, .. } = &self.lineage;
         let seen = self.reachable.iter().filter(|(_, rival)| !rival.is_unrelated).map(|(id, _)| id);
@@ -312,12 +333,14 @@ impl Rivalry {
         }
 
         for id in &losers {
-            // The higher number wins, so this decision overrides one that the rival has made.
+            // Operators' decisions between two clusters are numbered, and the higher number wins. So number this decision
+            // above any earlier one in favor of the other cluster.
             let number = self.decision_of(*id, own.cluster_id).saturating_add(1);
             self.lineage.defeated.insert(*id, number.max(self.lineage.decision_against(*id)));
         }
 
-        // The losers get the time to give up before they count as a dispute again.
+        // Give the clusters that the operator has decided against time to move their data aside, before they are reported
+        // as a split brain again.
         for rival in self.reachable.values_mut() {
             rival.first_at = rival.last_at;
             rival.is_dispute = false;
@@ -326,7 +349,8 @@ impl Rivalry {
     }
 }
 
-/// Judges the cluster `other_id` by the reports in `round`. `ours` and `own` are the local lineage and report.
+/// Decides how cluster `other_id` relates to the local one, from the status reports in `round`. `ours` is the local
+/// record of restores and split brains, and `own` is the local member's status report.
 fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Judgement {
     let own_id = own.cluster_id;
     let reports = || round.members().filter(|report| report.cluster_id == other_id);
@@ -335,16 +359,18 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     let is_related = ours.is_related(own_id, other_id, &theirs);
     let is_superseded = is_superseded(own, round, other_id);
     let reports_dispute = reports().any(|report| report.disputes.contains(&own_id));
-    // The reverse case: an isolated member of the other cluster disputes with this one, which has a leader.
+    // The local cluster may have replaced the other one: it has a leader, while the other cluster reports a split brain
+    // with it, and has no leader or only one member.
     let supersedes =
         reports_dispute && own.leader != MemberId::NONE && reports().any(|it| is_isolated(it, round));
     if !(is_related || is_superseded || supersedes) {
         return Judgement::Irrelevant;
     }
 
-    // The decision with the higher number wins, but only while its cluster has a leader.
-    // A winner without a leader may be long dead, and `etcdutl` may have given its rival's ID to a new cluster.
-    // No report tells that cluster from a loser that returns: it can repeat the members, the log's end and the revision.
+    // If operators have chosen each cluster over the other, the decision with the higher number wins. But the local
+    // member gives up its data only while the winning cluster has a leader. A winner without a leader may be long dead,
+    // and `etcdutl` may since have given the losing cluster's ID to a new cluster. No report can tell that new cluster
+    // from the losing one: both can have the same members, last entry and revision.
     let our_decision = ours.decision_against(other_id);
     let their_decision = theirs.decision_against(own_id);
     if their_decision > our_decision && reports().any(|report| report.leader != MemberId::NONE) {
@@ -362,9 +388,10 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     let risk = match recovery {
         _ if is_on_record => LossRisk::Certain,
         Some(point) => loss_risk(own, round, point.as_ref()),
-        // The members of an ancestor judge for themselves, and report a dispute.
+        // The local cluster was restored from the other one, so it is not the one to discard its data. The other
+        // cluster's members assess whether they would lose writes, and report a split brain if so.
         None if ours.ancestors.contains_key(&other_id) => LossRisk::None,
-        // Both clusters were recovered from the same one.
+        // The clusters are related, but neither was restored from the other. Typically both were restored from the same one.
         None if is_related => LossRisk::Certain,
         None if is_superseded => LossRisk::Possible,
         None => LossRisk::None,
@@ -372,18 +399,18 @@ fn judge(ours: &Lineage, own: &MemberReport, round: &Round, other_id: u64) -> Ju
     Judgement::Rival(RivalFinding { relation, risk, reports_dispute })
 }
 
-/// Merges the lineages of some members of one cluster.
+/// Merges the records of restores and split brains that several members of one cluster have reported.
 fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineage {
     let mut lineage = Lineage::default();
     for report in reports {
         lineage.merge(&report.lineage);
-        let ancestors = report.former_cluster_ids.iter().map(|id| (*id, None)).collect();
-        lineage.merge(&Lineage { ancestors, ..Lineage::default() });
     }
     lineage
 }
 
-/// True if no peer keeps this member's data current. A founder without any data ends its founding instead.
+/// True if no peer keeps the data of `member` up to date, because its cluster has no leader, or no other member. False
+/// for a member that has bootstrapped a cluster but never received an entry from a leader: that case is handled as a
+/// failed bootstrap ([`Rejoin::FoundingFailed`]).
 fn is_isolated(member: &MemberReport, round: &Round) -> bool {
     let is_led = round
         .members()
@@ -392,7 +419,9 @@ fn is_isolated(member: &MemberReport, round: &Round) -> bool {
     !member.is_unused && (!is_led || member.members.len() == 1)
 }
 
-/// True if a newcomer with the local member's settings would join that other cluster.
+/// True if cluster `other_id` seems to have replaced the local one: the local cluster has no leader or only one member,
+/// while the other has a leader and the same cluster token. An empty host with the local member's settings would join the
+/// other cluster.
 fn is_superseded(own: &MemberReport, round: &Round, other_id: u64) -> bool {
     let serves = |report: &MemberReport| {
         report.cluster_id == other_id && report.leader != MemberId::NONE && report.has_token
@@ -400,7 +429,8 @@ fn is_superseded(own: &MemberReport, round: &Round, other_id: u64) -> bool {
     is_isolated(own, round) && round.members().any(serves)
 }
 
-/// Compares the logs of the local member and its peers with a cluster that was recovered at `point`.
+/// Assesses whether the local cluster has acknowledged writes that are missing from a cluster that was restored from it.
+/// `point` says where the local cluster's log ended at that restore.
 fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> LossRisk {
     let is_peer =
         |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
@@ -410,27 +440,34 @@ fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -
     } else {
         LossRisk::None
     };
-    // A recovery by an earlier release has recorded no point, so the logs cannot be compared.
+    // If the restore has not recorded where the local cluster's log ended, later writes cannot be detected. The risk then
+    // depends only on whether the local cluster has a leader.
     let Some(point) = point else { return leader };
 
-    let positions = || reports().filter_map(|report| report.position);
+    let positions = || reports().map(|report| report.position);
     if positions().any(|at| at.committed.term > point.last.term || at.committed.index > point.last.index) {
         return LossRisk::Certain;
     }
 
-    // After `etcdutl snapshot restore` or `--force-new-cluster`, another past may have the same cluster ID and a shorter log.
+    // The local cluster has committed nothing beyond the log position that the restore has recorded, but it may still
+    // hold other writes: after `etcdutl snapshot restore` or `--force-new-cluster`, a diverged log can have the same
+    // cluster ID and be shorter. So also compare the member IDs and the revision with those that the restore has
+    // recorded.
     let member_ids: Vec<MemberId> = own.members.iter().map(|member| member.id).collect();
     let has_other_members = !point.member_ids.is_empty() && !point.knows(&member_ids);
-    if own.position.is_some_and(|at| at.revision > 1 && (has_other_members || !point.spans(at.revision))) {
+    if own.position.revision > 1 && (has_other_members || !point.spans(own.position.revision)) {
         return LossRisk::Certain;
     }
 
-    // A follower may not have learned that its last entries are committed. That takes a majority that holds them.
+    // A follower may not have learned that its last entries are committed. They can be committed only if a majority has
+    // stored them. So count the voters that may have entries after `point.last`, where this cluster's log ended when the
+    // other cluster was restored from it.
     let voters = || own.members.iter().filter(|member| !member.is_learner);
     let possible_holders =
         voters().filter(|voter| match reports().find(|report| report.member_id == voter.id) {
-            Some(report) => report.position.is_none_or(|at| at.last > point.last),
-            // A voter that has lost its data since has still counted for that majority.
+            Some(report) => report.position.last > point.last,
+            // A voter that does not answer may have stored entries after `point.last`, even if it has lost its data
+            // since. The only exception is the member from whose data the other cluster was restored.
             None => voter.id != point.member_id,
         });
     let is_in_doubt =
@@ -438,7 +475,8 @@ fn loss_risk(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -
     leader.max(if is_in_doubt { LossRisk::Possible } else { LossRisk::None })
 }
 
-/// Describes a cluster from the reports of its members. `other` has the ID and the lineage of the opposite side.
+/// Describes one cluster of a split brain from its members' status reports. `other` has the other cluster's ID, and its
+/// record of restores.
 fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &Lineage)>) -> Side {
     reports.sort_by_key(|report| report.member_id);
     reports.dedup_by_key(|report| report.member_id);
@@ -449,7 +487,7 @@ fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &L
         None => Some(lineage.ancestors.get(&other_id)?.as_ref()?.revision),
     });
 
-    let revision = reports.iter().filter_map(|report| Some(report.position?.revision)).max();
+    let revision = reports.iter().map(|report| report.position.revision).max();
     let members =
         || reports.iter().filter_map(|report| report.members.iter().find(|m| m.id == report.member_id));
 
@@ -461,7 +499,9 @@ fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &L
         names: members().map(|member| member.name.clone()).collect(),
         client_urls: members().flat_map(|member| member.client_urls.clone()).collect(),
         is_stranger: false,
-        // Unapplied entries and the writes of another past raise no revision, so 0 would prove nothing.
+        // Count the revisions that this cluster has written since the two clusters diverged. Report 0 as unknown: the
+        // cluster may still have writes of its own, since unapplied entries and the writes of a diverged log need not
+        // raise the revision.
         own_revisions: revision
             .zip(common_revision)
             .map(|(now, common)| now.saturating_sub(common))

@@ -1,4 +1,5 @@
-//! The changes that an autopilot makes. Go etcd can apply their log entries too.
+//! The changes to the membership and to member attributes that the autopilot proposes. Each is an ordinary log entry,
+//! which Go etcd can apply too.
 //! `tests/models/replacement.pml` checks these rules.
 
 use crate::Urls;
@@ -13,32 +14,32 @@ use units::{Index, MemberId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepKind {
-    /// Gives a dead voter a placeholder URL, because two members cannot have the same address.
+    /// Gives a dead member a placeholder URL, so that another member can register its address. Peer URLs must be unique.
     Vacate,
-    /// Adds a newcomer as a learner.
+    /// Adds an empty host as a learner.
     Admit,
-    /// Removes a dead or failing voter whose successor has caught up.
+    /// Removes a dead or failing voter once the learner that replaces it has caught up.
     Remove,
     Promote,
     /// Removes a learner that has fallen silent, is failing, or does not catch up.
     Clear,
-    /// Reserves a member for stopping.
+    /// Gives a member permission to stop. No other member gets permission until this one is back, or the permission expires.
     Reserve,
-    /// Reserves a member that leaves for good.
+    /// Gives a member permission to stop for good. The permission does not expire.
     Leave,
-    /// Ends a reservation whose time is up.
+    /// Ends a permission to stop whose time is up.
     Expire,
-    /// Ends a reservation on request.
+    /// Ends a permission to stop at an operator's request.
     Cancel,
     /// Updates the peer URLs of a member that has started at a new address.
     Relocate,
-    /// Removes a voter of a cluster that has more than its size.
+    /// Removes a voter because the cluster has more than `--quorate-cluster-size`.
     Shrink,
-    /// Removes a learner that is not needed after all. Its host becomes a spare again.
+    /// Removes a learner that is not needed after all. Its host becomes empty again, and waits until the cluster needs a voter.
     Dismiss,
-    /// Removes a member that an operator has added and never started, in favor of a newcomer.
+    /// Removes a member that an operator has added but never started, so that an empty host can join.
     Withdraw,
-    /// Repeats that a member runs under `auto`.
+    /// Publishes a member's attribute `is_auto` again, because some other members have lost it (Go etcd does not store it).
     Announce,
 }
 
@@ -51,7 +52,7 @@ impl StepKind {
         ]
     };
 
-    /// Returns the label for metrics and the message for the log.
+    /// Returns the metric label and the log message for this kind of change.
     pub fn texts(self) -> (&'static str, &'static str) {
         match self {
             StepKind::Vacate => ("vacate", "released the address of an unreachable member for its successor"),
@@ -83,12 +84,14 @@ pub struct Step {
     pub successor: Option<MemberId>,
 }
 
-/// The URL of a member that has given up its address. Dialling it fails locally, without a DNS lookup.
+/// The peer URL that a dead member is given so that another member can register its real address. Dialling this URL fails
+/// locally, without a DNS lookup.
 pub(super) fn placeholder_urls(id: MemberId) -> Urls {
     vec![format!("unix://replaced-{id:x}:0")]
 }
 
-/// True if an entry after `index` sets the member's attributes, or is no longer in the log.
+/// True if a log entry after `index` sets the attributes of member `id`. Also true if such an entry cannot be ruled out,
+/// because part of the log after `index` has been compacted.
 pub(super) fn may_have_attributes_after(leader: &Member, id: MemberId, index: Index) -> bool {
     let node = leader.consensus().node();
     let sets_them = |entry: Entry| {
@@ -109,7 +112,7 @@ impl Step {
         Step { kind, member_id: member.id, name, peer_urls, successor: None }
     }
 
-    /// Returns `None` for the steps that change only attributes.
+    /// Returns the raft conf change that makes this change, or `None` if only a member's attributes change.
     pub(super) fn conf_change(&self) -> Option<ConfChange> {
         use ConfChangeType::*;
         let id = self.member_id;
@@ -141,13 +144,14 @@ impl Step {
         Some(ConfChange { id: None, r#type: Some(kind as i32), node_id: Some(id.0), context })
     }
 
-    /// Appends the step to the leader's log and returns its index, unless it cannot be taken now.
+    /// Appends this change to the leader's log, and returns its index. Returns `None` if it cannot be appended at the moment.
     pub(super) fn append(&self, leader: &mut Member) -> Option<Index> {
         if let Some(change) = self.conf_change() {
             return leader.append_change(change);
         }
 
-        // The entry replaces all attributes, so it would undo a publication that is not applied yet.
+        // The log entry appended below replaces all of the member's attributes. Do not append it while an earlier change
+        // of those attributes is not applied yet, because it would undo that change.
         if may_have_attributes_after(leader, self.member_id, leader.applied_index()) {
             return None;
         }
@@ -157,7 +161,8 @@ impl Step {
             return leader.append_attributes(member.id, Attributes { is_auto: true, ..member.attributes });
         }
 
-        // Members measure a reservation's age from the change of its number, so each one gets a new number.
+        // A permission to stop is stored as a number in the member's attributes. Members measure its age from when that
+        // number changed, so each permission needs a new number. The applied index provides one.
         let number = leader.applied_index().0;
         let mut append = |stop_reservation| {
             leader.append_attributes(member.id, Attributes { stop_reservation, ..member.attributes.clone() })
@@ -165,13 +170,14 @@ impl Step {
         match self.kind {
             StepKind::Reserve => append(number),
             StepKind::Leave => append(Attributes::LEAVING),
-            // 0 does not overwrite `LEAVING`, so the reservation becomes an ordinary one first.
+            // Setting `stop_reservation` to 0 does not cancel a permission to leave for good (`LEAVING`). So first turn
+            // that into an ordinary permission to stop, and then cancel it.
             _ if member.is_leaving() => append(number).and_then(|_| append(0)),
             _ => append(0),
         }
     }
 
-    /// True if the membership shows the step's effect. A concurrent change by an operator can void a step.
+    /// True if the membership shows the effect of this change. An operator's concurrent change can make it a no-op.
     pub(super) fn has_taken_effect(&self, members: &Membership) -> bool {
         let Some(member) = members.get(self.member_id) else {
             return self

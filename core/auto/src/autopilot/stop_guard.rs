@@ -1,12 +1,12 @@
 //! Delays the stop of the local member until that is safe, for `--quorate-stop-wait`.
 //!
-//! The member asks for an ordinary reservation, which a leader of an earlier build gives too. It stops without one if its
-//! staying would help nobody: it has no vote, the cluster has no leader, or every running voter has been told to stop.
-//! A Go leader gives no reservations, so under one the member stops if all other voters answer and stay. Quorate
-//! voters must also have caught up; a Go follower does not tell that on its peer port.
+//! The member asks the leader for permission to stop, as `quorate member stoppable` does. It stops without permission
+//! if staying would help nobody: it is a learner, the cluster has no leader, or every running voter has been told to
+//! stop. A Go leader cannot give permission, so under a Go leader the member stops if all other voters answer and are
+//! not stopping. Quorate voters must also have caught up; a Go follower does not report that on its peer port.
 //!
-//! The wait begins with a signal. It also ends when the time is up, or when an operator releases the member. The member
-//! does this itself because a pod's hook has no credentials.
+//! The wait begins with a stop signal. It also ends when the time is up, or when an operator lets the member go. The
+//! member waits by itself because a Kubernetes `preStop` hook has no credentials to ask the cluster.
 
 use super::{Context, policy::UNREACHABLE_TIMEOUTS};
 use crate::{
@@ -16,24 +16,26 @@ use crate::{
 use state::member::Member;
 use units::{Index, MemberId, Time, quorum};
 
-/// The member stops after this many election timeouts without a leader. An election takes up to two.
+/// After a stop signal, a member normally waits for the leader's permission to stop. It stops without permission after
+/// this many election timeouts without a leader. An election takes up to two.
 const LEADERLESS_TIMEOUTS: u64 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct StopGuard {
     deadline: Time,
-    /// When the member last had a leader, or else when it began to wait.
+    /// When the member last had a leader, or else when it received the stop signal.
     led_at: Time,
-    /// The round that asks the other voters whether they stop too.
+    /// The poll in flight that asks the other voters whether they are stopping too.
     round: Option<Round>,
     next_round_at: Time,
-    /// The local applied index at the start of the last round.
+    /// The local applied index at the start of the latest poll of the voters.
     applied_at_last_round: Option<Index>,
-    /// The local applied index at the start of the round before it. A voter that has applied this has caught up.
+    /// The local applied index at the start of the second-to-last poll of the other voters. A voter that has applied this
+    /// index counts as caught up.
     caught_up_index: Option<Index>,
-    /// True while the leader's verdict is awaited.
+    /// True while a request for permission to stop awaits the leader's answer.
     is_asking: bool,
-    /// The last refusal that was logged.
+    /// The leader's last reason for refusing the stop. It is kept so that the same reason is not logged twice in a row.
     refusal: String,
     is_released: bool,
 }
@@ -54,7 +56,7 @@ impl StopGuard {
         self.round.as_mut()
     }
 
-    /// Returns true if the caller must ask the leader, and report the answer with [`StopGuard::on_verdict`].
+    /// Returns true if the caller must ask the leader for permission to stop, and pass the answer to [`StopGuard::on_verdict`].
     pub fn tick(&mut self, cx: &mut Context<'_>) -> bool {
         if self.is_released {
             return false;
@@ -122,30 +124,31 @@ fn running_peers<'a>(cx: &'a Context<'_>) -> impl Iterator<Item = &'a Member> {
     })
 }
 
-/// True if every other running voter reports that it stops. A voter that does not answer counts as staying.
+/// True if every other running voter reports that it is stopping. A voter that does not answer counts as not stopping.
 fn all_stop(round: &Round, cx: &Context<'_>) -> bool {
     let report = |voter: &Member| round.member(cx.member.settings().cluster_id, voter.id);
     running_peers(cx).all(|voter| report(voter).is_some_and(|report| report.is_stopping))
 }
 
-/// True if the leader makes no reports, and the other voters are a quorum, have all answered, and do not stop.
+/// True if the leader is Go etcd and the local member is safe to stop: the other voters are a quorum, have all
+/// answered, and are not stopping. Quorate voters must also have applied `index`.
 fn all_stay_under_go(round: &Round, index: Index, cx: &Context<'_>) -> bool {
     let leader = cx.member.consensus().status().leader;
     let members = cx.member.state().members();
     let settings = cx.member.settings();
-    let is_legacy = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Legacy));
+    let is_go = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Go));
     let stays = |voter: &Member| {
         let report = round.member(settings.cluster_id, voter.id);
-        is_legacy(voter) || report.is_some_and(|report| keeps_following(report, leader, index))
+        is_go(voter) || report.is_some_and(|report| keeps_following(report, leader, index))
     };
 
     let voters = members.voters().count();
-    members.get(leader).is_some_and(is_legacy)
+    members.get(leader).is_some_and(is_go)
         && voters > quorum(voters)
         && members.voters().filter(|voter| voter.id != settings.member_id).all(stays)
 }
 
-/// True if the voter stays, hears that leader, and has applied the entry at `index`.
+/// True if the reporting voter is neither starting nor stopping, follows `leader`, and has applied the entry at `index`.
 fn keeps_following(report: &MemberReport, leader: MemberId, index: Index) -> bool {
     !report.is_stopping && !report.is_starting && report.leader == leader && report.applied_index >= index
 }

@@ -1,7 +1,8 @@
-//! The leader's answers to the question whether a member is safe to stop, and the reservations that a yes makes.
+//! The leader's side of `quorate member stoppable`. If a member is safe to stop, the leader records a *reservation* for
+//! it in the raft log: its permission to stop.
 //!
-//! At most one member is reserved at a time. A leaving member keeps its reservation until it is removed, because its host may
-//! run on for any time before it is destroyed.
+//! At most one member has a reservation at a time. A member that leaves for good keeps its reservation until it is
+//! removed, because its host may keep running for any length of time before it is destroyed.
 
 use super::{
     Context, Outputs, STOP_REQUESTS_MAX, StopRequester,
@@ -21,11 +22,12 @@ struct StopRequest {
     name: String,
     action: StopAction,
     arrived_at: Time,
-    /// Set once its step is in the log.
+    /// True once the leader has appended the log entry that grants or cancels the permission to stop. The request is
+    /// answered when that entry is applied.
     is_pending: bool,
 }
 
-/// The questions that the leader has not answered yet.
+/// The requests for permission to stop a member that the leader has not answered yet.
 #[derive(Debug, Default)]
 pub(super) struct StopRequests(Vec<StopRequest>);
 
@@ -60,8 +62,9 @@ impl StopRequests {
         self.answer(is_late, &Verdict::No("the leader could not decide in time".into()), cx.out);
     }
 
-    /// Returns the next step, and the answers to the requests that need none. Skips the requests that arrived
-    /// after the inspection started.
+    /// Decides the waiting requests for permission to stop a member. Returns at most one change to append to the log, and
+    /// the answers to the requests that need no change. `findings` come from a poll of the members that began at
+    /// `inspected_at`; requests that arrived later keep waiting.
     pub fn decide(
         &mut self,
         findings: &Findings<'_>,
@@ -129,7 +132,8 @@ pub(super) fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
     cx.member.state().members().iter().find(has_expired).map(|member| Step::new(StepKind::Expire, member))
 }
 
-/// Returns the step that the action needs, or the answer if it needs none. `name` is a name or an ID in hex.
+/// Decides a request to grant or cancel a member's permission to stop. Returns the change to append to the log, or as
+/// `Err` the answer if no change is needed. `name` is the member's name, or its ID in hex.
 fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step, Verdict> {
     let found = find(findings, name)?;
     let target = found.member;
@@ -163,7 +167,8 @@ fn cancel(findings: &Findings<'_>, target: &Member, action: StopAction) -> Resul
         return Ok(Step::new(StepKind::Cancel, target));
     }
 
-    // A leader that is cut off may not know the latest reservation.
+    // There seems to be no permission to stop that could be cancelled. But a partitioned leader may have missed the
+    // latest one, so say so only if a quorum of voters is up to date with this leader.
     if findings.voters().filter(|found| found.is_current).count() < quorum(findings.voters().count()) {
         return Err(Verdict::No("too few voters are up to date".into()));
     }

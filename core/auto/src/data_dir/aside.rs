@@ -1,116 +1,71 @@
 //! Moves a member's files to `aside/N`, which is then a data directory of its own.
 //!
-//! The directories stay, because each may be a mount point or a link. Files on another file system go to `aside-N` in
-//! their own directory. The ticket records `N` during the move, so that the next start completes it after a crash.
+//! The member's directories stay in place, because each may be a mount point or a link. Files on another file system go
+//! to `aside-N` inside their own directory. `newcomer.json` records `N` during the move, so that the next start
+//! completes the move after a crash.
 //!
-//! A copy is marked as *expendable* if the cluster has all its writes. Only the newest of those stays, so a host that
-//! joins again and again cannot fill its disk. It goes too if the next member needs its room. The other copies are never deleted.
-//!
-//! A removed member cannot tell whether its cluster has gone on, or was forced anew from older data. So the mark counts
-//! only after it was checked against the cluster that admits the host.
+//! Each `aside/N` is a *copy*. The newest copy is never deleted, and an older one only if the newest has all its writes.
 
 use super::{DataDir, Ticket};
-use disk::OpenMode;
-use member::restart::{markers, recover};
+use member::restart::{
+    Layout, markers,
+    recover::{self, Remains},
+};
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
 };
-use units::{MemberId, Term};
 
-/// The beginning of the name of a directory that keeps old files on their own file system.
+/// The name prefix of the directories `aside-N`. Old member files normally move to `aside/N` in the data directory. Files
+/// on another file system cannot be renamed to there, and move to an `aside-N` inside their own directory instead.
 const NEARBY: &str = "aside-";
-/// The segments that a new member's log needs at first: the open one, the spare, and the next.
-const LOG_SEGMENTS: u64 = 3;
-/// The name of the file in `aside/N` that says that the copy may be deleted.
-const EXPENDABLE: &str = "expendable";
-/// The name of the file in `aside/N` that suspends [`EXPENDABLE`] until that check.
-const UNCHECKED: &str = "unchecked";
-
-/// A copy whose mark has yet to be checked.
-#[derive(Debug)]
-pub(crate) struct MarkedCopy {
-    number: u32,
-    content: Content,
-}
-
-#[derive(Debug)]
-enum Content {
-    NoWrites,
-    Writes { voters: Vec<MemberId> },
-    Unreadable,
-}
-
-impl Content {
-    fn is_continued_by(&self, members: &[MemberId]) -> bool {
-        match self {
-            Content::NoWrites => true,
-            // One common voter of several proves nothing, because `--force-new-cluster` keeps its ID.
-            Content::Writes { voters } => {
-                voters.iter().filter(|voter| members.contains(voter)).count() >= voters.len().clamp(1, 2)
-            }
-            Content::Unreadable => false,
-        }
-    }
-}
+/// The names of empty marker files that a directory of old member data (`aside/N`) may contain. They have no effect, and
+/// are deleted with the directory.
+const OLD_MARKS: [&str; 2] = ["expendable", "unchecked"];
 
 impl DataDir {
-    pub(crate) fn marked_copies(&self) -> io::Result<Vec<MarkedCopy>> {
-        // A copy of another user may be unreadable. It then stays, and must not keep the host from starting.
-        let is_unchecked =
-            |number: &u32| self.disk.exists(&self.target(*number).join(UNCHECKED)).unwrap_or(false);
-        let numbers = self.numbers()?.into_iter().filter(is_unchecked);
-        Ok(numbers.map(|number| MarkedCopy { number, content: self.content(number) }).collect())
-    }
-
-    fn content(&self, number: u32) -> Content {
-        let paths = self.database_paths(number);
-        let remains = paths.iter().find_map(|path| recover::read_file(&*self.disk, path).ok());
-        let Some(recover::Remains { survivor, state, .. }) = remains else { return Content::Unreadable };
-
-        // A failed founding has only the entries of term 1. A restored database has that term too, but keys.
-        if survivor.last.term <= Term(1) && survivor.revision <= 1 {
-            return Content::NoWrites;
+    /// Deletes each directory of old member data (`aside/N`) whose writes are all contained in the newest such directory.
+    /// To compare the directories, it replays their WALs in memory.
+    pub(crate) fn delete_contained(&self) -> io::Result<()> {
+        let mut numbers = self.numbers()?;
+        if numbers.len() < 2 {
+            return Ok(());
         }
-        Content::Writes { voters: state.members().voters().map(|voter| voter.id).collect() }
-    }
 
-    /// Confirms the copy's mark if the cluster with these members continues its data, and removes it otherwise.
-    pub(crate) fn check_mark(&self, copy: &MarkedCopy, members: &[MemberId]) -> io::Result<()> {
-        let target = self.target(copy.number);
-        if !copy.content.is_continued_by(members) {
-            self.remove_mark(&target, EXPENDABLE)?;
-            log::warn!(
-                path:% = target.display(), action = "delete it when you no longer need it", see = "docs/auto.md";
-                "the data that was set aside may have writes that this cluster lacks; it stays"
-            );
-        }
-        self.confirm_mark(&target)
-    }
+        numbers.sort_unstable();
+        let Some(newest) = numbers.pop().and_then(|newest| self.read_copy(newest)) else { return Ok(()) };
 
-    pub(super) fn confirm_mark(&self, target: &Path) -> io::Result<()> {
-        self.remove_mark(target, UNCHECKED)
-    }
-
-    /// The operator may have deleted the file, or the whole copy.
-    fn remove_mark(&self, target: &Path, name: &str) -> io::Result<()> {
-        if self.disk.exists(&target.join(name))? {
-            self.disk.remove_file(&target.join(name))?;
-            self.disk.sync_dir(target)?;
+        for number in numbers {
+            if self.read_copy(number).is_some_and(|copy| newest.contains(&copy))
+                && let Err(error) = self.delete_copy(number)
+            {
+                log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
+            }
         }
         Ok(())
     }
 
-    /// The two places in which a copy's database may be.
-    fn database_paths(&self, number: u32) -> [PathBuf; 2] {
-        [self.target(number).join("member/snap/db"), nearby(&self.layout.snap_dir, number).join("db")]
+    /// Reads the data in `aside/<number>`. Returns `None` if it is corrupt, in use, or owned by another user.
+    fn read_copy(&self, number: u32) -> Option<Remains> {
+        let [wal_dir, snap_dir] =
+            [(&self.layout.wal_dir, "member/wal"), (&self.layout.snap_dir, "member/snap")].map(
+                |(own, within)| match nearby(own, number) {
+                    dir if self.disk.exists(&dir).unwrap_or(true) => dir,
+                    _ => self.target(number).join(within),
+                },
+            );
+
+        let layout = Layout { wal_dir, snap_dir, ..self.layout };
+        match recover::read_member(&self.disk, &layout) {
+            Err(recover::Error::NoLog(_)) => recover::read_file(&*self.disk, &layout.backend()).ok(),
+            read => read.ok().filter(|copy| copy.flaw.is_none()),
+        }
     }
 
-    /// Returns `aside/N`.
+    /// Moves the member's files to a new `aside/N`, or completes an interrupted move. Returns that directory.
     pub(super) fn move_aside(&self) -> io::Result<PathBuf> {
         let ticket = self.read_ticket()?.unwrap_or_default();
         let number = ticket.moving_to.map_or_else(|| self.unused_number(), Ok)?;
-        self.delete_expendable(|older| older != number)?;
         self.write_ticket(&Ticket { moving_to: Some(number), ..ticket.clone() })?;
 
         let disk = &*self.disk;
@@ -119,7 +74,7 @@ impl DataDir {
         disk.create_dir_all(&target.join("member"))?;
         disk::ancestors::sync(disk, &target.join("member"), 3)?;
 
-        // The log goes first, because a log must never lose its database.
+        // Move the WAL first, so that a crash cannot leave a WAL in place without its database.
         match wal::move_segments(disk, wal_dir, &target.join("member/wal")) {
             Err(error) if error.kind() == ErrorKind::CrossesDevices => {
                 wal::move_segments(disk, wal_dir, &nearby(wal_dir, number))?;
@@ -138,56 +93,20 @@ impl DataDir {
             }
         }
 
-        if !ticket.keeps_moved {
-            for name in [UNCHECKED, EXPENDABLE] {
-                disk.open(&target.join(name), OpenMode::Create)?;
-                disk.sync_dir(&target)?;
-            }
-        }
-        self.write_ticket(&Ticket { moving_to: None, keeps_moved: false, ..ticket })?;
+        self.write_ticket(&Ticket { moving_to: None, ..ticket })?;
         Ok(target)
     }
 
-    /// Deletes the expendable copies if the disk may lack the room for a new member: its log, and its database twice.
-    pub(super) fn make_room(&self) -> io::Result<()> {
-        let is_short =
-            |dir: &Path, bytes: u64| self.disk.space(dir).is_some_and(|space| space.free_bytes < bytes);
-        self.delete_expendable(|number| {
-            let copies = self.database_paths(number);
-            let size = |path: &PathBuf| {
-                self.disk.open(path, OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
-            };
-
-            let log_bytes = LOG_SEGMENTS * self.layout.segment_bytes;
-            is_short(&self.path, 2 * copies.iter().map(size).sum::<u64>() + log_bytes)
-                || is_short(&self.layout.wal_dir, log_bytes)
-        })
-    }
-
-    fn delete_expendable(&self, which: impl Fn(u32) -> bool) -> io::Result<()> {
-        for number in self.numbers()?.into_iter().filter(|number| which(*number)) {
-            if let Err(error) = self.delete_if_expendable(number) {
-                log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
-            }
-        }
-        Ok(())
-    }
-
-    /// Deletes a member's files in a copy, and the directories that are then empty. [`EXPENDABLE`] goes last.
-    fn delete_if_expendable(&self, number: u32) -> wal::Result<()> {
+    /// Deletes the member's files in `aside/<number>`, and the directories that become empty. Unknown files are kept.
+    fn delete_copy(&self, number: u32) -> wal::Result<()> {
         let disk = &*self.disk;
         let target = self.target(number);
-        if !disk.exists(&target.join(EXPENDABLE))? || disk.exists(&target.join(UNCHECKED))? {
-            return Ok(());
-        }
-
         let [wal_dir, snap_dir, member] = self.member_dirs().map(|dir| nearby(&dir, number));
         let within = |dir| target.join(dir);
-        let damaged = [&snap_dir, &within("member/snap")].map(|dir| dir.join(wal::DAMAGED_DIR));
-        let others = [snap_dir, member, within("member/snap"), within("member")];
         let own_files: Vec<_> = markers::ALL.iter().map(|(name, _)| *name).chain(["db"]).collect();
 
-        for dir in [wal_dir, within("member/wal")].iter().chain(&damaged).chain(&others) {
+        for dir in &[wal_dir, within("member/wal"), snap_dir, member, within("member/snap"), within("member")]
+        {
             if !disk.exists(dir)? {
                 continue;
             }
@@ -195,15 +114,15 @@ impl DataDir {
             for suffix in ["wal", "snap", "snap.db"] {
                 wal::purge(disk, dir, suffix, 0)?;
             }
-            // A segment that stays is locked by a member that runs on the copy.
+            // A WAL segment survives the purge only if it is locked, which means that a member is running on these files.
             if !wal::segment_names(disk, dir)?.is_empty() {
                 return Ok(());
             }
             self.remove_named(dir, &own_files)?;
         }
 
-        log::info!(path:% = target.display(); "deleted expendable data that had been set aside");
-        Ok(self.remove_named(&target, &[EXPENDABLE])?)
+        log::info!(path:% = target.display(); "deleted old data that had been set aside, because a newer copy contains it");
+        Ok(self.remove_named(&target, &OLD_MARKS)?)
     }
 
     /// Removes the files with these names, and then `dir` if nothing else is in it.
@@ -220,7 +139,7 @@ impl DataDir {
         [self.layout.wal_dir.clone(), self.layout.snap_dir.clone(), self.path.join("member")]
     }
 
-    /// The `N` of all `aside/N`.
+    /// Returns the `N` of each existing directory `aside/N`.
     fn numbers(&self) -> io::Result<Vec<u32>> {
         let aside = self.path.join("aside");
         let names = if self.disk.exists(&aside)? { self.disk.list(&aside)? } else { Vec::new() };
@@ -292,9 +211,9 @@ mod tests {
         Disk, OpenMode,
         sim::{Crash, Fault, FaultOn, SimDisk},
     };
-    use member::restart::Layout;
+    use proto::{Message, etcdserverpb as pb, raftpb};
     use std::sync::Arc;
-    use units::Index;
+    use units::{Index, MemberId, Term};
 
     const SEGMENTS: [&str; 2] =
         ["0000000000000000-0000000000000000.wal", "0000000000000001-0000000000000009.wal"];
@@ -348,28 +267,42 @@ mod tests {
         assert!(moved > 100, "{moved}");
     }
 
-    #[test]
-    fn only_the_newest_expendable_copy_stays() {
-        let disk = disk_with_member();
-        let create = |path: &Path| _ = disk.open(path, OpenMode::Create).unwrap();
-        for reason in [Rejoin::Removed, Rejoin::Recovered, Rejoin::Cloned, Rejoin::Removed, Rejoin::Removed] {
-            create(&Path::new("ssd").join(SEGMENTS[0]));
-            create(Path::new("d/member/snap/db"));
-            create(Path::new("d/member/snap/0000000000000002-0000000000000009.snap"));
-            create(Path::new("d/member/apply-checks.json"));
-            create(Path::new("d/member/repairs"));
-            if reason == Rejoin::Cloned {
-                create(Path::new("d/member/snap/notes"));
-            }
-            let dir = data_dir(&disk);
-            dir.confirm_mark(&set_aside(&dir, reason).unwrap()).unwrap();
+    /// Creates a member whose log puts each of `values` into the same key, and then moves its data to a new `aside/N`.
+    fn set_aside_with(dir: &DataDir, values: &[&'static str]) {
+        let join = || Ok(member::restart::Bootstrap::Join { member_id: MemberId(1), cluster_id: 1 });
+        let mut opened =
+            member::restart::open(&dir.disk, &dir.layout, Default::default(), Default::default(), join)
+                .unwrap();
+        for (index, value) in (1..).zip(values) {
+            let put = pb::PutRequest { key: "k".into(), value: (*value).into(), ..Default::default() };
+            let data = pb::InternalRaftRequest { put: Some(put), ..Default::default() }.encode_to_vec();
+            let kind = raftpb::EntryType::EntryNormal;
+            opened.wal.append_entry(&raftpb::Entry::new(kind, Term(2), Index(index), data.into()));
         }
-        assert_eq!(list(&disk, "d/aside"), ["2", "3", "5"]);
-        assert_eq!(list(&disk, "d/aside/3/member"), ["snap"]);
-        assert_eq!(list(&disk, "d/aside/3/member/snap"), ["notes"]);
-        for kept in ["d/aside/2/member", "d/aside/5/member"] {
-            assert_eq!(list(&disk, &format!("{kept}/wal")), SEGMENTS[..1]);
-            assert_eq!(list(&disk, &format!("{kept}/snap")).len(), 2);
+
+        opened.wal.sync().unwrap();
+        drop(opened);
+        set_aside(dir, Rejoin::Removed).unwrap();
+    }
+
+    #[test]
+    fn a_copy_is_deleted_only_if_the_newest_contains_it() {
+        let disk = SimDisk::new();
+        let dir = data_dir(&disk);
+        for values in
+            [&[][..], &["a"], &["a", "lost"], &["a", "b", "c", "later"], &["a", "b"], &["a", "b", "c"]]
+        {
+            set_aside_with(&dir, values);
+        }
+        for name in ["3/expendable", "5/expendable", "2/member/snap/db.before-snapshot"] {
+            disk.open(&Path::new("d/aside").join(name), OpenMode::Create).unwrap();
+        }
+
+        dir.delete_contained().unwrap();
+        assert_eq!(list(&disk, "d/aside"), ["2", "3", "4", "6"]);
+        assert_eq!(list(&disk, "d/aside/2/member/snap"), ["db.before-snapshot"]);
+        for (number, revision) in [(3, 3), (4, 5), (6, 4)] {
+            assert_eq!(dir.read_copy(number).unwrap().state.revision(), revision);
         }
     }
 
@@ -390,59 +323,12 @@ mod tests {
     }
 
     #[test]
-    fn an_expendable_copy_gives_way_to_the_next_member() {
-        for (reason, capacity, stays) in [
-            (Rejoin::Removed, 1 << 20, true),
-            (Rejoin::Removed, 12_000, false),
-            (Rejoin::Recovered, 12_000, true),
-        ] {
-            let disk = disk_with_member();
-            let dir = data_dir(&disk);
-            dir.confirm_mark(&set_aside(&dir, reason).unwrap()).unwrap();
-            disk.set_capacity(Some(capacity));
-            data_dir(&disk).clear_remains().unwrap();
-            assert_eq!(!list(&disk, "d/aside").is_empty(), stays, "{reason:?} {capacity}");
-        }
-    }
-
-    #[test]
-    fn a_mark_stays_only_if_the_admitting_cluster_continues_the_copy() {
-        let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect::<Vec<_>>();
-        let writes = |voters| Content::Writes { voters: ids(voters) };
-        for (content, members, stays) in [
-            (writes(&[1, 2, 3]), ids(&[1, 3, 4]), true),
-            (writes(&[1, 2, 3]), ids(&[1, 4, 5]), false),
-            (writes(&[1]), ids(&[1]), true),
-            (writes(&[1]), ids(&[]), false),
-            (writes(&[]), ids(&[1]), false),
-            (Content::Unreadable, ids(&[1, 2]), false),
-            (Content::NoWrites, ids(&[]), true),
-        ] {
-            let dir = data_dir(&disk_with_member());
-            let mark = set_aside(&dir, Rejoin::Removed).unwrap().join(EXPENDABLE);
-            let copy = MarkedCopy { content, ..dir.marked_copies().unwrap().remove(0) };
-
-            dir.check_mark(&copy, &members).unwrap();
-            assert_eq!(dir.disk.exists(&mark).unwrap(), stays, "{copy:?} {members:?}");
-            assert!(dir.marked_copies().unwrap().is_empty());
-        }
-    }
-
-    #[test]
-    fn an_unchecked_copy_outlasts_the_next_one() {
-        let disk = disk_with_member();
-        for _ in 0..2 {
-            set_aside(&data_dir(&disk), Rejoin::Removed).unwrap();
-        }
-        assert_eq!(list(&disk, "d/aside/1/member/wal"), SEGMENTS);
-    }
-
-    #[test]
     fn a_log_on_another_file_system_stays_there() {
         let disk = disk_with_member();
         disk.create_dir_all(Path::new("ssd/aside-1")).unwrap();
         disk.create_dir_all(Path::new("d/aside")).unwrap();
-        // The ticket changes two names, and `aside/2/member/wal` three. The next change moves a segment.
+        // Fail the move of the first WAL segment. Five directory changes come before it: two to write `newcomer.json`,
+        // and three to create `aside/2/member/wal`.
         disk.inject(Fault { on: FaultOn::Name, after: 5, error: ErrorKind::CrossesDevices, lasting: false });
         assert_eq!(data_dir(&disk).move_aside().unwrap(), Path::new("d/aside/2"));
         assert_eq!(list(&disk, "ssd"), ["aside-1", "aside-2", "table"]);

@@ -1,4 +1,4 @@
-//! Reads and writes the files that hold a member's [`Lineage`].
+//! Reads and writes the files that hold a member's [`Lineage`], its record of restores and split brains.
 
 use super::DataDir;
 use crate::Lineage;
@@ -10,14 +10,14 @@ use member::restart::{
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt::Display, io, path::PathBuf};
 
-/// The content of [`LINEAGE`].
+/// The content of the file `member/lineage.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Stored {
     cluster_id: u64,
     lineage: Lineage,
 }
 
-/// Names the file, since the operator must delete it.
+/// Turns a parse error into an I/O error that names the file, since the operator must delete that file.
 fn invalid<E: Display>(name: &'static str) -> impl Fn(E) -> io::Error {
     move |error| io::Error::other(format!("member/{name}: {error}"))
 }
@@ -32,7 +32,8 @@ impl DataDir {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Reads the records of `quorate restore`, and those that the member has written.
+    /// Reads the member's record of restores and split brains, from the files that `quorate restore` has left and from
+    /// the member's own `lineage.json`.
     pub fn read_lineage(&self, cluster_id: u64) -> io::Result<Lineage> {
         let mut lineage = Lineage::default();
         for id in self.read_member_file(RECOVERED_FROM)?.split_whitespace() {
@@ -42,7 +43,8 @@ impl DataDir {
         for line in self.read_member_file(RECOVERED_AT)?.lines() {
             let point: RecoveryPoint = serde_json::from_str(line).map_err(invalid(RECOVERED_AT))?;
 
-            // The operator has seen each point of a cluster, so the furthest counts.
+            // Each line says where an old cluster's log ended at a restore, and several lines may name the same cluster.
+            // The operator has seen all of them when restoring, so keep the one with the latest log entry.
             let known = lineage.ancestors.entry(point.cluster_id).or_default();
             if known.as_ref().is_none_or(|known| known.last <= point.last) {
                 *known = Some(point);
@@ -58,7 +60,8 @@ impl DataDir {
         if stored.cluster_id == cluster_id {
             lineage.merge(&stored.lineage);
         } else if lineage.ancestors.contains_key(&stored.cluster_id) {
-            // The rivals of the old cluster have not met this one yet.
+            // `lineage.json` was written by the cluster from which this one was restored. Inherit its content, except for
+            // the clusters that were in a split brain with it (`rivals`), because those have not met this cluster yet.
             lineage.merge(&Lineage { rivals: BTreeSet::new(), ..stored.lineage });
         }
         Ok(lineage)

@@ -1,12 +1,13 @@
-//! The agreement by which empty hosts found one cluster.
+//! The protocol by which empty hosts agree to bootstrap exactly one cluster. A *plan* is a proposal for that cluster,
+//! and its *founders* are the initial members.
 //!
 //! 1. A host is *ready* once every listed address answers as an empty host with the same settings.
 //! 2. When all of them are ready with the same list, it durably *endorses* a plan with a higher ballot than its last.
 //! 3. When all hosts of its last plan have endorsed that plan, or one of them has started it, it starts the plan too.
 //!
-//! Lists can change between these steps, so several plans may exist. Two rules keep them from both getting a quorum. A
-//! host starts an earlier plan only with proof that its later plans have failed ([`started_plan`]). And it endorses no
-//! plan that leaves a majority of an earlier plan unaccounted for ([`check_accounted`]).
+//! Host lists can change between these steps, so several plans may exist. Two rules keep two plans from both getting a
+//! quorum. A host starts an earlier plan only with proof that its later plans have failed ([`started_plan`]). And it
+//! endorses no new plan while a majority of an earlier plan's founders may be running unseen ([`check_accounted`]).
 //! `tests/models/founding.pml` checks these rules.
 
 use super::reason::{Absence, Wait};
@@ -20,13 +21,16 @@ use units::quorum;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     Endorse(Plan),
-    /// Some hosts have not endorsed the local host's last plan yet.
+    /// Some hosts have not yet accepted the bootstrap proposal that the local host has accepted last.
     Pending,
     Agreed(Plan),
 }
 
-/// Returns an endorsed plan that another founder has started, if the local host may follow. Each later plan must include
-/// a host that has started this one. The first such host had not endorsed the later plan, and never will.
+/// `plans` are the proposals for a new cluster that the local host has accepted, oldest first. Returns the one whose
+/// cluster another host has already started, if the local host may start as a member of that cluster too.
+///
+/// That is safe only if no later plan in `plans` can succeed. So each later plan must include a host that has started
+/// the returned plan: the first such host had not accepted the later plan, and never will.
 pub(super) fn started_plan<'a>(local: &Host, plans: &'a [Plan], round: &Round) -> Option<&'a Plan> {
     let may_follow = |(at, plan): &(usize, &Plan)| {
         let cluster_id = plan.cluster_id();
@@ -41,7 +45,8 @@ pub(super) fn started_plan<'a>(local: &Host, plans: &'a [Plan], round: &Round) -
     plans.iter().enumerate().rev().find(may_follow).map(|(_, plan)| plan)
 }
 
-/// Returns the reports of the listed hosts, sorted by host, or the reason why the local host is not ready.
+/// Returns the status reports of the empty hosts at `addresses`, sorted by host, or the reason why these hosts cannot
+/// bootstrap a cluster.
 pub(super) fn listed_reports<'a>(
     local: &Host,
     auto: &Auto,
@@ -92,14 +97,16 @@ fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a Empty
         Some(Answer::Empty(report)) => Ok(report),
         Some(Answer::Member(_)) => Err(Absence::Founded),
         Some(Answer::OtherToken) => Err(Absence::OtherCluster),
-        Some(Answer::Legacy) => Err(Absence::Legacy),
+        Some(Answer::Go) => Err(Absence::Go),
         Some(Answer::NotEtcd) => Err(Absence::NotEtcd),
         Some(Answer::Failed(error)) => Err(Absence::Silent(error.clone())),
         None => Err(Absence::NotAsked),
     }
 }
 
-/// Takes steps 2 and 3. `reports` come from [`listed_reports`].
+/// Decides the local host's next move in agreeing on a new cluster: accept a new proposal (a plan), wait, or start the
+/// plan that all hosts have accepted. `plans` are those that it has accepted so far, and `reports` are the current
+/// reports of all configured hosts.
 pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -> Result<Progress, Wait> {
     let hosts: Vec<Host> = reports.iter().map(|report| report.host.clone()).collect();
     let size = reports[0].size;
@@ -123,7 +130,8 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
         check_accounted(plan, &hosts, round)?;
     }
 
-    // Choose the lowest ballot that every host has endorsed or can still endorse.
+    // Choose the ballot number for the bootstrap proposal: the lowest one with which every host has accepted this
+    // proposal, or still can. A host accepts a different proposal only with a higher ballot than its last.
     let lowest_after =
         |plan: &Plan| plan.ballot.saturating_add(u64::from(plan.hosts != hosts || plan.size != size));
     let endorsed = reports.iter().filter_map(|report| report.plan.as_ref()).chain(plans.last());
@@ -132,8 +140,10 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
     Ok(if plans.last() == Some(&plan) { Progress::Pending } else { Progress::Endorse(plan) })
 }
 
-/// Fails if a founder of an earlier plan may have committed entries out of sight. That needs a majority of founders that are
-/// not among `hosts`. One whose address has another empty host has no entries left, but may have helped to commit them.
+/// Fails if the cluster of `plan`, an earlier bootstrap proposal, may be running unnoticed and have committed entries.
+/// That is possible only if a majority of its initial members is missing from `hosts`, the currently configured hosts. A
+/// missing member whose address answers as another empty host has lost its entries. It still counts toward that majority,
+/// because it may have helped to commit some.
 fn check_accounted(plan: &Plan, hosts: &[Host], round: &Round) -> Result<(), Wait> {
     let is_gone = |host: &Host| match round.answers.get(&host.peer_urls) {
         Some(Answer::Empty(report)) => report.host != *host,

@@ -1,4 +1,4 @@
-//! Chooses the running cluster to which a newcomer applies, and explains why it has to wait.
+//! Chooses the running cluster that an empty host asks to join, and explains why the host has to wait.
 
 use super::reason::{Delay, Wait};
 use crate::{
@@ -9,10 +9,8 @@ use crate::{
 use state::Version;
 use units::{MemberId, quorum};
 
-/// The releases without [`MemberReport::is_full`] end their obstacle with these words instead.
-const EARLIER_FULL: &str = "this host stays ready as a spare";
-
-/// Drops the reports of a cluster that an operator has given up for another. Its members are about to become newcomers.
+/// Drops from `round` the answers of any cluster that an operator has decided against in a split brain. The members of
+/// such a cluster are about to move their data aside, so an empty host must not join it.
 pub(super) fn ignore_defeated_clusters(round: &mut Round) {
     let is_defeated = |report: &&MemberReport| {
         round.members().any(|other| {
@@ -27,8 +25,9 @@ pub(super) fn ignore_defeated_clusters(round: &mut Round) {
     );
 }
 
-/// If listed hosts run a cluster with a leader, drops the reports of other clusters. A wrong entry that has since left the
-/// list may have led to those.
+/// If the configured hosts (`addresses`) run a cluster that has a leader, drops from `round` the answers of all other
+/// clusters. The local host may have learned of those only through a wrong address that has since been removed from the
+/// configuration.
 pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses) {
     let cluster_id = |urls| match round.answers.get(urls) {
         Some(Answer::Member(report)) if report.leader != MemberId::NONE => Some(report.cluster_id),
@@ -42,7 +41,9 @@ pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses)
     });
 }
 
-/// Returns the most recent report of the one cluster that has a leader. At least one member must have answered.
+/// Chooses the cluster to join. Among the answering members that have a leader, returns the report of the one with the
+/// highest applied index. Fails if no member has a leader, if members of two clusters have one, or if the cluster version
+/// is too high for `release`. At least one member must have answered.
 pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberReport, Wait> {
     let with_leader = || round.members().filter(|report| report.leader != MemberId::NONE);
     let Some(report) = with_leader().max_by_key(|report| report.applied_index) else {
@@ -53,7 +54,7 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
         let low = report.cluster_id.min(other.cluster_id);
         let high = report.cluster_id.max(other.cluster_id);
         let is_disputed = round.members().any(|member| {
-            !member.disputes.is_empty() || member.former_cluster_ids.iter().any(|id| [low, high].contains(id))
+            !member.disputes.is_empty() || member.lineage.ancestors.keys().any(|id| [low, high].contains(id))
         });
         return Err(Wait::TwoClusters { low, high, is_disputed });
     }
@@ -65,13 +66,13 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
 }
 
 /// Returns the ID of a learner that an operator has added for this host, as `quorate member replace` does. The leader must
-/// say that it has never started. It has then never voted either, so a new disk can take its ID.
+/// confirm that the learner has never started. It has then never voted either, so an empty host can safely take its ID.
 pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -> Option<MemberId> {
     let leader =
         round.member(report.cluster_id, report.leader).filter(|leader| leader.leader == report.leader)?;
     let learner =
         leader.members.iter().find(|member| member.is_learner && member.peer_urls == host.peer_urls)?;
-    (learner.name.is_empty() && !leader.auto_members.as_ref()?.contains(&learner.id)).then_some(learner.id)
+    (learner.name.is_empty() && !leader.auto_members.contains(&learner.id)).then_some(learner.id)
 }
 
 fn no_quorum(round: &Round) -> Wait {
@@ -95,12 +96,11 @@ pub(super) fn obstacle(report: &MemberReport, round: &Round) -> Wait {
     let name = leader.map(|leader| leader.name.clone()).unwrap_or_default();
 
     let delay = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
-        Some(Answer::Member(MemberReport { obstacle: Some(text), is_full, .. })) => Delay::Stated {
-            text: text.clone(),
-            is_full: is_full.unwrap_or_else(|| text.ends_with(EARLIER_FULL)),
-        },
+        Some(Answer::Member(MemberReport { obstacle: Some(text), is_full, .. })) => {
+            Delay::Stated { text: text.clone(), is_full: *is_full }
+        }
         Some(Answer::OtherToken) => Delay::OtherToken,
-        Some(Answer::Legacy) => Delay::Legacy { leader: name },
+        Some(Answer::Go) => Delay::Go { leader: name },
         Some(Answer::NotEtcd) => Delay::NotEtcd { leader: name },
         Some(Answer::Failed(error)) => Delay::Silent { leader: name, error: error.clone() },
         _ => Delay::Asking,
@@ -114,14 +114,8 @@ mod tests {
     use call::peer::Member;
 
     #[test]
-    fn a_spare_is_known_by_the_field_or_by_the_words_of_an_earlier_release() {
-        let earlier = "it has its 3 voters; this host stays ready as a spare";
-        for (text, is_full, is_spare) in [
-            ("other words", Some(true), true),
-            (earlier, Some(false), false),
-            (earlier, None, true),
-            ("a member is about to stop", None, false),
-        ] {
+    fn a_spare_is_known_by_the_field_and_not_by_the_words() {
+        for (text, is_full) in [("other words", true), ("this host stays ready as a spare", false)] {
             let urls = vec!["http://leader:1".to_owned()];
             let members = vec![Member { id: MemberId(1), peer_urls: urls.clone(), ..Member::default() }];
             let report = MemberReport {
@@ -133,7 +127,7 @@ mod tests {
             };
             let mut round = Round::default();
             round.answers.insert(urls, Answer::Member(report.clone()));
-            assert_eq!(obstacle(&report, &round).is_spare(), is_spare, "{text}");
+            assert_eq!(obstacle(&report, &round).is_spare(), is_full, "{text}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The reasons why a newcomer can neither found nor join a cluster yet. Each text says what an operator can do.
+//! The reasons why an empty host can neither bootstrap nor join a cluster yet. Each message says what an operator can do.
 
 use crate::{LookupError, Urls};
 use member::restart::markers::NEWCOMER;
@@ -11,11 +11,11 @@ pub(super) enum Wait {
     #[error("cannot find out where the other hosts are: {0}")]
     Lookup(LookupError),
     #[error(
-        "{} is Go etcd or an older Quorate, which admits and replaces no member; to join it, run `etcdctl member \
+        "{} is Go etcd, which admits and replaces no member; to join it, run `etcdctl member \
          add` and start with --initial-cluster-state=existing",
         .0.join(",")
     )]
-    Legacy(Urls),
+    Go(Urls),
     #[error(
         "this host has seen a cluster, but none of its members answers; {}; to found an empty cluster \
          instead, delete {} on every host and restart them{}",
@@ -85,12 +85,26 @@ pub(super) enum Wait {
 }
 
 impl Wait {
+    /// The reason why this host cannot start yet, as shown on an unauthenticated status page. It omits file paths, and
+    /// the output of the command that lists the hosts.
+    pub(super) fn public_text(&self) -> String {
+        let summary = match self {
+            Wait::Lookup(_) => "cannot find out where the other hosts are",
+            Wait::ClusterGone { .. } => "this host has seen a cluster, but none of its members answers",
+            Wait::FoundingForbidden { .. } => {
+                "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one"
+            }
+            other => return other.to_string(),
+        };
+        format!("{summary}; this host's log says more")
+    }
+
     pub(super) fn is_spare(&self) -> bool {
         matches!(self, Wait::NoPlace { delay: Delay::Stated { is_full: true, .. }, .. })
     }
 }
 
-/// Why a listed address does not count as a founder.
+/// Why the host at one of the configured addresses cannot take part in bootstrapping a new cluster.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Absence {
     #[error("has another --initial-cluster-token")]
@@ -102,7 +116,7 @@ pub(super) enum Absence {
     #[error("runs a cluster that has another --initial-cluster-token")]
     OtherCluster,
     #[error("does not support auto")]
-    Legacy,
+    Go,
     #[error("is a web server, but no peer port of etcd; correct the list")]
     NotEtcd,
     #[error("does not answer ({0})")]
@@ -114,16 +128,16 @@ pub(super) enum Absence {
 /// Why a cluster with a leader has not admitted the local host.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Delay {
-    /// The reason that the leader has sent. `is_full` is true if the cluster has all its voters.
+    /// The leader's own explanation of why it does not admit this host. `is_full` is true if the cluster has all its voters.
     #[error("{text}")]
     Stated { text: String, is_full: bool },
     #[error("it has another --initial-cluster-token")]
     OtherToken,
     #[error(
-        "its leader {leader} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
+        "its leader {leader} is Go etcd, which admits and replaces no member; run `etcdctl \
          move-leader` to a member that was started with auto"
     )]
-    Legacy { leader: String },
+    Go { leader: String },
     #[error("a web server that is not etcd answers at the peer URL of its leader {leader}")]
     NotEtcd { leader: String },
     #[error("its leader {leader} does not answer ({error})")]

@@ -23,6 +23,7 @@ impl Trial {
             name: "own".into(),
             peer_urls: vec![OWN.into()],
             cluster_token: String::new(),
+            verifies_peers: true,
             size: 1,
             replace_after_ms: None,
             election_ms: 1000,
@@ -43,7 +44,7 @@ impl Trial {
                         self.newcomer.on_addresses(Ok(list.iter().map(|url| vec![url.to_string()]).collect()))
                     }
                     Action::Request(request) => self.answer(request, version),
-                    Action::Waiting(_) => {}
+                    Action::Waiting { .. } => {}
                     Action::Begin(_) => return None,
                 }
             }
@@ -120,4 +121,22 @@ fn a_database_that_arrives_late_ends_the_wait() {
 
     let error = (0..10).find_map(|second| trial.newcomer.turn(Time(second * 1000)).err()).unwrap();
     assert!(error.to_string().contains("a database has appeared"), "{error}");
+}
+
+#[test]
+fn the_cluster_token_is_told_only_to_a_caller_that_has_it() {
+    let mut newcomer = Trial::new().newcomer;
+    newcomer.auto.cluster_token = "private".into();
+    for (token, is_told) in [("private", true), ("other", false), ("", false)] {
+        let request = HttpRequest {
+            method: "POST".into(),
+            path: REPORT_PATH.into(),
+            query: String::new(),
+            headers: Vec::new(),
+            body: serde_json::json!({ "token": token }).to_string().into(),
+        };
+        let body = newcomer.on_request(&request).body;
+        let Ok(Report::Empty(report)) = serde_json::from_slice(&body) else { panic!("{body:?}") };
+        assert_eq!((report.token == "private", report.token == token), (is_told, is_told));
+    }
 }

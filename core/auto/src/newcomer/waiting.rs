@@ -1,16 +1,16 @@
-//! Sorts a newcomer's reasons for waiting into the few kinds that monitoring tells apart.
+//! Groups an empty host's reasons for waiting into the few kinds that the metrics distinguish.
 
 use super::Newcomer;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitKind {
-    /// The host has never seen a cluster, and cannot found one yet.
+    /// The host has never seen a cluster, and cannot bootstrap one yet.
     Founding,
-    /// The host has seen a cluster, but finds none now that it can apply to.
+    /// The host has seen a cluster before, but currently finds none that it can ask to join.
     Cluster,
     /// A cluster with a leader has not admitted the host, although it may lack a voter.
     Admission,
-    /// The cluster has all its voters.
+    /// The cluster has all its voters, so the host stays empty until a voter has to be replaced.
     Spare,
 }
 

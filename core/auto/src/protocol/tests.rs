@@ -1,4 +1,4 @@
-//! Pins the JSON that hosts store and exchange, which other builds read.
+//! Pins the JSON that hosts store and exchange, which the last release reads too.
 
 use super::*;
 use crate::data_dir::Ticket;
@@ -15,7 +15,7 @@ fn pin<T: serde::Serialize + serde::de::DeserializeOwned>(json: &str) {
 fn ticket() {
     pin::<Ticket>(
         r#"{"host":{"peer_urls":["u"], "name":"a", "nonce":1},
-            "plans":[{"ballot":2, "hosts":[], "size":3}], "joins_only":true, "moving_to":4, "keeps_moved":true}"#,
+            "plans":[{"ballot":2, "hosts":[], "size":3}], "joins_only":true, "moving_to":4}"#,
     );
 }
 
@@ -50,4 +50,14 @@ fn reports() {
 fn stopping() {
     pin::<StopQuery>(r#"{"cluster_id":1, "member":"a", "action":"leave"}"#);
     pin::<Vec<Verdict>>(r#"[{"yes":"r"}, {"no":"r"}, {"unknown_member":"r"}]"#);
+}
+
+/// A default would read as a log without entries, or as a process that has just restarted.
+#[test]
+fn a_report_that_lacks_a_field_is_invalid() {
+    for field in ["position", "auto_members", "uptime_ms", "is_full"] {
+        let mut report = serde_json::to_value(MemberReport::default()).unwrap();
+        report.as_object_mut().unwrap().remove(field).unwrap();
+        assert!(serde_json::from_value::<MemberReport>(report).is_err(), "{field}");
+    }
 }

@@ -12,8 +12,7 @@ use bytes::Bytes;
 
 /// Index of the last entry whose changes are in the file; never written as 0.
 pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
-/// Term of the entry at the consistent index. The key is absent if the term is 0, or if a release before 3.5 wrote the
-/// file.
+/// Term of the entry at the consistent index. The key is absent if the term is 0, or if etcd before 3.5 wrote the file.
 pub const TERM: &[u8] = b"term";
 pub const CONF_STATE: &[u8] = b"confState";
 /// The version of the file's schema, as `major.minor.0`. etcd writes it since 3.6.
@@ -21,21 +20,22 @@ pub const STORAGE_VERSION: &[u8] = b"storageVersion";
 pub const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 pub const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 
-/// A number stored under [`CONSISTENT_INDEX`] or [`TERM`]; 0 if absent.
+/// Reads the consistent index or its term from the `meta` bucket; `key` is [`CONSISTENT_INDEX`] or [`TERM`]. Returns 0 if
+/// the key is absent.
 pub fn number(read_tx: &ReadTx, key: &[u8]) -> Result<u64> {
     let Some(value) = read_tx.get(Bucket::Meta.name(), key)? else { return Ok(0) };
     let value = <[u8; 8]>::try_from(&value[..]).map_err(|_| invalid(key, &value))?;
     Ok(u64::from_be_bytes(value))
 }
 
-/// A revision stored under [`SCHEDULED_COMPACT`] or [`FINISHED_COMPACT`].
+/// Reads the revision of the last scheduled or finished compaction; `key` is [`SCHEDULED_COMPACT`] or [`FINISHED_COMPACT`].
 pub fn compaction_mark(read_tx: &ReadTx, key: &[u8]) -> Result<Option<i64>> {
     let Some(value) = read_tx.get(Bucket::Meta.name(), key)? else { return Ok(None) };
     let mark = RowKey::decode(&value).ok_or_else(|| invalid(key, &value))?;
     Ok(Some(mark.main))
 }
 
-/// Stores a compaction mark.
+/// Stores `revision` under `key`, which is [`SCHEDULED_COMPACT`] or [`FINISHED_COMPACT`].
 pub fn put_compaction_mark(buffer: &mut Buffer, key: &'static [u8], revision: i64) {
     let value = Bytes::copy_from_slice(&row_key::encode_put(revision, 0));
     buffer.put(Bucket::Meta, Bytes::from_static(key), value);

@@ -29,7 +29,7 @@ enum Source {
     Chunk(Vec<u8>),
 }
 
-/// A position in one of the [`Sources`].
+/// The position of a key in memory: the index of a page or an arena chunk in [`Sources`], and a byte offset in it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct At {
     source: u32,
@@ -111,7 +111,7 @@ impl Sources {
         self.bytes(item.at, usize::from(item.key_len))
     }
 
-    /// The item's value: shared if it lies in a page, else copied.
+    /// Returns the item's value. It shares the page's memory if the item lies in a page, and is a copy if it lies in the arena.
     pub fn value(&self, item: Item) -> Bytes {
         let start = item.at.offset as usize + usize::from(item.key_len);
         let range = start..start + item.value_len as usize;
@@ -148,10 +148,10 @@ impl Sources {
     }
 }
 
-/// A subtree.
+/// A subtree of the B+tree, as a write transaction sees it.
 #[derive(Debug)]
 pub enum Node {
-    /// Unchanged: a page of the base commit.
+    /// An unchanged subtree: the ID of its root page in the commit from which the transaction started.
     Page(u64),
     Leaf(Box<Leaf>),
     Branch(Box<Branch>),
@@ -165,7 +165,7 @@ pub struct Leaf {
 #[derive(Debug, Default)]
 pub struct Branch {
     pub children: Vec<Child>,
-    /// Whether it has lost a child, which makes it a candidate for merging.
+    /// Whether this branch has lost a child in this transaction, which makes it a candidate for merging with a sibling.
     pub shrunk: bool,
 }
 

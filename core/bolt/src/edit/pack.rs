@@ -1,7 +1,8 @@
-//! The one rule that divides rows into leaves. Appends, splits, merges and defragmentation all use it.
+//! Decides how rows (key-value pairs) are divided into leaves. Appends, splits, merges and defragmentation all use this rule.
 //!
-//! A leaf takes whole pages, and its unused end counts against the quota. But a read of one row loads and verifies its whole
-//! leaf. So a leaf ends at the first page boundary at which it wastes little, or else at the fullest of the first few.
+//! A leaf takes whole pages, and its unused end counts against the database quota, which favours long leaves. But reading
+//! one row loads and verifies its whole leaf, which favours short ones. So a leaf ends at the first page boundary at
+//! which it wastes little. If none of the first few boundaries qualifies, it ends at the one that leaves it fullest.
 
 use super::node::Item;
 use crate::{
@@ -9,11 +10,14 @@ use crate::{
     page::{COUNT_MAX, PAGE_OVERHEAD},
 };
 
-/// A leaf may waste this fraction of itself. No other layout is then more than a tenth smaller.
+/// The unused space in a leaf is acceptable if it is at most `leaf size / WASTE_DIVISOR`. No other way to divide the same
+/// rows into leaves can then save more than a tenth of the space.
 pub const WASTE_DIVISOR: usize = 11;
-/// It may also waste this fraction of one page, so rows of up to 500 bytes always have leaves of one page.
+/// The unused space in a leaf of any size is acceptable if it is at most `page size / PAGE_WASTE_DIVISOR`. As a result,
+/// rows of up to 500 bytes are always packed into leaves of one page.
 const PAGE_WASTE_DIVISOR: usize = 7;
-/// The search for a boundary ends at this many pages, or at this many of the leaf's largest row if that is more.
+/// Maximum number of pages in a leaf. A leaf with large rows may be longer: up to [`LARGEST_ROWS_MAX`] times the size of
+/// its largest row, plus one page.
 const PAGES_MAX: usize = 4;
 const LARGEST_ROWS_MAX: usize = 3;
 
@@ -21,9 +25,9 @@ const LARGEST_ROWS_MAX: usize = 3;
 #[derive(Clone, Copy, Debug)]
 pub struct Packed<'a> {
     pub items: &'a [Item],
-    /// The bytes of its pages.
+    /// The size of the leaf in bytes, rounded up to whole pages.
     pub span: usize,
-    /// The unused part of `span`.
+    /// The number of unused bytes at the end of the leaf's last page.
     pub waste: usize,
 }
 
@@ -58,7 +62,8 @@ fn first_leaf(items: &[Item], page_size: usize) -> Option<Packed<'_>> {
             continue;
         }
 
-        // Keeping small rows apart from a large one is worth a share of the large one's size.
+        // If the next row is large, let this leaf have unused space in proportion to that row's size instead of its own.
+        // The leaf then tends to end before the large row, so reading its small rows stays cheap.
         let paying = if next > LARGE_BYTES { span.max(next) } else { span };
         if leaf.waste <= (paying / WASTE_DIVISOR).max(page_size / PAGE_WASTE_DIVISOR) {
             return Some(leaf);

@@ -72,7 +72,8 @@ impl Edit {
             (Opened::Branch(left), Opened::Branch(right)) => {
                 left.children.append(&mut right.children);
                 left.shrunk = true;
-                // The children of both branches are siblings now, so a small only child can finally be merged.
+                // The children of the two merged branches are siblings from here on. Rebalance them, because a small child
+                // that had no sibling to merge with may have gained one.
                 self.merge_children(left)
             }
             _ => Err(corrupt(self.base.meta.root, Flaw::UnevenDepth)),

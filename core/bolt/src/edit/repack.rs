@@ -1,5 +1,5 @@
-//! Packs the changed leaves of a branch anew. Adjacent ones are packed together, since they are written anyway. An unchanged
-//! neighbour joins them only if that saves a page.
+//! Redistributes the rows of a branch's changed leaves before a commit. Adjacent changed leaves are packed together,
+//! since they are written anyway. An unchanged neighbour is merged with them only if that saves a page.
 
 use super::{
     Edit,
@@ -8,14 +8,15 @@ use super::{
 };
 use crate::{Result, file::corrupt, flaw::Flaw, page::Page};
 
-/// Neighbours are read only for leaves that waste this fraction of a page. With less, they rarely save one.
+/// A changed leaf is considered for merging with its neighbours only if it has at least `page size / SPARSE_DIVISOR` unused
+/// bytes. With less unused space, merging rarely saves a page.
 const SPARSE_DIVISOR: usize = 4;
 
-/// A leaf that may join the changed rows beside it.
+/// A leaf next to changed leaves, which is a candidate for merging with them.
 struct Neighbour {
     items: Vec<Item>,
     span: usize,
-    /// The page and its ID, unless the leaf has changed already.
+    /// The leaf's page ID and page, which a merge must free. `None` if the transaction has already changed the leaf.
     stored: Option<(u64, Page)>,
 }
 
@@ -47,14 +48,15 @@ impl Edit {
         Ok(())
     }
 
-    /// Adds the rows of each neighbour to `items` if that saves a page. Returns which of the two have joined.
+    /// Merges the rows of the leaves `left` and `right` into `items`, each only if that saves a page. Returns whether
+    /// each was merged, as `[left, right]`.
     fn join_neighbours(
         &mut self,
         left: Option<&Child>,
         items: &mut Vec<Item>,
         right: Option<&Child>,
     ) -> Result<[bool; 2]> {
-        // The leaves between the two have gone, so they may now join each other.
+        // All rows between `left` and `right` were deleted, so those two leaves may be merged with each other.
         if items.is_empty() {
             let Some(left) = self.neighbour(left)? else { return Ok([false; 2]) };
             let right = self.neighbour_of(&left.items, right)?;
@@ -87,7 +89,8 @@ impl Edit {
             Some(Node::Branch(_)) => return Err(corrupt(self.base.meta.root, Flaw::UnevenDepth)),
         };
 
-        // One page is within the waste that a longer leaf may have, and is not worth reading or writing it.
+        // Do not merge with a neighbouring leaf that spans many pages. Saving one page is not worth reading and rewriting
+        // such a leaf, which is allowed more than a page of unused space anyway.
         if self.base.file.pages_of(id, &self.base.meta)? > WASTE_DIVISOR as u64 {
             return Ok(None);
         }

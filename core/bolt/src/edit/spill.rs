@@ -45,7 +45,8 @@ impl Edit {
                 let id = self.spill_leaf(&[], placement)?;
                 above.push(Child { at: At::default(), key_len: 0, node: Node::Page(id) });
             }
-            // Only a root is not packed yet. Any other leaf stays whole.
+            // Only a leaf that is the root of its tree can be split here. Rebalancing has already split all other leaves to
+            // their final size.
             Node::Leaf(leaf) => {
                 for packed in pack(&leaf.items, self.page_size()) {
                     let Item { at, key_len, .. } = packed.items[0];
@@ -73,8 +74,9 @@ impl Edit {
         Ok(())
     }
 
-    /// Divides a branch's children into pages, and returns the index range of each page. Most keys ascend, so pages are filled
-    /// to 90 %. A remainder that fits in one page, or has too few keys for two pages, is not split.
+    /// Divides a branch's children into pages, and returns the index range of each page. Most keys are inserted in
+    /// ascending order, so pages are filled to 90 %. A remainder that fits in one page, or has too few keys for two
+    /// pages, is not split.
     fn split(&self, branch: &Branch) -> Vec<Range<usize>> {
         let fill = self.page_size() * 9 / 10;
         let count = branch.children.len();

@@ -4,24 +4,26 @@
 //! header | elements | txid of the commit that wrote the page u64 | CRC-32C of all other bytes of the page u32 | data
 //! ```
 //!
-//! An element finds its key by an offset, so bbolt reads such a page like any other. It leaves no gap in the pages that
-//! it writes, which are therefore *unchecked*. An inline bucket has no checksum of its own, because bbolt copies it
-//! into other pages; the page around it covers it. An empty leaf has none either.
+//! An element finds its key by an offset, so bbolt reads such a page like any other. bbolt leaves no gap in the pages
+//! that it writes, so they have no checksum; we call them *unchecked*. An inline bucket has no checksum of its own,
+//! because bbolt copies it into other pages; the checksum of the enclosing page covers it. An empty leaf has none either.
 //!
 //! `bbolt surgery` removes a page's last elements by lowering its count, and leaves their table in place. Such a page is
 //! unchecked too.
 //!
-//! Invariant: no change of a single byte makes a checked page pass as unchecked. So a checked page that is intact but for
-//! its count is damage, although surgery may have left it so.
+//! Invariant: no change of a single byte makes a page with a checksum pass as one without. So a checksummed page in which
+//! only the element count has changed counts as corrupt, even though `bbolt surgery` may have caused that.
 
 use super::{BUCKET_FLAG, ELEMENT, Header, PAGE_HEADER, Page, u32_at, u64_at};
 use crate::flaw::Flaw;
 
-/// Bytes of the gap. This is no multiple of [`ELEMENT`], so a changed count of elements cannot close the gap.
+/// Size in bytes of the gap that a checksummed page has between its element table and its first key. The gap holds a
+/// transaction ID and a CRC. Its size is not a multiple of the size of a table element ([`ELEMENT`]), so a corrupt element
+/// count cannot make the gap look like a part of the table.
 pub const GAP: usize = TXID_BYTES + 4;
 const TXID_BYTES: usize = 8;
 
-/// Fills the gap of an encoded page, which starts at `gap`.
+/// Writes `txid` and the page's checksum into the encoded page `bytes`. `gap` is the offset of the space reserved for them.
 pub fn seal(bytes: &mut [u8], gap: usize, txid: u64) {
     bytes[gap..gap + TXID_BYTES].copy_from_slice(&txid.to_le_bytes());
     let sum = sum(bytes, gap);
@@ -41,13 +43,13 @@ impl Page {
         self.count() > 0 && self.data(0).start == self.table_end() + GAP
     }
 
-    /// Whether the page would gain a checksum by being written again.
+    /// True if the page has elements but no checksum, as when bbolt wrote it. An empty page cannot hold a checksum.
     pub fn lacks_checksum(&self) -> bool {
         self.count() > 0 && !self.has_checksum()
     }
 
-    /// Fails if the page is not as it was written, or cannot belong to the commit `txid`. Its elements must be within
-    /// its bytes.
+    /// Verifies the page's checksum, and that the page is not too new to belong to the commit `txid`. For a page without a
+    /// checksum, checks its layout instead. The caller must have checked that the elements lie within the page.
     pub(super) fn verify(&self, txid: u64) -> Result<(), Flaw> {
         if !self.has_checksum() {
             return if self.is_as_bbolt_writes(txid) { Ok(()) } else { Err(Flaw::Layout) };
@@ -62,15 +64,17 @@ impl Page {
         }
     }
 
-    /// The commit that wrote the page, if it has a checksum.
+    /// The ID of the transaction that wrote the page. Only a page with a checksum records it.
     pub fn written_by(&self) -> Option<u64> {
         self.has_checksum().then(|| u64_at(&self.bytes, self.table_end()))
     }
 
-    /// Tells a page that never had a checksum from one whose gap is hidden by damage.
+    /// For a page that appears to have no checksum: true if it has the layout that bbolt writes, and false if it may be a
+    /// checksummed page that is corrupt.
     fn is_as_bbolt_writes(&self, txid: u64) -> bool {
         if self.count() == 0 {
-            // The leaf was written empty, or surgery has removed all its elements and left their table.
+            // An empty leaf is valid if it was written empty, or if `bbolt surgery` removed all its elements and left
+            // their table.
             let pos = u32_at(&self.bytes, PAGE_HEADER + 4);
             let key_len = u32_at(&self.bytes, PAGE_HEADER + 8);
             let is_blank = self.bytes[PAGE_HEADER..].iter().all(|byte| *byte == 0);
@@ -79,16 +83,19 @@ impl Page {
 
         let first = self.data(0);
         let follows_table = first.start == self.table_end() || self.is_shortened(first.start);
-        // A branch that is taken for a leaf shows an offset in place of the flags.
+        // If corruption has turned a branch into a leaf, the first element has an offset where a leaf's flags would be.
         if !follows_table || (self.leaf && self.element(0).flags > BUCKET_FLAG) {
             return false;
         }
 
-        // Damage to the first offset can hide the gap. The second element's data then does not follow the first's.
+        // If the first element's data offset is corrupt, a checksummed page can look like one without a checksum. Detect
+        // that: the second element's data then does not start where the first element's data ends.
         if self.count() > 1 { self.data(1).start == first.end } else { !self.is_valid_with_gap(txid) }
     }
 
-    /// Whether data at `start` follows a longer table, of a page that had no correct checksum with that table.
+    /// True if `bbolt surgery` may have removed elements by lowering the page's element count: `start`, the offset of the
+    /// first key, fits a longer element table than the count says. Returns false if the page's checksum is correct with
+    /// that longer table, because that means that the count is corrupt.
     fn is_shortened(&self, start: usize) -> bool {
         let count = (start - PAGE_HEADER) / ELEMENT;
         let gap = (start - PAGE_HEADER) % ELEMENT;
@@ -103,7 +110,8 @@ impl Page {
         gap == 0 || (gap == GAP && !was_intact())
     }
 
-    /// Whether a page with one element would have a correct checksum if that element pointed behind a gap.
+    /// For a page that has one element and appears to have no checksum: true if it has a correct checksum once the
+    /// element's data offset is moved past the checksum's position. The stored offset is then corrupt.
     fn is_valid_with_gap(&self, txid: u64) -> bool {
         if !may_reach(txid, u64_at(&self.bytes, self.table_end())) {
             return false;
@@ -116,9 +124,11 @@ impl Page {
     }
 }
 
-/// Whether the tree of commit `txid` may contain a page that commit `written` wrote. A later page shows that the file's
-/// newest meta page is lost, and that this older tree has been overwritten in part. The next commit overwrites no page
-/// of the tree, and an image names its tree under the previous ID too.
+/// Whether the tree of commit `txid` may contain a page that transaction `written` wrote. If the page is too new, the
+/// file's newest meta page is lost, and later commits have overwritten a part of the tree of `txid`.
+///
+/// A page written by `txid + 1` is allowed. That transaction overwrites no page of the tree of `txid`. And in a database
+/// snapshot, the second meta page points to the same tree as the first, with a transaction ID that is one lower.
 fn may_reach(txid: u64, written: u64) -> bool {
     written.saturating_sub(1) <= txid
 }

@@ -1,7 +1,9 @@
-//! Reads many values of one bucket, in any order. A value at a known place ([`crate::places`]) is read by itself. Any other is found
-//! through the tree, and the places of its whole leaf are then remembered.
+//! Reads many values of one bucket in any order, as a range request does. If a value's position in the file is known
+//! ([`crate::places`]), only that value is read. Otherwise it is looked up in the tree, and the positions of all values
+//! in its leaf are remembered.
 //!
-//! Only the tree reports damage: a value that cannot be read at its place, or has another checksum there, is looked up again.
+//! Only a lookup in the tree reports corruption. If a value cannot be read at its position, or fails its checksum, it is
+//! looked up in the tree instead.
 
 use crate::{
     ReadTx, Result,
@@ -13,7 +15,8 @@ use crate::{
 };
 use bytes::Bytes;
 
-/// The most pages that are read before the header shows how many a leaf has. Few leaves have more.
+/// A leaf's length is unknown until its header is read, so the first read call guesses it. This is the maximum guess, in
+/// pages. Few leaves are longer.
 const GUESSED_PAGES_MAX: u64 = 8;
 
 #[derive(Debug)]
@@ -22,15 +25,17 @@ pub struct ListReader<'a> {
     bucket: &'static [u8],
     numbering: Numbering,
     caches_leaves: bool,
-    /// The last leaf that the tree has led to. Keys in order load each leaf once.
+    /// The leaf that the last lookup in the tree reached. It is searched first, so reading keys in order loads each leaf once.
     last: Option<Page>,
-    /// Holds that leaf, unless it is cached.
+    /// The reusable read buffer. It holds the bytes of the most recently loaded leaf, unless that leaf is in the page cache.
     buffer: Bytes,
     bytes_read: usize,
 }
 
 impl ReadTx {
-    /// All lists of a file must name the same `bucket` and `numbering`.
+    /// Creates a reader for the many lookups of a range request. All readers of a file share one table of value positions,
+    /// so every call must pass the same `bucket`, and the same `numbering` (the function that maps a key to its number in
+    /// that table).
     pub fn list_reader(&self, bucket: &'static [u8], numbering: Numbering) -> ListReader<'_> {
         ListReader {
             read_tx: self,
@@ -45,17 +50,19 @@ impl ReadTx {
 }
 
 impl ListReader<'_> {
-    /// The leaves of a long list would evict all others, so they are cached only if the whole file fits.
+    /// Declares that this reader will read many values. Their leaves would evict all other pages, so from here on they
+    /// are cached only if the whole database fits in the cache.
     pub fn mark_long(&mut self) {
         self.caches_leaves = self.read_tx.size_in_use() <= self.read_tx.commit.file.cache.bytes_max() as u64;
     }
 
-    /// The length of a value, if that is known without reading.
+    /// The length of the value of `key`, if the table of value positions has it. Does no I/O.
     pub fn known_len(&self, key: &[u8]) -> Option<usize> {
         self.place(key).map(|place| place.len)
     }
 
-    /// Whether a value at a known place is in this cache or the kernel's. `None` if the file system does not tell.
+    /// Whether the value of `key` is in our page cache or the kernel's; `None` if the file system does not tell. A value
+    /// whose position in the file is unknown counts as cached.
     pub fn is_cached(&self, key: &[u8]) -> Option<bool> {
         let file = &self.read_tx.commit.file;
         match self.place(key) {
@@ -64,7 +71,8 @@ impl ListReader<'_> {
         }
     }
 
-    /// Appends a value to `out`, after the bytes that `head` writes for its length. Returns false if the key is absent.
+    /// Appends the value of `key` to `out`. Before that, it calls `head` with the value's length, to write a prefix.
+    /// Returns false if the key is absent.
     pub fn append(
         &mut self,
         key: &[u8],
@@ -113,7 +121,8 @@ impl ListReader<'_> {
         place.leaf * self.read_tx.commit.meta.page_size as u64 + place.start as u64
     }
 
-    /// Returns false if the value must be found through the tree. Any appended bytes are then wrong.
+    /// Appends the value at `place` to `out`. Returns false if the caller must look the value up in the tree instead, and
+    /// discard any bytes that were appended.
     fn append_from(&mut self, place: Place, out: &mut Vec<u8>) -> bool {
         let file = &self.read_tx.commit.file;
         self.bytes_read += place.len;
@@ -121,7 +130,9 @@ impl ListReader<'_> {
             out.extend_from_slice(&leaf.bytes()[place.start..][..place.len]);
             return true;
         }
-        // The tree caches the leaf, so that a short list that is repeated needs no reader thread.
+        // If another read hit this leaf a moment ago, return false, so that the caller loads the whole leaf through the
+        // tree and caches it. A short range request that is repeated can then be served from memory, without being handed
+        // to a reader thread.
         if self.caches_leaves && file.places.record_read(place.leaf) {
             return false;
         }
@@ -160,7 +171,8 @@ impl ListReader<'_> {
             return Ok(page);
         }
 
-        // A page ends where the next one begins, or before some free pages.
+        // Guess how many overflow pages this page has from the distance to the next page ID in use, so that one read call
+        // suffices. The guess is too high if free pages lie in between.
         let is_next =
             |pages: &u64| inventory.as_ref().is_none_or(|all| all.heads.contains(id.saturating_add(*pages)));
         let pages = (1..GUESSED_PAGES_MAX).find(is_next).unwrap_or(GUESSED_PAGES_MAX);

@@ -1,22 +1,25 @@
-//! Verifies all pages on the device, one slice at a time, in the order of the file.
+//! Scrubbing: verifies all pages as they are stored on the device, in file order. Each call verifies one slice of the file.
 //!
-//! Each slice may use another commit, or another file. A page that stays unchanged during a pass is read once.
+//! Successive calls may see different commits, or even different files after a defragmentation. A page that stays unchanged
+//! while the calls go through the file is read once.
 
 use crate::{Error, ReadTx, Result, commit::Commit, file::corrupt, flaw::Flaw, stretch};
 
 /// The result of [`ReadTx::scrub`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Slice {
-    /// The page at which the pass continues, or `None` if it is complete.
+    /// The page ID at which the next call continues, or `None` if the end of the file was reached.
     pub next: Option<u64>,
-    /// Bytes by which the pass has advanced, with the free pages that it has skipped.
+    /// Bytes of the file that this call has covered, including the free pages that it skipped.
     pub bytes: u64,
-    /// True if the file system has refused to bypass its cache, so that the device may hold something else.
+    /// True if the file system refused direct I/O. The pages then came from the kernel's page cache, and the device may
+    /// hold other bytes.
     pub is_from_cache: bool,
 }
 
 impl ReadTx {
-    /// Verifies about `bytes` of the file, starting at the first page in use from `from` on. Fails at a damaged page.
+    /// Reads about `bytes` bytes of the file from the device, and verifies the pages in them. Starts at the first page in
+    /// use whose ID is at least `from`. Fails at a corrupt page.
     pub fn scrub(&self, from: u64, bytes: u64) -> Result<Slice> {
         let commit @ Commit { file, meta, .. } = &*self.commit;
         let heads = stretch::heads(commit)?;
@@ -38,7 +41,7 @@ impl ReadTx {
 
         let mut verify = |pages| stretch::read_verified(commit, &heads, pages, &mut read).map(drop);
         match verify(first..end) {
-            // A bad sector in a free page does no harm.
+            // The failed read may have covered free pages, where a bad sector is harmless. Read the pages in use one by one.
             Err(Error::Io(_)) => {
                 (first..end).filter(|id| heads.contains(*id)).try_for_each(|id| verify(id..id + 1))?
             }

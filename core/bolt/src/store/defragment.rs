@@ -21,19 +21,24 @@ use std::{
     sync::Arc,
 };
 
-/// Suffix of the copy's file name. Such a file found at startup is left over from an unfinished defragmentation.
+/// Suffix of the temporary file into which a defragmentation copies the database. Such a file found at startup is left over
+/// from an unfinished defragmentation.
 const TARGET_SUFFIX: &str = ".tmp.defrag";
-/// Bytes truncated from a replaced file in one step.
+/// After a defragmentation, the old database file is freed gradually, by truncating this many bytes at a time.
 const SHRINK_BYTES: u64 = 16 << 20;
-/// Bytes that each row counts towards the size of a chunk in addition to its key and value.
+/// A defragmentation measures its work in bytes. Each copied row counts as its key and value plus this fixed overhead.
 const ROW_BYTES: usize = 100;
-/// The copy should take this many bytes for each byte that commits add. It then ends before they have doubled the database.
+/// The defragmentation should copy this many bytes for each byte that concurrent commits add. It then finishes before those
+/// commits have doubled the size of the database.
 const PACE_FACTOR: usize = 2;
-/// A copy that is behind takes up to this many chunks as one. Commits wait meanwhile, and each chunk costs a sync.
+/// Maximum number of chunks (512 KiB each by default) that one defragmentation step copies when concurrent commits add data
+/// faster than it is copied. Larger steps need fewer syncs, but commits wait while a step runs.
 const CATCH_UP_CHUNKS_MAX: usize = 16;
-/// The limit for a copy that is not behind. It bounds the unsynced bytes, behind which a sync of the log may have to wait.
+/// Maximum number of chunks (512 KiB each by default) that one defragmentation step copies, as long as copying keeps up
+/// with concurrent commits. This limits the bytes per sync of the new file, for which a sync of the WAL may have to wait.
 pub const STEP_CHUNKS_MAX: usize = 8;
-/// A copy beside other writers starts only if it leaves its own size free, or this many bytes: two segments of the log.
+/// An online defragmentation starts only if the disk has room for the new database file plus a reserve. The reserve equals
+/// the size of the new file, but is capped at this many bytes (two WAL segments).
 const SPARE_BYTES_MAX: u64 = 128 << 20;
 
 /// A defragmentation in progress. Every commit to the store must also be passed to [`Defragmentation::mirror`].
@@ -41,16 +46,18 @@ const SPARE_BYTES_MAX: u64 = 128 << 20;
 pub struct Defragmentation {
     disk: Arc<dyn Disk>,
     target: PathBuf,
-    /// The new file, or the error that ended the copy.
+    /// The new database file that is being filled, or the error that ended the defragmentation.
     copy: Result<Store>,
     copied: Copied,
-    /// The copy is abandoned when the disk has fewer free bytes than this.
+    /// The defragmentation is abandoned when the disk has fewer free bytes than this.
     free_bytes_min: u64,
-    /// It is also abandoned when it is larger than both the file and this.
+    /// The defragmentation is abandoned when the new file is larger than both the original file and this many bytes.
     bytes_max: u64,
-    /// The bytes by which the copy trails its pace; see [`Defragmentation::is_behind`]. It is negative while the copy is ahead.
+    /// The bytes by which copying lags behind concurrent commits. Each row that a commit adds raises this, and each
+    /// defragmentation step lowers it. Negative while copying is ahead.
     owed_bytes: i64,
-    /// The number of chunks that a step takes as one, unless the copy is behind.
+    /// Number of chunks (512 KiB each by default) that each defragmentation step copies. A step copies more if copying has
+    /// fallen behind concurrent commits.
     step_chunks: usize,
 }
 
@@ -67,15 +74,16 @@ pub struct Copied {
 pub struct ReplacedFile(ReadTx);
 
 impl ReplacedFile {
-    /// Truncates the file by `SHRINK_BYTES`, unless a reader still uses it. Returns true once nothing is left to free.
-    /// Freeing all of its space at once would stall concurrent syncs of other files.
+    /// Frees a part of the old database file by truncating it, unless a reader still uses it. Returns true once nothing is
+    /// left to free. Freeing all of its space at once would stall concurrent syncs of other files.
     pub fn shrink(&self) -> Result<bool> {
         let commit = &self.0.commit;
         if Arc::strong_count(commit) > 1 || Arc::strong_count(&commit.file) > 1 {
             return Ok(false);
         }
 
-        // Truncating would destroy the data of a backup that has the file open or linked.
+        // Do not truncate the old database file if a backup tool has it open or has a hard link to it. That would destroy
+        // the backup's data.
         let file = &commit.file.file;
         if file.is_used_elsewhere() {
             return Ok(true);
@@ -92,14 +100,15 @@ pub enum Progress {
     InProgress,
     /// The store now uses the new file. Existing readers keep the old one.
     Done(ReplacedFile),
-    /// The copy failed; the store is unchanged.
+    /// The defragmentation failed; the store keeps its old file, unchanged.
     Abandoned(Error),
-    /// The copy has become too large; the store is unchanged.
+    /// The new file grew larger than both the original file and the caller's size limit, and was removed. The store is unchanged.
     Outgrown,
 }
 
 impl Copied {
-    /// Whether copying has passed this key, so that a change to it must be mirrored into the copy.
+    /// True if the defragmentation has already copied the database up to this key. A change to the key must then be applied
+    /// to the new file too.
     pub fn covers(&self, bucket: &[u8], key: &[u8]) -> bool {
         (bucket, key) <= (&self.bucket[..], &self.key[..])
     }
@@ -130,10 +139,10 @@ impl Store {
 }
 
 impl Defragmentation {
-    /// Starts a defragmentation by creating an empty copy.
+    /// Starts a defragmentation by creating an empty database file, into which the following steps copy all rows.
     ///
-    /// With `reserve_space`, the copy is preallocated. That needs free disk space of twice the copy's size; with less,
-    /// the first step returns [`Progress::Abandoned`]. Without `reserve_space`, the copy may fill the disk.
+    /// With `reserve_space`, the new file is preallocated. That needs free disk space of twice the file's size; with less,
+    /// the first step returns [`Progress::Abandoned`]. Without `reserve_space`, the new file may fill the disk.
     pub fn begin(store: &Store, reserve_space: bool) -> Defragmentation {
         let copy = switch::rehearse(store).and_then(|()| create(store, reserve_space));
         Defragmentation::of(store, copy)
@@ -153,10 +162,12 @@ impl Defragmentation {
         }
     }
 
-    /// Like [`Defragmentation::begin`], on a disk whose other writers must not run out of space. The copy is abandoned
-    /// at its first step if it would not leave them enough, and later if they have used up half of that.
+    /// Like [`Defragmentation::begin`], but keeps a reserve of disk space for other writers, such as the WAL. The
+    /// defragmentation is abandoned at its first step if the new file would not leave that reserve free, and at a later
+    /// step if less than half of the reserve remains.
     ///
-    /// A copy can be larger than a file that bbolt has packed. Beyond `bytes_max`, it then ends with [`Progress::Outgrown`].
+    /// The new file can turn out larger than the original, if bbolt packed the original tightly. If it also exceeds
+    /// `bytes_max`, the defragmentation ends with [`Progress::Outgrown`].
     pub fn begin_beside_writers(store: &Store, reserve_space: bool, bytes_max: u64) -> Defragmentation {
         let copy_bytes = store.reader().size_in_use();
         let spare_bytes = copy_bytes.min(SPARE_BYTES_MAX);
@@ -171,7 +182,7 @@ impl Defragmentation {
         defragmentation
     }
 
-    /// Ends the copy, and frees its space at once, if the disk is running out of space.
+    /// If the disk is running out of space, abandons the defragmentation and deletes its new file at once.
     fn give_way(&mut self) {
         if self.copy.is_ok()
             && self.free_bytes_min > 0
@@ -182,13 +193,15 @@ impl Defragmentation {
         }
     }
 
-    /// Copies the next chunk. After the last chunk, replaces the store's file with the copy. A failure of the copy
-    /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
+    /// Copies the next chunk of rows into the new file. After the last chunk, renames the new file over the store's file.
+    /// An error in writing the new file gives [`Progress::Abandoned`], and the store stays usable. After an `Err`, the
+    /// store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         self.copy_chunk(store)?.map_or_else(|| self.switch(store), Ok)
     }
 
-    /// Like [`Defragmentation::step`], but returns `None` for a complete copy, and leaves the store's file in place.
+    /// Copies the next chunk of rows into the new file. Returns `None` once all rows are copied. Unlike
+    /// [`Defragmentation::step`], it never replaces the store's file.
     fn copy_chunk(&mut self, store: &Store) -> Result<Option<Progress>> {
         self.give_way();
         let usual_bytes = store.options.defragment_chunk_bytes;
@@ -227,24 +240,27 @@ impl Defragmentation {
         }
     }
 
-    /// Makes the next steps copy this many chunks for each sync, up to [`STEP_CHUNKS_MAX`].
+    /// Sets how many chunks of rows each following defragmentation step copies before it syncs the new file. The number is
+    /// clamped to the range from 1 to [`STEP_CHUNKS_MAX`].
     pub fn set_step_chunks(&mut self, chunks: usize) {
         self.step_chunks = chunks.clamp(1, STEP_CHUNKS_MAX);
     }
 
-    /// Counts a row of this many bytes that a commit has added to the store.
+    /// Records that a commit has added a row of `row_bytes` to the store, so that the defragmentation can speed up to keep
+    /// pace with the writes.
     pub fn count_added(&mut self, row_bytes: usize) {
         self.owed_bytes += (PACE_FACTOR * (row_bytes + ROW_BYTES)) as i64;
     }
 
-    /// True if the next step must come before the next commit. New rows lie at the end of their bucket, so a copy that is slower than
-    /// the writes would never end.
+    /// True if the defragmentation has fallen behind concurrent commits, so that the caller must run its next step before
+    /// the next commit. New rows are appended to their bucket, so a defragmentation that copies more slowly than rows
+    /// arrive would never end.
     pub fn is_behind(&self) -> bool {
         self.owed_bytes > 0
     }
 
-    /// Repeats a commit of the store in the copy. `change` must apply that commit's changes to the keys for which
-    /// [`Copied::covers`] is true.
+    /// Applies a commit of the live database to the defragmentation's new file too. `change` must make that commit's
+    /// changes, but only to keys that are already copied ([`Copied::covers`]).
     pub fn mirror(&mut self, change: impl FnOnce(&mut WriteTx<'_>, &Copied) -> Result<()>) {
         self.give_way();
         let Ok(copy) = &mut self.copy else { return };
@@ -255,7 +271,8 @@ impl Defragmentation {
         }
     }
 
-    /// Removes the copy. If the removal fails, the member removes the file at its next start.
+    /// Ends the defragmentation, and deletes its unfinished new file. If the deletion fails, the member deletes the file at
+    /// its next start.
     pub fn abandon(&mut self) {
         self.copy = Err(ended());
         let _ = self.disk.remove_file(&self.target);
@@ -272,7 +289,8 @@ fn check_room(disk: &dyn Disk, path: &Path, needed_bytes: u64) -> Result<()> {
     }
 }
 
-/// The last check before the copy replaces the file: both have the same buckets, with the same first and last rows.
+/// A sanity check before the defragmented `copy` replaces the file of `store`: both must have the same buckets, with the
+/// same first and last rows.
 fn check_copy(store: &Store, copy: &Store) -> Result<()> {
     let outline = |store: &Store| -> Result<Vec<_>> {
         let ends = |name: Bytes| {
@@ -295,18 +313,19 @@ fn ended() -> Error {
     Error::Invalid("the rewriting of the file has ended".into())
 }
 
-/// Creates the empty copy. Its file lock stays in force after the rename.
+/// Creates the empty database file into which a defragmentation copies the rows. Its file lock stays in force after it is
+/// renamed over the old file.
 fn create(store: &Store, reserve_space: bool) -> Result<Store> {
     let target = &store.path_with(TARGET_SUFFIX);
     let emptied = store.disk.open(target, OpenMode::Truncate)?;
     if !emptied.try_lock(LockKind::Flock)? {
         return Err(Error::Locked(target.display().to_string()));
     }
-    // `Store::open` takes the lock again, on its own descriptor.
+    // Release the file lock, because `Store::open` below takes it again on its own descriptor.
     drop(emptied);
     store.disk.copy_access(&store.path, target)?;
 
-    // The copy's commits skip their syncs; `write_chunk` syncs once per chunk instead.
+    // Commits to the new file skip their syncs; `write_chunk` syncs it once per defragmentation step instead.
     let options = crate::Options {
         no_sync: true,
         page_size: store.last_commit().meta.page_size,
@@ -319,7 +338,7 @@ fn create(store: &Store, reserve_space: bool) -> Result<Store> {
     Ok(copy)
 }
 
-/// The rows that one step copies.
+/// The rows that one defragmentation step copies.
 struct Chunk {
     buckets: Vec<BucketRows>,
     is_last: bool,
@@ -331,7 +350,8 @@ struct BucketRows {
     rows: Vec<(Bytes, Bytes)>,
 }
 
-/// Reads the next chunk of the store's current contents, and moves `copied` to its end.
+/// Reads about `bytes_left` bytes of the rows that come after the position `copied`, as of the store's last commit.
+/// Advances `copied` past them.
 fn read_chunk(store: &Store, copied: &mut Copied, mut bytes_left: usize) -> Result<Chunk> {
     let names = store.reader().buckets()?;
     if !names.is_sorted() {
@@ -365,7 +385,8 @@ fn write_chunk(copy: &mut Store, chunk: &Chunk, no_sync: bool) -> Result<()> {
     tx.commit()?;
 
     if chunk.is_last {
-        // Otherwise the older meta page would name an incomplete copy.
+        // Commit once more, so that both meta pages of the new file point to the complete tree. If the newer meta page gets
+        // corrupt, the file is opened with the older one.
         copy.repeat_commit()?;
     }
 
@@ -386,7 +407,7 @@ fn read_rows(store: &Store, copied: &mut Copied, bytes_left: &mut usize) -> Resu
     {
         match key.cmp(&last) {
             Ordering::Less => return Err(order_error()),
-            // The cursor starts at the last key of the previous chunk, unless that key was deleted since.
+            // Skip the last key that the previous step has copied. The cursor starts at that key, unless it was deleted since.
             Ordering::Equal => continue,
             Ordering::Greater => {}
         }

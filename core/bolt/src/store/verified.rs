@@ -1,4 +1,4 @@
-//! A file that is scanned now, and opened for writing later, perhaps under another name. That saves a second scan.
+//! Verifies a database file first, and opens it for writing later, perhaps after a rename, without scanning it a second time.
 
 use super::{Store, checked_meta};
 use crate::{
@@ -10,7 +10,8 @@ use crate::{
 use disk::{Disk, File, OpenMode};
 use std::{path::Path, sync::Arc};
 
-/// Holds the file open, so that no other file can get its identity. It takes no lock.
+/// A database file whose pages have been verified. It is held open, so that no other file can get its inode number, but
+/// it is not locked.
 #[derive(Debug)]
 pub struct Verified {
     read_tx: ReadTx,
@@ -18,7 +19,8 @@ pub struct Verified {
 }
 
 impl Verified {
-    /// Makes the checks of [`Store::open_reading`], and changes nothing.
+    /// Verifies the file and passes the rows of `bucket` to `row`, as [`Store::open_reading`] does, but without writing
+    /// to the file.
     pub fn scan(
         disk: &dyn Disk,
         path: &Path,
@@ -47,7 +49,8 @@ impl Verified {
         file.identity().is_some_and(|identity| Some(identity) == self.read_tx.commit.file.file.identity())
     }
 
-    /// Like [`Store::open`]. Fails unless `path` names the scanned file, without a commit since.
+    /// Opens the verified file for writing, like [`Store::open`], but without scanning its pages again. Fails if `path`
+    /// names another file, or if the file has had a commit since it was verified.
     pub fn open(self, disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
         Store::open_with(disk, path, options, |file, meta| {
             let is_unchanged = self.is_of(&*file.file) && meta.txid == self.read_tx.commit.meta.txid;

@@ -16,15 +16,15 @@ use bytes::Bytes;
 pub struct WriteTx<'a> {
     store: &'a mut Store,
     edit: Edit,
-    /// The tree of buckets.
+    /// The root of the top-level tree, which maps the name of each bucket to the bucket's root.
     root: Node,
-    /// Buckets used so far.
+    /// The buckets that this transaction has accessed.
     trees: Vec<Tree>,
     /// Index in `trees` of the most recently used bucket.
     last: usize,
 }
 
-/// A bucket in use.
+/// A bucket that the write transaction has accessed, with its changes.
 #[derive(Debug)]
 struct Tree {
     name: Vec<u8>,
@@ -171,7 +171,7 @@ fn write_out(
         edit.put(&mut root, &tree.name, &value, BUCKET_FLAG)?;
     }
 
-    // The tree of buckets comes last, because its values name the new root pages of the others.
+    // Encode the top-level tree last, because its values hold the new root page IDs of the buckets.
     let unchanged = matches!(root, Node::Page(_));
     let root = edit.spill_root(root, &mut placement)?;
     let Placement { pages, high_water, .. } = placement;

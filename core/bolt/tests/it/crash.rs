@@ -207,6 +207,19 @@ fn on_smb_only_a_closed_file_is_defragmented() {
 }
 
 #[test]
+fn a_defragmentation_replaces_no_other_file() {
+    let disk = SimDisk::new();
+    let mut store = open(&disk, CACHE_BYTES).unwrap();
+    let name = disk.list(Path::new("")).unwrap().remove(0);
+    disk::small_file::replace(&disk, Path::new(&name), b"restored").unwrap();
+
+    assert!(matches!(store.defragment(), Err(bolt::Error::NotReplaced(_))));
+    assert!(matches!(store.into_defragmented(|_| {}), Err(bolt::Error::NotReplaced(_))));
+    assert_eq!(disk::small_file::read(&disk, Path::new(&name)).unwrap().unwrap(), b"restored");
+    assert_eq!(disk.list(Path::new("")).unwrap(), [name]);
+}
+
+#[test]
 fn a_store_refuses_writes_after_a_failed_commit() {
     let disk = SimDisk::new();
     let mut store = open(&disk, CACHE_BYTES).unwrap();

@@ -49,12 +49,12 @@ impl Content {
         self.len
     }
 
-    /// Bytes of stored and reserved blocks.
+    /// The disk space that the file takes, in bytes: the blocks that hold data or are preallocated.
     pub(super) fn bytes(&self) -> u64 {
         (self.reserved + self.blocks.range(self.reserved..).count() as u64) * BLOCK_BYTES as u64
     }
 
-    /// Bytes of blocks that `change` may add.
+    /// The most disk space, in bytes, that applying `change` can add to the file.
     pub(super) fn growth(&self, change: &Change) -> u64 {
         let (first, end) = match change {
             Change::Write { offset, data } => (block_of(*offset), blocks(*offset + data.len() as u64)),

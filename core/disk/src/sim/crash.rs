@@ -76,7 +76,8 @@ fn tear(durable: &mut Content, change: &Change, rng: &mut Rng) {
                 }
             }
         }
-        // Other changes are not torn: half of them are kept, and half are lost.
+        // A change that is not a write of data, such as a truncation, is atomic. Keep it in half of the cases, and lose it
+        // in the others.
         (Kept::FirstSectors, _) => durable.apply(change),
         (Kept::RandomSectors, _) => {}
     }

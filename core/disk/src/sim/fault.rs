@@ -1,18 +1,18 @@
 //! Fault injection for the simulated disk.
 use std::{io, ops::Range};
 
-/// Calls that a [`Fault`] counts.
+/// The kind of disk call that an injected [`Fault`] applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultOn {
-    /// `read_at`, `len`, `list`, `exists`.
+    /// Calls that only read: `read_at`, `len`, `list` and `exists`.
     Read,
     /// `write_at`, `set_len`, `allocate`, and the emptying done by `OpenMode::Truncate`.
     Write,
     /// `sync_data` and `sync_dir`.
     Sync,
-    /// Creation, renaming and removal.
+    /// Calls that create, rename or remove a file or a directory.
     Name,
-    /// `Write`, `Sync` and `Name`.
+    /// Any call that changes the disk: all those of the variants `Write`, `Sync` and `Name`.
     Change,
 }
 
@@ -21,11 +21,11 @@ pub enum FaultOn {
 #[derive(Clone, Copy, Debug)]
 pub struct Fault {
     pub on: FaultOn,
-    /// Number of matching calls that succeed first.
+    /// Number of calls of the kind `on` that succeed before one fails.
     pub after: u64,
     /// The error that the call returns, for example `StorageFull` for a full disk.
     pub error: io::ErrorKind,
-    /// Whether every later matching call fails too.
+    /// Whether all later calls of the kind `on` fail too, after the first failure.
     pub lasting: bool,
 }
 
@@ -34,13 +34,13 @@ pub(super) enum Verdict {
     Fail(io::ErrorKind),
 }
 
-/// Counts calls and holds the pending faults.
+/// Counts the calls to a simulated disk, and holds the injected faults that decide which calls fail.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     count: u64,
     faults: Vec<Fault>,
     halted: bool,
-    /// The calls of `read_at` that fail with `EIO`, counted from the next one.
+    /// Which of the coming `read_at` calls fail with `EIO`, counting the next call as 0.
     pub(super) failing_reads: Range<u64>,
 }
 
@@ -54,7 +54,8 @@ impl Calls {
         self.count
     }
 
-    /// True once a lasting `FaultOn::Change` fault has fired. From then on not even a partial write reaches the disk.
+    /// True once a simulated power loss has begun, that is, an injected fault that fails all further changes has fired.
+    /// From then on not even a partial write reaches the disk.
     pub(super) fn halted(&self) -> bool {
         self.halted
     }

@@ -87,13 +87,14 @@ impl FileNode {
         }
     }
 
-    /// Takes the unsynced bytes for written, as Linux does after a failed sync. The length still becomes durable.
+    /// Simulates a failed sync as on Linux: the unsynced bytes stay readable, but no later sync writes them. The file's
+    /// length still becomes durable at the next sync.
     pub(super) fn fail_sync(&mut self) {
         self.unsynced.retain(|change| matches!(change, Change::SetLen(_) | Change::Reserve(_)));
         self.unsynced.push_back(Change::SetLen(self.live.len()));
     }
 
-    /// Forgets the bytes that a failed sync has left in the cache.
+    /// Simulates evicting the file from the page cache: the bytes that a failed sync left readable, but never stored, disappear.
     pub(super) fn uncache(&mut self) {
         self.live = self.stored();
     }
@@ -202,7 +203,7 @@ impl Tree {
         }
     }
 
-    /// Bytes of blocks in all files that have a live name or an open handle.
+    /// The used disk space in bytes: the blocks of all files that have a directory entry or an open handle.
     pub(super) fn bytes(&self) -> u64 {
         let mut named = BTreeSet::new();
         let mut todo = vec![ROOT];
@@ -300,7 +301,8 @@ impl Tree {
         self.sweep();
     }
 
-    /// Resets the live state to the durable state, after a crash has decided which unsynced changes survive.
+    /// Makes the files and directories show only their durable contents. Called during a simulated crash, after the
+    /// unsynced changes that survive have been made durable.
     pub(super) fn restart(&mut self) {
         self.unsynced.clear();
         for node in self.nodes.values_mut() {
@@ -315,7 +317,8 @@ impl Tree {
         self.sweep();
     }
 
-    /// Drops the files that have no open handle and no live, durable or unsynced name.
+    /// Drops the files that cannot be reached any more, not even after a crash: they have no open handle, and no current,
+    /// durable or unsynced directory entry.
     fn sweep(&mut self) {
         let mut reached = BTreeSet::from([ROOT]);
         let mut todo = vec![ROOT];

@@ -1,4 +1,4 @@
-//! Keeps copies of this member's uncommitted proposals, and returns those that can never be committed.
+//! Keeps copies of this member's uncommitted proposals, and returns those that a leader change has lost for good.
 //!
 //! A returned proposal is proposed again, and must not take effect twice. The proof, for a proposal made in term T:
 //!
@@ -12,8 +12,8 @@
 //!    ID. A snapshot hides entries, so it discards all copies. The entries are examined when raft commits them, so the
 //!    proof does not depend on the database or on what applying them does.
 //!
-//! Discarding a copy is always safe: its write succeeds or times out. That happens at the limits, when the caller has
-//! gone, and after the request timeout.
+//! Discarding a copy is always safe: its write succeeds or times out. A copy is discarded when there are too many, when
+//! its caller has gone, and after the request timeout.
 //!
 //! Proposing again never reorders a member's writes. A committed proposal discards the copies of all earlier ones, and
 //! no proposal is made in a new term while copies of an earlier term remain.
@@ -30,11 +30,11 @@ use units::{Term, Time};
 pub(super) struct InFlight {
     /// The term in which all of `copies` were proposed.
     term: Term,
-    /// In ascending order of request IDs, which is the order in which they were proposed.
+    /// Copies of the uncommitted proposals, in the order in which they were proposed. Their request IDs ascend.
     copies: VecDeque<Proposal>,
     /// Total size of `copies`.
     bytes: u64,
-    /// The request ID of the newest copy that was kept.
+    /// The request ID of the newest proposal that was added to `copies`.
     newest_id: u64,
 }
 
@@ -44,12 +44,14 @@ impl InFlight {
         self.term < term && !self.copies.is_empty()
     }
 
-    /// Keeps a copy of a proposal that only the leader of `term` can append. Its data must carry its request ID. At the
-    /// limits, which equal those of the queue, the oldest copies are discarded.
+    /// Keeps a copy of a proposal that only the leader of `term` can append. The copy serves to retry it if a leader
+    /// change loses it. The proposal's data must contain its request ID. The oldest copies are discarded if there are
+    /// more than [`PROPOSALS_QUEUED_MAX`], or more than `bytes_max` bytes.
     pub fn keep(&mut self, proposal: Proposal, term: Term, bytes_max: u64) {
         debug_assert_eq!(request_id(&proposal.data), Some(proposal.request_id));
 
-        // Request IDs can wrap around.
+        // All proposals in `copies` must share one term and have ascending request IDs. So discard them if the term has
+        // changed or the IDs have wrapped around.
         if term != self.term || proposal.request_id <= self.newest_id {
             self.clear();
         }
@@ -59,13 +61,13 @@ impl InFlight {
         self.bytes += proposal.data.len() as u64;
         self.copies.push_back(proposal);
 
-        // Like the queue, keep a single proposal of any size.
+        // A single proposal is kept even if it exceeds `bytes_max`, as in the proposal queue.
         while self.copies.len() > PROPOSALS_QUEUED_MAX || self.bytes > bytes_max && self.copies.len() > 1 {
             self.discard_oldest();
         }
     }
 
-    /// Takes the next committed entries. Returns the proposals that are now known to be lost, oldest first.
+    /// Examines newly committed entries. Returns the proposals that can never be committed any more, oldest first.
     pub fn observe(&mut self, committed: &[raftpb::Entry]) -> Vec<Proposal> {
         for entry in committed {
             if self.copies.is_empty() {
@@ -76,8 +78,9 @@ impl InFlight {
                 return std::mem::take(&mut self.copies).into();
             }
 
-            // The ID of another member lies below all copies or above the newest, unless the two members draw from one
-            // range. Copies are then discarded needlessly, which is safe.
+            // Discard the copies of this member's proposals up to the committed entry's request ID, since they must not
+            // be retried. If another member proposed the entry, its ID lies below or above all of those, unless the ID
+            // ranges of the two members overlap. Copies are then discarded needlessly, which is safe.
             let id = request_id(entry.data()).filter(|id| *id <= self.newest_id);
             while self.copies.front().is_some_and(|oldest| Some(oldest.request_id) <= id) {
                 self.discard_oldest();
@@ -96,7 +99,7 @@ impl InFlight {
         self.bytes = self.copies.iter().map(|copy| copy.data.len() as u64).sum();
     }
 
-    /// Discards the copies of proposals that were first queued before `cutoff`.
+    /// Discards the copies of proposals that were first queued before `cutoff`. Those proposals are then never retried.
     pub fn expire(&mut self, cutoff: Time) {
         while self.copies.front().is_some_and(|oldest| oldest.since < cutoff) {
             self.discard_oldest();

@@ -20,14 +20,16 @@ pub(super) const FORWARD_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Proposals {
     pub queue: Queue,
     pub in_flight: InFlight,
-    /// The peers that honored term tags when the transport last heard from them.
+    /// The peers that honor the term tag of a forwarded proposal: they append it only as the leader of that term. The
+    /// set is as last reported by the transport.
     pub honoring: BTreeSet<MemberId>,
-    /// The number of proposals that were passed to raft again.
+    /// The number of proposals that were passed to raft again after a leader change had lost them.
     pub repeated: u64,
 }
 
 impl Proposals {
-    /// True if the current leader honors term tags, so that a proposal made now cannot be appended in a later term.
+    /// True if the current leader honors term tags: it appends a proposal that is tagged with a term only in that term.
+    /// A proposal made now then cannot be appended in a later term.
     pub fn can_tag(&self, node: &Node) -> bool {
         let status = node.status();
         status.role == Role::Leader || self.honoring.contains(&status.leader)
@@ -39,10 +41,12 @@ impl Proposals {
         let is_tagged = self.can_tag(node);
         let led_term = (status.role == Role::Leader).then_some(status.term);
 
-        // A sole voter's entries need no other member to be committed.
+        // Keep a copy of each proposal, to retry it if a leader change loses it. That is safe only for a proposal that
+        // is tagged with its term. A sole voter needs no copies, since it commits its entries alone.
         let keeps_copies = is_tagged && !node.leads_alone();
         if !keeps_copies {
-            // The following proposals could overtake a copy unnoticed.
+            // The new proposals are not tracked, so one of them could commit unnoticed before the retry of an older
+            // proposal. To keep the writes in order, give up retrying the older ones.
             self.in_flight.clear();
         }
 
@@ -69,7 +73,7 @@ impl Proposals {
                 }
 
                 self.repeated += u64::from(proposal.is_repeat);
-                // A proposal that is tied to this term is never made again.
+                // A proposal that is valid only in this leader's term is never retried, so no copy of it is kept.
                 if keeps_copies && proposal.term.is_none() {
                     self.in_flight.keep(proposal, status.term, bytes_max);
                 }
@@ -77,10 +81,10 @@ impl Proposals {
         }
     }
 
-    /// Must see every output of raft, in order.
+    /// Queues again the proposals that a leader change has lost. Call this with every output of raft, in order.
     pub fn observe(&mut self, output: &Output) {
         if output.persist.as_ref().is_some_and(|job| job.snapshot.is_some()) {
-            // The snapshot hides committed entries, among which the proposals in flight may be.
+            // The proposals in flight may be among the entries that the snapshot covers, so retrying them is not safe.
             self.in_flight.clear();
         }
 
@@ -91,13 +95,14 @@ impl Proposals {
     }
 }
 
-/// True for a tagged proposal that this member must neither append nor forward, because it does not lead that term.
+/// True if the proposal is tagged with a term in which this member is not the leader. It must be neither appended nor forwarded.
 pub(super) fn is_misdirected(node: &Node, proposal: &raftpb::Message) -> bool {
     let status = node.status();
     proposal.term_tag().is_some_and(|term| status.role != Role::Leader || status.term != term)
 }
 
-/// The only way by which a peer's proposal may reach raft. A follower's raft forwards it to the leader.
+/// Passes a peer's proposal to raft, unless it is tagged with a term that this member does not lead. Every proposal
+/// from a peer must go through this function, because raft on a follower would forward a tagged proposal to the leader.
 pub(super) fn step_forwarded(node: &mut Node, proposal: &raftpb::Message) -> Result<(), Refused> {
     if is_misdirected(node, proposal) { Ok(()) } else { node.step(proposal) }
 }

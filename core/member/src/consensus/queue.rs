@@ -15,7 +15,7 @@ pub(super) struct Proposal {
     pub term: Option<Term>,
     /// The time at which the proposal was first queued.
     pub since: Time,
-    /// True if the proposal was lost in an earlier term.
+    /// True if the proposal is a retry of one that a leader change has lost.
     pub is_repeat: bool,
 }
 
@@ -29,7 +29,7 @@ struct Forwarded {
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     own: Vec<Proposal>,
-    /// In the order of arrival.
+    /// The proposals that other members have forwarded, in the order of arrival.
     forwarded: Vec<Forwarded>,
     /// Total size of `own` and `forwarded`.
     bytes: u64,
@@ -48,7 +48,7 @@ impl Queue {
         &self.own
     }
 
-    /// Returns false if the queue is full.
+    /// Queues a proposal of this member. Returns false if the queue is full.
     pub fn push(&mut self, proposal: Proposal, bytes_max: u64) -> bool {
         let fits = self.reserve(proposal.data.len() as u64, bytes_max);
         if fits {
@@ -57,7 +57,7 @@ impl Queue {
         fits
     }
 
-    /// Drops the message if the queue is full.
+    /// Queues a proposal that a peer has forwarded, or drops it if the queue is full.
     pub fn push_forwarded(&mut self, message: &raftpb::Message, now: Time, bytes_max: u64) {
         if self.reserve(message.entry_bytes() as u64, bytes_max) {
             self.forwarded.push(Forwarded { arrived_at: now, message: message.clone() });
@@ -73,13 +73,14 @@ impl Queue {
         fits
     }
 
-    /// Puts lost proposals before all others. They may exceed the limits, because they already occupy their memory.
+    /// Puts proposals that a leader change has lost at the front of the queue. They may exceed the queue's limits,
+    /// because they already occupy their memory.
     pub fn put_back(&mut self, lost: Vec<Proposal>) {
         self.bytes += lost.iter().map(|proposal| proposal.data.len() as u64).sum::<u64>();
         self.own.splice(..0, lost.into_iter().map(|proposal| Proposal { is_repeat: true, ..proposal }));
     }
 
-    /// Empties the queue. Returns the forwarded proposals, and moves the member's own to the caller as they are read.
+    /// Empties the queue. Returns the proposals that peers have forwarded, and this member's own.
     pub fn drain(&mut self) -> (impl Iterator<Item = raftpb::Message>, std::vec::Drain<'_, Proposal>) {
         self.bytes = 0;
         (self.forwarded.drain(..).map(|forwarded| forwarded.message), self.own.drain(..))

@@ -4,12 +4,13 @@ use super::ApplyRule;
 use crate::consensus::{ReadRound, Turn};
 use proto::raftpb;
 use std::collections::VecDeque;
-use units::Index;
+use units::{Index, Term};
 
-/// Maximum number of linearizable reads that one turn releases. Serving them takes about half a millisecond.
+/// Maximum number of linearizable reads that one turn of the main loop lets proceed. Serving that many takes about half a
+/// millisecond.
 const READS_PER_TURN: usize = 256;
 
-/// Progress in loading the rows that the next entry needs.
+/// Progress in prefetching the database rows that the next entry needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Rows {
     #[default]
@@ -24,17 +25,19 @@ pub(super) enum Rows {
 pub(super) struct ApplyQueue {
     pub entries: VecDeque<raftpb::Entry>,
     pub applied_index: Index,
+    /// The term of the last entry that this process has applied.
+    applied_term: Term,
     pub rows: Rows,
-    /// The entry for which `rows` were asked.
+    /// The index of the entry whose database rows are being prefetched.
     pub rows_index: Index,
-    /// Ticks for which the current rows have been loading.
+    /// Ticks for which the current prefetch of database rows has been running.
     pub loading_ticks: u64,
-    /// The applied index at each of the last ticks, newest first; see `backlog.rs`.
+    /// The applied index at each recent tick, newest first. `backlog.rs` uses it to measure how fast entries are applied.
     pub recently_applied: VecDeque<Index>,
     pub long_entry_next: bool,
-    /// Raft output that was produced while a long entry was being applied.
+    /// Raft output that was produced while another thread applied a slow entry. It is handled once that entry is applied.
     pub deferred: Turn,
-    /// Confirmed linearizable reads whose index is not applied yet.
+    /// Linearizable reads that have their read index, and wait until that index is applied.
     pub rounds: VecDeque<ReadRound>,
     pub campaigns_once_applied: bool,
     pub apply_rule: ApplyRule,
@@ -43,6 +46,14 @@ pub(super) struct ApplyQueue {
 impl ApplyQueue {
     pub fn new(applied_index: Index) -> Self {
         ApplyQueue { applied_index, ..ApplyQueue::default() }
+    }
+
+    /// Records that `entry` is applied.
+    pub fn advance(&mut self, entry: &raftpb::Entry) {
+        assert!(entry.raft_index() == self.applied_index + 1, "each applied entry has the next index");
+        assert!(entry.raft_term() >= self.applied_term, "the terms of applied entries never fall");
+        self.applied_index = entry.raft_index();
+        self.applied_term = entry.raft_term();
     }
 
     pub fn tick(&mut self) {
@@ -68,7 +79,8 @@ impl ApplyQueue {
         self.entries.clear();
         self.long_entry_next = false;
         self.apply_rule.holds_entry = false;
-        // The snapshot may cover the start of a peer with another release.
+        // A peer may have restarted with another etcd release, and the snapshot may hide the entry that announced the
+        // restart. So the peers must be asked for their versions again.
         self.apply_rule.changes += 1;
     }
 

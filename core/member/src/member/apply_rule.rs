@@ -1,7 +1,9 @@
-//! The checks with which this member applies entries below the cluster version 3.7; see [`messages::apply_checks`].
+//! Tracks which permission checks this member makes when it applies entries below cluster version 3.7. They must equal
+//! those of its Go peers, which depend on the patch release; see [`messages::apply_checks`].
 //!
-//! A member publishes its attributes at each start, before it serves clients. So the Go releases in the cluster change only
-//! at such an entry. From there until a policy has asked the peers again, an entry that depends on the checks waits.
+//! A member publishes its attributes in a log entry at each start, before it serves clients. So the Go releases in the
+//! cluster change only at such an entry. After it, this member applies no entry whose result depends on the permission
+//! checks until it has asked the peers for their versions again.
 
 use super::Member;
 use messages::apply_checks::Choice;
@@ -9,13 +11,15 @@ use messages::apply_checks::Choice;
 #[derive(Debug, Default)]
 pub struct ApplyRule {
     pub choice: Choice,
-    /// The advice of [`messages::apply_checks::conflict`].
+    /// Advice for the operator if the Go members make different permission checks; see [`messages::apply_checks::conflict`].
     pub conflict: Option<String>,
-    /// Counts the events after which the peers may run other releases.
+    /// Counts the events after which a peer may run another etcd release: member starts, membership changes and snapshots.
     pub(super) changes: u64,
-    /// The value of `changes` before the peers were last asked.
+    /// The value of the counter `changes` just before the peers were last asked for their versions. If the counter has
+    /// moved since, a peer may run another etcd release.
     confirmed_at: Option<u64>,
-    /// True while the next entry waits for [`Member::confirm_apply_rule`].
+    /// True while the next entry cannot be applied, because its result depends on the permission checks, and the peers must
+    /// first be asked for their versions.
     pub(super) holds_entry: bool,
 }
 
@@ -38,12 +42,14 @@ impl Member {
         &self.queue.apply_rule
     }
 
-    /// Sets the choice of an earlier run. It stays in doubt.
+    /// Sets the permission checks for applying entries to those that the member used before it restarted. They count as
+    /// unconfirmed until the peers have been asked for their versions again.
     pub fn resume_apply_rule(&mut self, choice: Choice) {
         self.queue.apply_rule.choice = choice;
     }
 
-    /// Sets the result of asking the peers. `asked_at` is [`ApplyRule::changes`] from before the first request.
+    /// Sets the permission checks that match the peers' etcd versions, and unblocks an entry that waited for this.
+    /// `asked_at` is the value of [`ApplyRule::changes`] from before the first peer was asked for its version.
     pub fn confirm_apply_rule(&mut self, choice: Choice, conflict: Option<String>, asked_at: u64) {
         let rule = &mut self.queue.apply_rule;
         *rule = ApplyRule {

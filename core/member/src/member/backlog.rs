@@ -1,19 +1,22 @@
 //! Refuses proposals while the member cannot apply as fast as they arrive.
 //!
-//! The *backlog* consists of committed but unapplied entries, and of proposals that wait for the backend to catch up. A large
-//! one need not mean overload: a busy member applies thousands of entries in a moment, after a slow sync or at the end of
-//! its return. So it may have as many as it has applied lately. At that pace, a new write still meets its timeout.
+//! The *backlog* consists of committed but unapplied entries, and of proposals that wait for the backend to catch up. A
+//! large one need not mean overload: a busy member applies thousands of entries in a moment, after a slow sync or when
+//! it finishes catching up. So the backlog may be as large as the number of entries applied recently. At that pace, a
+//! new write still meets its timeout.
 
 use super::Member;
 use crate::proposal::Payload;
 
-/// The limit on the backlog of a member that has applied little, in entries. The value is etcd's.
+/// The member always tolerates this many entries that wait to be applied before it refuses proposals, even if it has
+/// applied few entries recently. The value is etcd's.
 const BACKLOG_MAX: u64 = 5000;
-/// The limit on the backlog of the fastest member.
+/// The member refuses proposals once more than this many entries wait to be applied, however fast it applies them.
 const FAST_BACKLOG_MAX: u64 = 50_000;
-/// The election timeouts over which applied entries are counted. By default, a request times out after seven.
+/// The period, in election timeouts, over which recently applied entries are counted. The member tolerates as many
+/// unapplied entries as it has applied in this period. By default, a request times out after seven election timeouts.
 const RECENT_TIMEOUTS: usize = 3;
-/// Lease revocations may exceed the limit by this much if `revokes_go_first` is set, because they free resources.
+/// Lease revocations may exceed the backlog limit by this many entries if `revokes_go_first` is set, because they free resources.
 const REVOKE_EXTRA: u64 = 5000;
 
 impl Member {

@@ -1,14 +1,14 @@
 //! Schedules physical compaction and holds the responses that wait for it.
 //!
 //! A compaction takes effect logically when its entry is applied. Its rows are then removed in steps, with etcd's
-//! pauses between them. The state chooses each step, and reader threads scan the rows.
+//! pauses between them. The state machine chooses each step, and reader threads scan the rows.
 //!
-//! etcd's pauses count removed rows, but the work is in the bytes that are read. So while clients
-//! write, each read is followed by a *rest* in proportion to its duration. A busier processor or disk makes the rests
-//! longer. Without rests, a compaction would take more CPU time than a busy member has left.
+//! etcd pauses after a fixed number of removed rows, but the cost of a compaction lies in the bytes that it reads. So while
+//! clients write, each read is followed by an extra pause (a *rest*) in proportion to its duration. A busier processor or disk
+//! makes the rests longer. Without rests, a compaction would take more CPU time than a busy member has left.
 //!
-//! Rests and etcd's default pauses end while a compaction does not outrun the writes, or the database would grow without end.
-//! They also end while no client uses the member.
+//! Rests and etcd's default pauses are skipped while a compaction does not outpace the writes, or the database would
+//! grow without end. They are also skipped while no client uses the member.
 
 use super::Member;
 use crate::{
@@ -17,23 +17,26 @@ use crate::{
     outputs::{Notice, Outputs},
     reader::ReadJob,
 };
-use backend::Urgency;
 use mvcc::{CompactionRead, CompactionStep};
 use state::{Reject, Reply, space::PinnedSpace};
 use std::collections::VecDeque;
 use units::{Index, Time};
 
-/// A rest is this many times as long as the read before it, but no longer than [`REST_MS_MAX`].
+/// After a compaction has read a batch of rows, it pauses for this many times as long as the read took, to leave CPU
+/// time for clients. The pause lasts at most [`REST_MS_MAX`] milliseconds.
 const REST_FACTOR: u64 = 3;
 const REST_MS_MAX: u64 = 200;
-/// The pause after each step while views crowd the quota.
+/// The pause between compaction steps, in milliseconds, while long-running reads keep so many freed database pages from
+/// being reused that the file could reach its quota.
 const YIELD_MS: u64 = 100;
-/// Maximum number of reads whose deletes are not committed. More would fill the batches that the clients' writes need,
-/// and their pages would leave the cache before the committer uses them.
+/// A compaction reads and deletes rows in groups. At most this many groups may have deletes that the backend has not
+/// committed yet. More would fill the backend batches that clients' writes need, and the pages that were read would
+/// leave the cache before the commit uses them.
 const READS_AHEAD_MAX: usize = 4;
 
-/// A compaction should remove this percentage of the rows that are written meanwhile. It then takes two thirds of the time
-/// until the next one. A higher pace would take more from the clients at once.
+/// The target pace of a compaction: the rows that it removes, as a percentage of the rows that clients write meanwhile.
+/// At this pace, a compaction finishes in two thirds of the interval between two compactions. A higher pace would slow
+/// the clients more.
 const PACE_PERCENT: u64 = 150;
 
 /// The response to a physical compaction request, which waits until the rows up to `revision` are removed.
@@ -50,7 +53,7 @@ impl Waiter {
     }
 }
 
-/// The moment at which a scan of rows was handed to a reader thread.
+/// The time and the applied index at which a compaction asked a reader thread to read its next rows.
 #[derive(Debug)]
 struct ReadStart {
     at: Time,
@@ -60,28 +63,30 @@ struct ReadStart {
 #[derive(Debug)]
 pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
-    /// False once the state reports that no work is left.
+    /// True while a compaction may have rows left to remove.
     active: bool,
     /// The revision of the last compaction that is known to have finished.
     finished: i64,
     begun_at: Time,
-    /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
+    /// The number of rows that clients have written, and the number that compactions have removed, since the last time
+    /// that no compaction was queued or running.
     written_rows: u64,
     removed_rows: u64,
     demand: Demand,
     wake_at: Time,
-    /// If set, the next step waits until the number of committed batches reaches this value.
+    /// If set, the next compaction step waits until the backend has committed this many batches in total.
     needs_batch: Option<u64>,
-    /// For each of the latest reads, the number of committed batches that includes its deletes.
+    /// For each group of rows that the compaction has recently deleted: the total number of backend batches that must
+    /// be committed for those deletes to be durable.
     deleting: VecDeque<u64>,
-    /// Set while a reader thread scans rows.
+    /// Set while a reader thread reads the rows that the compaction deletes next.
     reading: Option<ReadStart>,
-    /// In ascending order of revision.
+    /// The responses that wait for a physical compaction, in ascending order of revision.
     waiters: Vec<Waiter>,
 }
 
 impl Compaction {
-    /// Starts active, because the last shutdown may have interrupted a compaction.
+    /// Starts with `active` set, because the last shutdown may have interrupted a compaction that must be resumed.
     pub fn new(auto: Option<AutoCompaction>) -> Compaction {
         Compaction {
             auto,
@@ -123,14 +128,19 @@ impl Compaction {
         self.finished
     }
 
-    /// The time of the next step, unless it waits for a read or a commit.
+    /// The time of the next compaction step; `None` if no compaction runs, or if it waits for a scan or a backend commit.
     pub fn wake_at(&self) -> Option<Time> {
         (self.active && self.reading.is_none() && self.needs_batch.is_none()).then_some(self.wake_at)
     }
 }
 
 impl Member {
-    /// Runs one step if it is due.
+    /// True if `--auto-compaction-retention` is set.
+    pub fn compacts_automatically(&self) -> bool {
+        self.compaction.auto.is_some()
+    }
+
+    /// Runs one compaction step if it is due.
     pub(super) fn compact(&mut self, out: &mut Outputs) {
         self.compaction.needs_batch.take_if(|batch| *batch <= self.batches.committed());
         let is_due = self.compaction.wake_at().is_some_and(|wake_at| self.now >= wake_at);
@@ -144,14 +154,15 @@ impl Member {
         self.compaction_stepped(&step, out);
     }
 
-    /// Handles the rows that a reader thread has scanned.
+    /// Deletes the rows that a reader thread has selected for the running compaction, and schedules the next compaction step.
     pub(super) fn compaction_walked(&mut self, read: CompactionRead, out: &mut Outputs) {
         let reading = self.compaction.reading.take();
         self.compaction.removed_rows += read.removed_rows() as u64;
         let step = self.state.compaction_walked(read);
 
-        // Deleting a row makes the open batch urgent. That batch is not counted as sealed yet.
-        let has_deleted = self.state.buffer().urgency() == Urgency::Immediate;
+        // Record which backend batch makes these deletes durable. If any row was deleted, that is the batch that is still open,
+        // which `sealed()` does not count yet. `is_urgent()` tells, because a delete marks the open batch as urgent.
+        let has_deleted = self.state.buffer().is_urgent();
         self.compaction.deleting.push_back(self.batches.sealed() + u64::from(has_deleted));
         if self.compaction.deleting.len() == READS_AHEAD_MAX {
             self.compaction.needs_batch = self.compaction.deleting.pop_front();
@@ -170,8 +181,9 @@ impl Member {
             return;
         }
 
-        // A compaction rests only if entries were applied during the read. It does not rest while a client or the next
-        // compaction waits for it, so rests let at most one more compaction queue up.
+        // Pause the compaction to leave time for clients, but only if entries were applied while it read its last rows.
+        // Do not pause while a client or another compaction waits for this one, so that at most one more compaction
+        // queues up because of these pauses.
         let is_awaited = !self.compaction.waiters.is_empty() || self.state.mvcc().compactions_queued() > 1;
         if let Some(start) = reading
             && start.applied_index < self.queue.applied_index
@@ -187,7 +199,9 @@ impl Member {
         self.compaction.demand.is_busy(request_count, self.now)
     }
 
-    /// A compaction that has another queued behind it waits only for the last of the room, whose views are about to end.
+    /// True if the compaction should slow down, because long-running reads keep the pages that it frees from being
+    /// reused, so that the file grows towards the quota. If another compaction is queued, it slows down only at
+    /// `PinnedSpace::Critical`, when those reads are about to be aborted.
     fn yields_to_views(&self) -> bool {
         match self.space.views.pinned_space(self.state.read_tx()) {
             PinnedSpace::Low => false,
@@ -196,13 +210,15 @@ impl Member {
         }
     }
 
-    /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.
+    /// Call this after a snapshot has replaced the state. Answers the requests that waited for a physical compaction,
+    /// and resumes any compaction that is unfinished in the new database.
     pub(super) fn restart_compaction(&mut self, out: &mut Outputs) {
         out.replies.extend(self.compaction.waiters.drain(..).map(Waiter::into_reply));
         self.compaction = Compaction::new(self.compaction.auto.take());
     }
 
-    /// Holds a response until the compactions that are queued now have finished. Later ones may never end.
+    /// Delays the response to a physical compaction request until the compactions that are queued now have finished. It
+    /// does not wait for later ones, which may follow one another without end.
     pub(super) fn await_compaction(&mut self, request_id: u64, result: Result<Reply, Reject>) {
         let revision = self.state.mvcc().compact_revision();
         self.compaction.waiters.push(Waiter { revision, request_id, result });
@@ -226,7 +242,9 @@ impl Member {
             CompactionStep::Read => {
                 self.compaction.reading =
                     Some(ReadStart { at: self.now, applied_index: self.queue.applied_index });
-                // Only a commit shows that views have released their pages, so a compaction that yields still removes a row.
+                // If the compaction is slowed down because long-running reads keep freed pages from being reused, it
+                // still removes one row per step. That causes a backend commit, and only a commit shows whether those
+                // reads have released their pages.
                 let rows = if self.yields_to_views() {
                     1
                 } else {

@@ -1,14 +1,14 @@
 //! Confirms, for lease renewals, that no other leader had been elected when a request arrived.
 //!
-//! A later leader restarts every TTL after its election. A renewal therefore holds if a read round that began after the
-//! request's arrival succeeds. All requests that arrive before a round begins share it. Unlike a linearizable read, a
-//! confirmation does not wait for entries to be applied.
+//! A later leader restarts every TTL after its election. A renewal is therefore valid if a ReadIndex round that began
+//! after the request's arrival succeeds. All requests that arrive before a round begins share it. Unlike a linearizable
+//! read, a confirmation does not wait for entries to be applied.
 //!
-//! A follower that forwards a request names the term in which it was after the request's arrival. If it and the leader of
-//! that term are a majority, that is the same proof, and saves the round.
+//! A follower that forwards a request includes its own term, read after the request arrived. If that follower and the
+//! leader of that term are a majority, no later leader can have been elected by then, and the ReadIndex round is skipped.
 //!
-//! A follower uses the same rounds to learn that it has applied all that was committed when a renewal arrived. It can then
-//! check the permission for the lease's keys.
+//! A follower also uses these ReadIndex rounds, to learn that it has applied all entries that were committed when a renewal
+//! arrived. It can then check the client's permission for the lease's keys.
 //!
 //! `tests/models/reads.pml` checks these rules for a single request, and not the sharing of rounds.
 
@@ -16,16 +16,17 @@ use super::Member;
 use crate::consensus::Turn;
 use units::{Index, MemberId, Term, Time};
 
-/// Identifies the first round that begins after a request has arrived.
+/// The number of the first ReadIndex round that begins after a request has arrived. That round's success confirms the
+/// leadership for the request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Confirmation(u64);
 
 impl Confirmation {
-    /// For a request that needs no round.
+    /// A confirmation that has already succeeded, for a request that needs no ReadIndex round.
     pub const GIVEN: Confirmation = Confirmation(0);
 }
 
-/// A round that has succeeded.
+/// A ReadIndex round that has succeeded.
 #[derive(Clone, Copy, Debug, Default)]
 struct Round {
     number: u64,
@@ -34,19 +35,20 @@ struct Round {
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// The number of rounds begun so far.
+    /// The number of ReadIndex rounds begun so far. Rounds are numbered from 1.
     begun: u64,
     /// The last round that has succeeded.
     confirmed: Round,
     /// The number of the last round whose read index is known to be applied.
     applied: u64,
-    /// The round that raises `applied` next. Under load, a follower may never reach the index of the last one.
+    /// The successful ReadIndex round whose read index this member waits to apply next. It may be older than `confirmed`,
+    /// because under load a follower may never catch up with the newest round.
     applying: Round,
-    /// The read token of round `begun`, while that round is in flight.
+    /// The token that identifies the latest ReadIndex round in raft's output; `None` unless that round is in flight.
     token: Option<u64>,
-    /// The time at which round `begun` began.
+    /// The time at which the latest ReadIndex round began.
     begun_at: Time,
-    /// True if a request waits for a round that has not begun.
+    /// True if a request waits for a ReadIndex round that has not begun yet.
     is_wanted: bool,
 }
 
@@ -59,12 +61,12 @@ impl Confirmations {
         self.token == Some(token)
     }
 
-    /// The age of the round in flight, or 0 without one.
+    /// The age of the ReadIndex round in flight, or 0 if none is in flight.
     pub fn waited_ms(&self, now: Time) -> u64 {
         if self.token.is_some() { now.since(self.begun_at) } else { 0 }
     }
 
-    /// Asks for a further round, unless `round` or a later one has succeeded or is in flight.
+    /// Requests a new ReadIndex round, unless the round with the number `round`, or a later one, has succeeded or is in flight.
     fn request(&mut self, round: u64) {
         let has_succeeded = round <= self.confirmed.number;
         let is_in_flight = round <= self.begun && self.token.is_some();
@@ -80,7 +82,8 @@ impl Confirmations {
         }
     }
 
-    /// Takes the outcome of the round in flight out of `turn`.
+    /// Looks in raft's output `turn` for the outcome of the ReadIndex round in flight, and records it. Removes the round's
+    /// token from `turn`, because it belongs to no client's read.
     pub fn observe(&mut self, turn: &mut Turn) {
         let Some(token) = self.token else { return };
         let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |other| *other == token).next().is_some();
@@ -97,19 +100,21 @@ impl Confirmations {
 }
 
 impl Member {
-    /// Returns the confirmation that a request needs if it arrives now.
+    /// Returns the ReadIndex round that must succeed to confirm the leadership for a request that arrives now.
     pub fn next_confirmation(&self) -> Confirmation {
         Confirmation(self.expiry.confirmations.begun + 1)
     }
 
-    /// True if a request that `follower` has forwarded in `term` needs no round.
+    /// True if a request that `follower` has forwarded in `term` confirms the leadership without a ReadIndex round.
+    /// That is so if this member leads that term, and the two are a majority.
     pub fn is_confirmed_by(&self, follower: MemberId, term: Term) -> bool {
         let node = self.consensus.node();
         node.status().term == term && node.is_majority_with(follower)
     }
 
-    /// True if a renewal has to wait before it calls [`Member::renew`]. Starts a round if necessary. Ask again after
-    /// each turn: the wait ends with the round or with the leadership, which ends if no majority responds.
+    /// True if a lease renewal must wait for a confirmation of the leadership before it calls [`Member::renew`]. Starts
+    /// a ReadIndex round if necessary. Ask again after each turn: the wait ends when the round succeeds, or when the
+    /// leader steps down because no majority responds.
     pub fn awaits_confirmation(&mut self, Confirmation(round): Confirmation) -> bool {
         let rounds = &mut self.expiry.confirmations;
         if round <= rounds.confirmed.number
@@ -123,8 +128,8 @@ impl Member {
         true
     }
 
-    /// True if this follower may lack entries that were committed when a request arrived. Starts a round if necessary.
-    /// Ask again after each turn.
+    /// True if this follower may not yet have applied all entries that were committed when a request arrived. Starts a
+    /// ReadIndex round if necessary. Ask again after each turn.
     pub fn awaits_catch_up(&mut self, Confirmation(round): Confirmation) -> bool {
         if self.consensus.is_leader() {
             return false;
@@ -136,7 +141,7 @@ impl Member {
         round > rounds.applied
     }
 
-    /// Gives up the round in flight. A request that still waits starts another.
+    /// Abandons the ReadIndex round in flight. A request that still waits starts another.
     pub(super) fn cancel_confirmation(&mut self) {
         let rounds = &mut self.expiry.confirmations;
         rounds.is_wanted = false;
@@ -146,7 +151,8 @@ impl Member {
     }
 
     pub(super) fn begin_confirmation(&mut self) {
-        // A follower without a leader would otherwise repeat the round long after its requests have timed out.
+        // Cancel an old ReadIndex round. A follower without a leader would otherwise retry it long after its requests
+        // have timed out.
         if self.expiry.confirmations.waited_ms(self.now) > self.settings.request_timeout_ms {
             self.cancel_confirmation();
         }

@@ -29,7 +29,7 @@ pub(super) struct Expiry {
     pub clock: LeaseClock,
     pub confirmations: Confirmations,
     next_at: Time,
-    /// Expired leases whose revocation is not proposed yet. It is refilled only when it is empty.
+    /// The expired leases whose revocation is not proposed yet. Newly expired leases are added only when this queue is empty.
     to_revoke: VecDeque<i64>,
     in_flight: usize,
 }
@@ -63,7 +63,7 @@ impl Expiry {
         !self.to_revoke.is_empty() && self.in_flight < IN_FLIGHT_MAX
     }
 
-    /// Returns when the next expiry or checkpoint is due, but no earlier than the next periodic check.
+    /// Returns when the next lease expiry or checkpoint is due, but no earlier than the next periodic scan for expired leases.
     pub fn wake_at(&self) -> Option<Time> {
         self.deadlines.next_at().map(|at| self.clock.member_time(at).max(self.next_at))
     }
@@ -83,8 +83,9 @@ impl Member {
 
     /// Gives every lease a deadline, on a new leader.
     ///
-    /// A leader that is cut off notices that after up to two election timeouts. Until then it renews leases, if it or the
-    /// forwarding follower is Go etcd. An election may take no time at all, so the deadlines then allow for both timeouts.
+    /// A partitioned old leader takes up to two election timeouts to step down. Until then it still renews leases, if
+    /// it or the forwarding follower is Go etcd. An election may take no time at all, so the deadlines are extended by
+    /// two election timeouts if a voter may be Go etcd, and otherwise by one.
     pub(super) fn take_over_leases(&mut self) {
         let timeouts = if self.may_have_go_voter() { 2 } else { 1 };
         let Expiry { deadlines, clock, .. } = &mut self.expiry;
@@ -96,8 +97,9 @@ impl Member {
         self.state.members().voters().any(|voter| may_be_go(voter.id))
     }
 
-    /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.
-    /// It holds against other leaders only once [`Member::awaits_confirmation`] is false.
+    /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first. The
+    /// renewal is sure to survive a leader change only once this member's leadership is confirmed; see
+    /// [`Member::awaits_confirmation`].
     pub fn renew(&mut self, lease: i64) -> Renewal {
         let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now());
         if matches!(renewal, Renewal::Renewed { .. }) {
@@ -106,8 +108,8 @@ impl Member {
         renewal
     }
 
-    /// Keeps `lease` from expiring while its renewal waits. That promises nothing to a client, so it needs neither a
-    /// confirmation nor a cleared checkpoint.
+    /// Keeps `lease` from expiring while its renewal waits. This promises nothing to a client, so the leadership need
+    /// not be confirmed, and the lease's checkpoint need not be cleared.
     pub fn extend_lease(&mut self, lease: i64) {
         self.expiry.deadlines.extend(lease, self.expiry.clock.now());
     }
@@ -128,8 +130,8 @@ impl Member {
         )
     }
 
-    /// Proposes revocations of expired leases. If a proposal is refused, the lease is reported as expired again after
-    /// the retry period.
+    /// Proposes revocations of expired leases. If a proposal is refused, its lease shows up as expired again after a delay,
+    /// and the revocation is retried.
     pub(super) fn expire_leases(&mut self, out: &mut Outputs) {
         if self.now >= self.expiry.next_at {
             self.expiry.next_at = self.now + INTERVAL_MS;

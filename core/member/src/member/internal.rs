@@ -26,7 +26,7 @@ pub(super) enum InternalProposal {
     Alarm,
     CorruptAlarm,
     Disarm,
-    /// A leader's proposal whose result nothing waits for.
+    /// A proposal that is valid only while this member leads, and whose result nobody waits for.
     LeaderDecision,
     AutoCompaction {
         revision: i64,
@@ -68,7 +68,8 @@ pub(super) struct Proposer {
     envelopes: SharedWriter,
     /// Internal proposals in flight, by request ID.
     pub internal: FxHashMap<u64, PendingProposal>,
-    /// Until then, a proposal of the NOSPACE alarm is in flight. It can be lost without any sign.
+    /// The NOSPACE alarm is not proposed again before this time, because an earlier proposal of it is in flight. This is a
+    /// deadline and not a flag, since a proposal can be lost without notice.
     pub alarm_again_at: Time,
     pub journal: Journal<Record>,
 }
@@ -100,7 +101,8 @@ impl Member {
             self.expire_leases(out);
         }
 
-        // Followers sample revisions too: a new leader must know which revision is one retention period old.
+        // Poll the automatic compaction on followers too, so that it samples revisions. A new leader must know which
+        // revision is one retention period old.
         if let Some(auto) = &mut self.compaction.auto
             && let Some(revision) = auto.poll(self.now, self.state.revision(), leads)
         {
@@ -113,7 +115,7 @@ impl Member {
         }
     }
 
-    /// Returns false if the proposal is refused.
+    /// Queues a proposal that the member makes without a client, and tracks its result. Returns false if it is refused.
     pub(super) fn propose_internal(&mut self, kind: InternalProposal, payload: Payload<'_>) -> bool {
         let caller = self.state.auth().internal_caller();
         let Ok(request_id) = self.propose_with(kind.enqueue(), &caller, payload) else { return false };
@@ -129,7 +131,7 @@ impl Member {
         &mut self.proposer.journal
     }
 
-    /// `result` is `None` when raft dropped the proposal.
+    /// Handles the outcome of an internal proposal. `result` is `None` if raft dropped the proposal.
     pub(super) fn internal_done(
         &mut self,
         kind: InternalProposal,
@@ -170,7 +172,7 @@ impl Member {
             return;
         }
 
-        // A lost proposal gets no result, so nothing else would remove it.
+        // Forget the previous alarm proposal. If it was lost, it gets no result, so nothing else would remove it.
         self.proposer.internal.retain(|_, pending| !matches!(pending.kind, InternalProposal::Alarm));
 
         out.notices.push(Notice::QuotaExceeded);
@@ -184,7 +186,8 @@ impl Member {
         }
     }
 
-    /// Proposes to end a member's NOSPACE alarm. Ending another member's alarm is a leader's decision.
+    /// Proposes to disarm a member's NOSPACE alarm. For another member's alarm, the proposal is dropped unless this
+    /// member is the leader.
     pub fn disarm_no_space(&mut self, member_id: MemberId) {
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Deactivate as i32,

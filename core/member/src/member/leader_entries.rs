@@ -8,7 +8,8 @@ use state::{command::RequestV2, member::Attributes};
 use units::{Index, MemberId};
 
 impl Member {
-    /// Raft turns the change into an empty entry if an earlier change is not applied yet.
+    /// Appends a configuration change to the leader's log. Raft turns it into an empty entry if an earlier change is
+    /// not applied yet.
     pub fn append_change(&mut self, mut change: ConfChange) -> Option<Index> {
         change.id = Some(self.next_id());
         self.append(|node| node.propose_conf_change(&change))

@@ -4,27 +4,28 @@
 //! applied. Each such wait counts as at most one *step*, however long it takes. So a single stall expires no lease that
 //! its client renews, and an endless series of stalls still expires the leases of dead clients.
 //!
-//! A wait for a confirmation of the leadership counts as at most two steps, so that the round trip to distant members does
-//! not slow the clock. Renewals that queue at a follower meanwhile cannot extend their leases.
+//! A wait for the ReadIndex round that confirms the leadership counts as at most two steps, so that the round trip to
+//! distant members does not slow the clock. Renewals that queue at a follower meanwhile cannot extend their leases.
 
 use std::mem::take;
 use units::{Index, Time};
 
-/// The number of steps in an election timeout. A step is then no shorter than a heartbeat interval, which is the longest
-/// pause of an idle main loop, and the shortest TTL lasts for more steps than a forwarded renewal takes.
+/// One stall of the member advances the lease clock by at most one *step*: the election timeout divided by this number.
+/// With this value, a step is no shorter than a heartbeat interval, which is the longest pause of an idle main loop. Also,
+/// the shortest TTL lasts for more steps than a forwarded renewal takes.
 const STEPS_PER_ELECTION: u64 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct LeaseClock {
     step_ms: u64,
-    /// The member's time at the last update, and how much of it has not counted.
+    /// The member's time at the last update, and the total time for which the lease clock has stood still.
     updated_at: Time,
     skipped_ms: u64,
-    /// The time that may still count in the current step.
+    /// How far the lease clock may still advance. It is reset to `step_ms` whenever renewals can be answered.
     left_ms: u64,
-    /// The next step begins when this index is applied.
+    /// Lease renewals may be waiting until this index is applied. Until then, the lease clock gets no new allowance in `left_ms`.
     awaited_index: Index,
-    /// Until this time, renewals may still wait at a follower that applies a long entry.
+    /// Until this time, renewals may still wait at a follower that is applying a slow entry.
     followers_busy_until: Time,
     has_applied_long_entry: bool,
 }
@@ -38,12 +39,13 @@ impl LeaseClock {
         self.updated_at - self.skipped_ms
     }
 
-    /// The member's time at which this clock reads `ms`, unless it stops before.
+    /// Converts the lease clock's time `ms` to the member's time, assuming that the lease clock does not stop before then.
     pub fn member_time(&self, ms: Time) -> Time {
         ms.saturating_add(self.skipped_ms)
     }
 
-    /// `unconfirmed_ms` is the age of the confirmation in flight.
+    /// Advances the lease clock to match `member_time`, but by at most `step_ms` in total while renewals may be waiting.
+    /// `unconfirmed_ms` is the age of the ReadIndex round that confirms the leadership, or 0 if none is in flight.
     pub fn update(&mut self, member_time: Time, applied_index: Index, commit: Index, unconfirmed_ms: u64) {
         let elapsed_ms = member_time.since(self.updated_at);
         let counted_ms = elapsed_ms.min(self.left_ms);
@@ -56,15 +58,16 @@ impl LeaseClock {
             return;
         }
 
-        // Each long entry begins a step even while followers are busy, or a series of them would stop the clock.
+        // After each entry that was slow to apply, let the lease clock advance by another `step_ms`, even if followers may
+        // still be applying that entry. Otherwise a series of slow entries would stop the clock.
         if take(&mut self.has_applied_long_entry) || member_time >= self.followers_busy_until {
             self.awaited_index = commit;
             self.left_ms = self.step_ms;
         }
     }
 
-    /// Records a long entry that has just ended. Followers do not say when they have applied it, so they get twice the
-    /// time that it took here.
+    /// Records that a slow entry has just been applied in `took_ms`. Followers do not report when they have applied it,
+    /// so they are assumed to need twice as long as this member.
     pub fn wait_for_followers(&mut self, took_ms: u64) {
         self.followers_busy_until = self.followers_busy_until.max(self.updated_at + took_ms);
         self.has_applied_long_entry = true;
@@ -75,7 +78,7 @@ impl LeaseClock {
 mod tests {
     use super::*;
 
-    /// Updates the clock every 100 ms for `ms`, and returns how much has counted.
+    /// Updates the lease clock every 100 ms for `ms`, and returns how far it has advanced.
     fn run(clock: &mut LeaseClock, ms: u64, applied_index: u64, commit: u64) -> u64 {
         let before = clock.now();
         (0..ms / 100)

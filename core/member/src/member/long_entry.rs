@@ -1,4 +1,5 @@
-//! Long entries, which visit many keys or hash a password. The driver may apply them on another thread.
+//! Log entries that take long to apply, because they visit many keys or hash a password. The caller of [`Member`] may
+//! apply them on another thread.
 //!
 //! That thread borrows the state and the watchers. Raft and the log keep running, and all other work waits.
 
@@ -14,7 +15,7 @@ use proto::raftpb::{self, MessageType};
 use state::{Applied, Context, State};
 use units::Time;
 
-/// A long entry with exclusive access to the state and the watchers.
+/// An entry that is slow to apply, with exclusive access to the state and the watchers, so that another thread can apply it.
 #[derive(Debug)]
 pub struct LongEntry<'a> {
     state: &'a mut State,
@@ -41,13 +42,13 @@ impl LongEntry<'_> {
         super::watches::notify(hub, state);
 
         let changes = state.changes().len();
-        // Freeing the changes is also slow, so do it on this thread.
+        // Freeing the entry's list of key changes is slow too, so do it on this thread instead of the main loop.
         state.clear_changes();
         Ok(LongEntryApplied { entry, applied, changes, started_at })
     }
 }
 
-/// The part of the member that keeps raft running during a long entry.
+/// The part of the member that keeps raft running while another thread applies a [`LongEntry`].
 #[derive(Debug)]
 pub struct RaftHalf<'a> {
     consensus: &'a mut Consensus,
@@ -60,23 +61,23 @@ impl RaftHalf<'_> {
         self.consensus.set_time(now);
     }
 
-    /// One heartbeat interval has passed.
+    /// Advances raft's timers by one tick. Call this once per heartbeat interval.
     pub fn tick(&mut self) {
         self.consensus.tick();
     }
 
-    /// Handles a peer's message, which must be of a kind that [`RaftHalf::takes`] accepts.
+    /// Handles a peer's message, which must be of a kind that needs no access to the state machine; see [`RaftHalf::takes`].
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), crate::raft::Refused> {
         self.consensus.step(message)
     }
 
-    /// True if messages of this kind can be handled without the state.
+    /// True if raft messages of this kind can be handled while another thread has the state machine, to apply a slow entry.
     pub fn takes(kind: MessageType) -> bool {
         !matches!(kind, MessageType::MsgProp | MessageType::MsgSnap)
     }
 
-    /// Handles a result of the log writer. Unlike [`Member::log_done`], this need not handle a received snapshot,
-    /// because no entry is applied while a snapshot is being installed.
+    /// Handles the completion of a write to the WAL. Unlike [`Member::log_done`], this need not handle a received
+    /// snapshot, because no entry is applied while a snapshot is being installed.
     pub fn log_done(&mut self, done: LogDone, now: Time, out: &mut Outputs) {
         match done {
             LogDone::Persisted(number) => {
@@ -87,11 +88,13 @@ impl RaftHalf<'_> {
         }
     }
 
-    /// Runs raft and outputs log jobs and messages. Other output is deferred until the entry is applied.
+    /// Runs raft while another thread applies a slow entry, and outputs the WAL writes and the messages to peers.
+    /// Raft's other output is deferred until that entry is applied.
     pub fn turn(&mut self, now: Time, out: &mut Outputs) {
         let mut turn = self.consensus.turn(now);
 
-        // Installing or sending a snapshot needs the state, so those jobs and messages stay in `turn`.
+        // Installing or sending a snapshot needs the state machine, which another thread is using. So the WAL writes
+        // and messages that carry a snapshot stay in `turn`, which is handled later.
         for job in turn.persist.extract_if(.., |job| job.snapshot.is_none()) {
             if let Some(last) = job.entries.last() {
                 self.timeline.handed(job.number, last.raft_index(), now);
@@ -109,7 +112,8 @@ impl Member {
         self.queue.long_entry_next
     }
 
-    /// Takes the next entry if it is long. Applying pauses until [`Member::long_entry_applied`] is called.
+    /// Takes the next entry if it is too slow to apply on the main loop, together with the part of the member that
+    /// keeps raft running. Applying pauses until [`Member::long_entry_applied`] is called.
     pub fn take_long_entry(&mut self) -> Option<(LongEntry<'_>, RaftHalf<'_>)> {
         if !self.queue.long_entry_next {
             return None;
@@ -126,7 +130,8 @@ impl Member {
         ))
     }
 
-    /// Completes a long entry and handles the deferred raft output.
+    /// Takes the result of a slow entry that another thread has applied, and handles the raft output that was deferred
+    /// meanwhile.
     pub fn long_entry_applied(&mut self, done: LongEntryApplied, out: &mut Outputs) {
         let LongEntryApplied { entry, applied, changes, started_at } = done;
         if self.state.members().len() > 1 {

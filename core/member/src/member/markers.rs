@@ -5,9 +5,9 @@
 //! because an older release refuses to replay an entry that names the higher version. The open backend batch is
 //! committed first. Then the log writer saves the `.snap` file and the marker.
 //!
-//! Once the cluster has had a user or a role, a new member gets a snapshot instead of the whole log. Nothing records which
-//! permission checks the old entries have met, so a replay could give other keys. For the same reason, the WAL serves only
-//! the entries after the *replay floor*.
+//! Once the cluster has had a user or a role, a new member gets a snapshot instead of the whole log. Permission checks differ
+//! between etcd releases, and nothing records with which checks the old entries were applied, so a replay could produce different
+//! keys. For the same reason, a lagging follower gets entries from the WAL only after the index [`Member::replay_floor`].
 
 use super::Member;
 use crate::{
@@ -21,30 +21,31 @@ use units::Index;
 /// A disk snapshot that waits until the backend is durable up to it.
 #[derive(Debug)]
 struct Pending {
-    /// The count of committed batches to wait for.
+    /// The snapshot is written once the backend has committed this many batches in total.
     after_batch: u64,
     snapshot: raftpb::Snapshot,
 }
 
 #[derive(Debug)]
 pub(super) struct Markers {
-    /// The index of the last marker, written or pending.
+    /// The index of the last disk snapshot, written or pending.
     index: Index,
     /// The cumulative size of the log up to `index`; see [`crate::raft::Node::log_bytes`].
     bytes: u64,
     pending: Option<Pending>,
     /// True if a snapshot is needed now, for example because the log may name a cluster version that an older release refuses.
     forced: bool,
-    /// See [`Member::hold_disk_snapshots`].
+    /// While disk snapshots are suspended, the index of the last one. See [`Member::hold_disk_snapshots`].
     held_at: Option<Index>,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: Index,
-    /// The last entry that was applied before the first user or role existed, or at a cluster version below 3.7.
+    /// The index after the last entry that was applied before any user or role existed, or at a cluster version below
+    /// 3.7. Replaying earlier entries could use other permission checks than the cluster did.
     unsettled_at: Index,
 }
 
 impl Markers {
-    /// `index` is the index of the log's last marker.
+    /// `index` is the index of the WAL's last snapshot record. `forced` requests a disk snapshot as soon as possible.
     pub fn new(index: Index, forced: bool) -> Markers {
         Markers {
             index,
@@ -65,8 +66,9 @@ impl Markers {
         self.forced = true;
     }
 
-    /// Drops the pending local marker when a snapshot arrives from the leader. The local marker is older. If it were
-    /// logged after the received snapshot's marker, a restart would begin at the older index and miss entries.
+    /// Drops the local snapshot that waits to be written, because a newer snapshot has arrived from the leader. If the
+    /// local snapshot's WAL record came after the received one's, a restart would begin at the older index and miss
+    /// entries.
     pub fn received(&mut self) {
         self.pending = None;
     }
@@ -80,25 +82,26 @@ impl Markers {
 }
 
 impl Member {
-    /// Takes no disk snapshot for now, so that a restart begins at the same marker as this process did.
+    /// Suspends disk snapshots, so that a restart begins at the same snapshot as this process did. A restored member
+    /// uses this until a majority has confirmed its data.
     pub fn hold_disk_snapshots(&mut self) {
         self.markers.held_at = Some(self.markers.index);
     }
 
-    /// Ends the hold, and takes a disk snapshot at once.
+    /// Resumes disk snapshots after [`Member::hold_disk_snapshots`], and takes one at once.
     pub fn release_disk_snapshots(&mut self) {
         self.markers.held_at = None;
         self.markers.forced = true;
     }
 
-    /// True while the member has restored data, and has logged nothing from a leader.
+    /// True while the member runs on data restored from a backup, and has not yet written any entry from a leader to its WAL.
     pub fn is_as_restored(&self) -> bool {
         let node = self.consensus.node();
         self.markers.held_at.is_some_and(|index| node.persisted_index() <= index)
     }
 
-    /// Makes raft send a snapshot to a member with an empty log, once the cluster has had a user or a role. Old entries
-    /// may have met the permission checks of another release, so a replay could give other keys.
+    /// Makes raft send a snapshot to a member with an empty log, once the cluster has had a user or a role. Old entries may have
+    /// been applied with the permission checks of another etcd release, so a replay could produce different keys.
     fn prevent_replay(&mut self) {
         let index = self.queue.applied_index;
         if !self.state.auth().was_changed() || self.state.may_have_older_go() {
@@ -115,13 +118,14 @@ impl Member {
         }
     }
 
-    /// The index up to which entries may have met other permission checks than a returning member would apply. From the
-    /// cluster version 3.7 on, all members have the same checks.
+    /// The index up to which a lagging follower must not replay entries from the WAL, because it might apply them with
+    /// other permission checks than the cluster did. From cluster version 3.7 on, all members have the same checks.
     pub(super) fn replay_floor(&self) -> Index {
         if !self.state.auth().was_changed() {
             return Index::ZERO;
         }
-        // A restart forgets `unsettled_at`, but not the choice.
+        // Both indexes mark where the current permission checks began to apply. `unsettled_at` is lost in a restart,
+        // whereas `seen_at` is stored on disk.
         self.markers.unsettled_at.max(self.queue.apply_rule.choice.seen_at)
     }
 
@@ -141,8 +145,8 @@ impl Member {
             self.trim_window();
         }
 
-        // A forced snapshot waits until the replay has finished, because replayed entries may also name the higher
-        // cluster version.
+        // A snapshot that was forced by a lower cluster version waits until the WAL replay at startup has finished. The
+        // snapshot must cover the replayed entries too, because they may name the higher version.
         let forced =
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.since(self.markers.index) > self.settings.snapshot_entries
@@ -162,17 +166,19 @@ impl Member {
         self.markers.index = index;
         self.markers.bytes = bytes;
         self.markers.pending = Some(Pending { after_batch, snapshot });
-        // If no batch is in flight, no commit will follow to write the marker.
+        // The snapshot's WAL record is normally written after a backend commit. If no batch is in flight, no commit will
+        // follow, so try at once.
         self.write_marker(out);
     }
 
-    /// Logs the pending marker once the backend is durable up to it.
+    /// Writes the pending snapshot record to the WAL once the backend is durable up to its index.
     pub(super) fn write_marker(&mut self, out: &mut Outputs) {
         let committed = self.batches.committed();
         let ready = self.markers.pending.take_if(|pending| pending.after_batch <= committed);
         let Some(Pending { snapshot, .. }) = ready else { return };
 
-        // The marker releases the log before it. A row that cannot be read is left to the scrub.
+        // The snapshot record allows the WAL before it to be purged, so check that the database has those entries. If
+        // the consistent index cannot be read, the background checksum scrub reports that.
         let index = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
         if let Ok(stored) = meta::number(self.state.read_tx(), meta::CONSISTENT_INDEX) {
             assert!(
@@ -206,9 +212,10 @@ impl Member {
     fn trim_window(&mut self) {
         let node = self.consensus.node();
         let by_count = self.queue.applied_index.saturating_sub(self.settings.catchup_entries);
-        // Trim to half the limit, so that the next trim is not due immediately.
+        // Trim the in-memory log to half its size limit, so that the next trim is not due immediately.
         let by_size = node.within(self.settings.log_bytes_max / 2, self.queue.applied_index);
-        // A running read of the WAL must connect to the log in memory, but the limit on bytes takes precedence.
+        // If the WAL is being read for a lagging follower, keep the entries after that read in memory, so that there is no
+        // gap between the two. The size limit of the in-memory log takes precedence.
         let keep_from = by_count.min(node.read_limit().unwrap_or(Index::MAX)).max(by_size);
 
         self.markers.trimmed_at = self.queue.applied_index;

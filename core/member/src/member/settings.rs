@@ -4,8 +4,6 @@ use state::Version;
 use units::MemberId;
 
 /// A member's configuration. Times are in milliseconds and sizes in bytes.
-///
-/// Many fields: a plain bag of settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub member_id: MemberId,
@@ -21,26 +19,27 @@ pub struct Settings {
     pub catchup_entries: u64,
     /// The in-memory log is trimmed to `catchup_entries` each time this many entries have been applied.
     pub trim_entries: u64,
-    /// An approximate limit that applies separately to the in-memory log, a leader's uncommitted
-    /// entries, and a follower's unapplied entries.
+    /// An approximate limit in bytes that applies separately to the in-memory log, a leader's uncommitted entries, and
+    /// a follower's unapplied entries.
     pub log_bytes_max: u64,
-    /// The limit on the proposals that wait for raft. Further ones are refused, so it must hold a burst of requests.
+    /// The limit on the total bytes of proposals that wait to be passed to raft. Further proposals are refused, so the
+    /// limit must allow for a burst of requests.
     pub queued_bytes_max: u64,
-    /// False if a follower that is behind the log in memory gets a snapshot, whatever the WAL holds.
+    /// True if a follower that needs entries older than the in-memory log may get them from the WAL instead of a snapshot.
     pub sends_from_wal: bool,
-    /// False if a purge spares no segments for an absent member.
+    /// True if a purge keeps extra WAL segments, from which an absent member can catch up.
     pub keeps_wal_for_absent: bool,
     /// The limit on the backend file's size; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: usize,
-    /// An entry that visits this many keys is a long entry. See [`super::Member::take_long_entry`].
+    /// An entry that visits this many keys may be applied on another thread. See [`super::Member::take_long_entry`].
     pub entry_keys_max: usize,
     pub compaction_pause_ms: u64,
-    /// True if the operator has set the pauses. They then hold even for a compaction that falls behind the writes.
+    /// True if the operator has set `compaction_pause_ms`. A compaction then pauses even if it falls behind the writes.
     pub is_compaction_pause_given: bool,
-    /// A backend batch is sealed after this long, or once it has `batch_changes_max` changes or `batch_bytes_max` bytes of entries.
-    /// With `None`, the time follows the load.
-    pub batch_interval_ms: Option<u64>,
+    /// A backend batch is closed and committed after this long, or once it has `batch_changes_max` changes or
+    /// `batch_bytes_max` bytes of entries.
+    pub batch_interval_ms: u64,
     pub batch_changes_max: usize,
     pub batch_bytes_max: usize,
     /// Interval at which the leader checks whether a downgrade has finished. `None` disables the check.

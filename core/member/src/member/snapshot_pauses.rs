@@ -1,13 +1,15 @@
-//! The pause before the next snapshot for a peer that the last one has not brought up to date.
+//! Backoff between snapshots to a peer that is still behind after the last one.
 //!
-//! Each attempt reads and sends the database. So every one counts, whether it broke, was refused, or was delivered in vain.
+//! Each attempt reads and sends the whole database. So every attempt lengthens the pause, whether it failed, was
+//! refused, or was delivered without bringing the peer up to date.
 
 use std::collections::BTreeMap;
 use units::{MemberId, Time};
 
-/// The pause is one election timeout, and doubles with each further transfer up to this many.
+/// The longest pause between snapshots to one peer, in election timeouts. The pause starts at one, and doubles with
+/// each transfer.
 const PAUSE_TIMEOUTS_MAX: u64 = 30;
-/// The transfers to a peer that stays behind are forgotten after this many election timeouts without another.
+/// The backoff for a peer that stays behind is reset after this many election timeouts without a snapshot transfer.
 const MEMORY_TIMEOUTS: u64 = 600;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -15,7 +17,8 @@ struct Transfers {
     count: u32,
     last_end_at: Time,
     paused_until: Time,
-    /// True if the last one was an offer. Raft cannot tell whether such a peer still needs a database.
+    /// True if the last transfer was an *offer*: a replacement for the peer's corrupted database. Raft cannot tell
+    /// whether such a peer still needs one.
     is_offer: bool,
 }
 
@@ -33,7 +36,7 @@ impl SnapshotPauses {
         self.by_peer.get(&peer).map_or(0, |transfers| transfers.count)
     }
 
-    /// Counts a transfer that has ended, and returns the pause after it.
+    /// Records that a snapshot transfer to `peer` has ended, and returns the milliseconds to wait before the next one.
     pub fn add(&mut self, peer: MemberId, is_offer: bool, now: Time, election_ms: u64) -> u64 {
         let before = self.count(peer);
         let pause_ms = 2u64.saturating_pow(before).min(PAUSE_TIMEOUTS_MAX) * election_ms;
@@ -44,8 +47,8 @@ impl SnapshotPauses {
         pause_ms
     }
 
-    /// Ends the pause of a peer that has gone away, since an operator may be mending it. Right after a transfer, it is
-    /// rather the transfer that has broken the connection or the peer.
+    /// Ends the backoff for a peer that has disconnected, since an operator may be fixing it. A disconnect within an
+    /// election timeout after a transfer does not count, because the transfer has probably caused it.
     pub fn on_disconnected(&mut self, peer: MemberId, now: Time, election_ms: u64) {
         if let Some(transfers) = self.by_peer.get_mut(&peer)
             && now >= transfers.last_end_at + election_ms

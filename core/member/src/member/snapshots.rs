@@ -1,14 +1,14 @@
 //! Sends snapshots to lagging peers, and installs those received from the leader.
 //!
-//! Sending: when the WAL cannot serve a follower, the applied state is committed to the backend, and the message goes out with
-//! exactly that state. The WAL after it is kept until the follower has caught up.
+//! Sending: if the WAL lacks the entries that a follower needs, the applied state is committed to the backend, and the snapshot
+//! message is sent with exactly that state. The WAL entries after the snapshot are kept until the follower has caught up.
 //!
-//! Receiving: the database is checked and durable before raft sees the message. The snapshot's marker is logged, then
-//! the driver puts the file in place, and its [`State`] replaces the old one. Nothing is applied meanwhile. Watchers
-//! then catch up from history.
+//! Receiving: the database is checked and durable before raft sees the message. The snapshot's record is written to the
+//! WAL. Then the caller of [`Member`] puts the database file in place, and the [`State`] opened from it replaces the
+//! old one. Nothing is applied meanwhile. Watchers then catch up from history.
 //!
-//! The new state is complete before it replaces the old one, so no order of partial restores has to be right. The server
-//! refuses further snapshots during an installation.
+//! The new state is fully built before it replaces the old one, so the order in which its parts are restored does not
+//! matter. The server refuses further snapshots during an installation.
 
 use super::{
     Member,
@@ -28,52 +28,57 @@ use units::{Index, MemberId};
 /// Maximum concurrent outgoing snapshots. Further ones wait.
 const SENDS_MAX: usize = 16;
 
-/// A snapshot that was received.
+/// A snapshot that was received from a peer and is not installed yet.
 #[derive(Debug)]
 struct Received {
-    /// The persist job that logs its marker.
+    /// The sequence number of the WAL write that records this snapshot.
     job: u64,
     index: Index,
-    /// `None` once the job has been issued.
+    /// The job that installs the snapshot's database; `None` once it has been passed out in [`Outputs::installs`].
     install: Option<InstallJob>,
 }
 
 /// A snapshot message that waits until its state is committed to the backend.
 #[derive(Debug)]
 struct Outgoing {
-    /// The count of committed batches to wait for.
+    /// The snapshot is sent once the backend has committed this many batches in total.
     after_batch: u64,
     message: raftpb::Message,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
-    /// Snapshot messages that have no state attached yet.
+    /// The `MsgSnap` messages to send, for which no snapshot of the applied state has been taken yet.
     wanted: VecDeque<raftpb::Message>,
     waiting: Vec<Outgoing>,
-    /// Peers with a snapshot in flight, each with true if that is an offer.
+    /// Peers with a snapshot in flight. The value is true if the snapshot replaces the peer's corrupted database.
     sending: BTreeMap<MemberId, bool>,
     pub(super) pauses: SnapshotPauses,
-    /// The database of a snapshot or an offer that is accepted, and not yet among `received`.
+    /// The validated database of a received snapshot that this member has accepted. It is kept here until the snapshot
+    /// is queued for installation in `received`.
     checked: Option<Box<Checked>>,
     received: VecDeque<Received>,
     /// The number of snapshots that this process has installed.
     installed: u64,
-    /// Set until a snapshot has replaced a damaged database.
+    /// Set while this member takes part in raft without a database, because its own is corrupted. A snapshot from a
+    /// peer ends this.
     pub(super) lack: Option<Lack>,
-    /// See [`Member::withhold_database`].
+    /// True while this member must not send snapshots, because its data may differ from the majority's; see
+    /// [`Member::withhold_database`].
     is_withheld: bool,
 }
 
 impl Snapshots {
-    /// True while the state is about to be replaced: nothing may be applied or sealed.
+    /// True while a received snapshot is about to replace the state. No entry may be applied meanwhile, and no backend
+    /// commit started.
     pub(super) fn installing(&self) -> bool {
         !self.received.is_empty()
     }
 }
 
 impl Member {
-    /// Stops or resumes snapshots and offers for all peers. Only a transfer that the driver has begun goes on.
+    /// Stops or resumes sending this member's database to peers, so that data that differs from the majority's does not
+    /// spread. A transfer that has already begun continues.
     #[inline]
     pub fn withhold_database(&mut self, is_withheld: bool, out: &mut Outputs) {
         self.snapshots.is_withheld = is_withheld;
@@ -125,7 +130,8 @@ impl Member {
         }
     }
 
-    /// Attaches the currently applied state to the requested snapshots.
+    /// Takes a snapshot of the applied state for the queued `MsgSnap` messages. They are sent once the backend has
+    /// committed that state.
     pub(super) fn prepare_snapshots(&mut self, out: &mut Outputs) {
         if self.consensus.node().has_returns() {
             self.queue_awaited_snapshots();
@@ -141,12 +147,12 @@ impl Member {
             self.snapshots.waiting.push(Outgoing { after_batch, message });
         }
 
-        // If no batch is in flight, no commit will follow to send them.
+        // Snapshots are normally sent after a backend commit. If there is nothing to commit, none will follow, so try at once.
         self.send_snapshots(out);
     }
 
-    /// Outputs the snapshots whose state is now durable. Call it after each backend commit, so that the database sent
-    /// with a message contains no later batch.
+    /// Outputs the outgoing snapshots whose state the backend has committed. Call it after each backend commit, so that
+    /// the database that is sent contains no later commit.
     pub(super) fn send_snapshots(&mut self, out: &mut Outputs) {
         let committed = self.batches.committed();
         for outgoing in std::mem::take(&mut self.snapshots.waiting) {
@@ -159,7 +165,8 @@ impl Member {
         }
     }
 
-    /// The index of the received snapshot that waits for the log or the committer, if there is one.
+    /// The raft index of the received snapshot that is being installed, if there is one. It is waiting for its WAL
+    /// record to be written, or for its database to be opened.
     pub fn installing_index(&self) -> Option<Index> {
         self.snapshots.received.front().map(|received| received.index)
     }
@@ -186,19 +193,21 @@ impl Member {
         } else if was_offer {
             pauses.forget(peer);
         } else if !self.consensus.honors_tags(peer) {
-            // After a snapshot, Go etcd counts itself as overloaded until it applies an entry. An idle cluster has none.
+            // The peer may be Go etcd, which after a snapshot considers itself overloaded until it applies an entry. An
+            // idle cluster would produce no entry, so append an empty one.
             self.append_empty();
         }
 
         self.consensus.node_mut().report_snapshot(peer, delivered);
     }
 
-    /// The snapshots that were begun for `peer` since it was last up to date.
+    /// The number of snapshot transfers to `peer` that were begun since it was last up to date.
     pub fn snapshots_in_a_row(&self, peer: MemberId) -> u32 {
         self.snapshots.pauses.count(peer).saturating_add(self.is_sending_snapshot(peer).into())
     }
 
-    /// Ends a long pause between snapshots, because the connections to `peer` have closed.
+    /// Call this when the connections to `peer` have closed. It ends the backoff between snapshots to that peer, since
+    /// an operator may be fixing it.
     pub fn resume_snapshots(&mut self, peer: MemberId) {
         self.snapshots.pauses.on_disconnected(peer, self.now, self.settings.election_ms);
     }
@@ -218,7 +227,8 @@ impl Member {
     ) -> Result<(), crate::raft::Refused> {
         self.step(message)?;
 
-        // The state of an ignored snapshot must not stay in memory.
+        // Keep the validated database of a received snapshot only if this member has accepted the snapshot. Otherwise
+        // drop it, to free its memory.
         let offer = self.snapshots.lack.as_ref().and_then(Lack::offer_index);
         let accepted = self.consensus.node().accepted_snapshot().or(offer);
         let mut candidates = self.snapshots.checked.take().into_iter().chain(checked);
@@ -232,12 +242,13 @@ impl Member {
         self.queue_install(job, snapshot);
     }
 
-    /// Plans to install a snapshot once the persist job with this number is durable.
+    /// Queues the installation of a received snapshot. It starts once the WAL write with the sequence number `job` is durable.
     pub(super) fn queue_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(Index::ZERO, |m| m.raft_index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
-        // Only the first installation replaces the damaged file.
-        let keeps_old = self.lacks_database() && !self.snapshots.installing();
+        // If this member's database is corrupted and several snapshots are queued, only the first one replaces the
+        // corrupted file.
+        let replaces_damaged = self.lacks_database() && !self.snapshots.installing();
 
         if let Some(lack) = &mut self.snapshots.lack {
             lack.offer = None;
@@ -245,11 +256,11 @@ impl Member {
         self.markers.received();
 
         let checked = self.snapshots.checked.take().filter(|checked| checked.index == index);
-        let install = InstallJob { index, options, keeps_old, checked };
+        let install = InstallJob { index, options, replaces_damaged, checked };
         self.snapshots.received.push_back(Received { job, index, install: Some(install) });
     }
 
-    /// Issues install jobs for the snapshots whose marker is durable.
+    /// Issues install jobs for the received snapshots whose WAL record is durable.
     pub(super) fn open_received(&mut self, persisted: u64, out: &mut Outputs) {
         let durable = self.snapshots.received.iter_mut().filter(|received| received.job <= persisted);
         out.installs.extend(durable.filter_map(|received| received.install.take()));
@@ -258,8 +269,16 @@ impl Member {
     /// Switches to the state opened from a received database.
     pub fn installed(&mut self, state: State, out: &mut Outputs) {
         let received = self.snapshots.received.pop_front().expect("a snapshot was being installed");
+        // A snapshot normally lies beyond the applied index. But a member with a corrupted database advances its applied index
+        // without storing the entries' writes, so it also accepts a replacement database at exactly that index.
+        let is_replacement = self.lacks_database() && received.index == self.queue.applied_index;
+        assert!(
+            received.index > self.queue.applied_index || is_replacement,
+            "a snapshot is beyond the applied index"
+        );
 
-        // The snapshot may skip the deletion of a user or a change of password, so no token can be trusted.
+        // The snapshot may skip the deletion of a user or a change of password, so invalidate all auth tokens if the
+        // auth revision has changed.
         if state.auth().revision() != self.state.auth().revision() {
             out.logins.push(state::auth::Event::AllLoggedOut);
         }
@@ -277,12 +296,14 @@ impl Member {
         self.hub.fall_behind(old_revision);
 
         self.consensus.node_mut().applied(received.index);
-        // A member that won an election without a database has skipped the first entry of its term.
+        // This member may have become the leader while its database was corrupted. It has then skipped the empty entry
+        // that begins its term, at which a leader normally takes over lease expiry, so do that now.
         if let Some(term) = self.consensus.node().term_of(received.index) {
             self.reached_term(term);
         }
 
-        // The snapshot may cover the entry with the attributes, whose result then never arrives.
+        // Publish this member's attributes again. The snapshot may cover the entry that carried them, whose result then
+        // never arrives.
         self.versions.publish_again();
         out.notices.push(Notice::SnapshotInstalled { index: received.index });
     }

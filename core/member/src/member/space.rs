@@ -1,4 +1,5 @@
-//! Connects the member to [`crate::space`], which decides, and to the views that hold pages of its database.
+//! Connects the member to [`crate::space`], which makes the decisions about the quota and defragmentation, and tracks
+//! the long-running reads that keep freed database pages from being reused.
 
 use super::Member;
 use crate::{
@@ -26,12 +27,13 @@ impl Member {
         self.space.has_room(cost, self.sizes())
     }
 
-    /// True while this member's NOSPACE alarm must not end by itself.
+    /// True while the database is so close to its quota that this member's NOSPACE alarm must not be disarmed automatically.
     pub fn is_nearly_full(&self) -> bool {
         reaches(self.sizes().total(), NEARLY_FULL_PERCENT, self.settings.quota_bytes)
     }
 
-    /// Call this at each tick for each view that a response holds.
+    /// Reports a read transaction that an unfinished response still holds. Such transactions keep freed pages from being
+    /// reused, and the result says how much of the remaining quota those pages take. Call this at each tick for each of them.
     pub fn report_view(&mut self, view: &ReadTx) -> PinnedSpace {
         self.space.views.report(view, self.state.read_tx())
     }
@@ -45,7 +47,8 @@ impl Member {
             self.space.lead();
         }
 
-        // A round needs another member to lead. A leader leaves that phase when it reaches its own term.
+        // The quota accounting may be waiting for this member to catch up with the cluster. Only a follower with a known leader
+        // checks that by a ReadIndex round. For a leader, the wait ends once it has applied an entry of its own term.
         let follows = || ![MemberId::NONE, self.settings.member_id].contains(&self.consensus.status().leader);
         let has_caught_up = match self.space.awaited_round() {
             Some(round) if follows() => !self.awaits_catch_up(round),
@@ -67,12 +70,12 @@ impl Member {
         }
     }
 
-    /// Has the database defragmented once, as soon as the usual pause allows.
+    /// Requests one defragmentation, which starts once the pause after the previous one is over.
     pub fn request_defrag(&mut self) {
         self.space.request_defrag();
     }
 
-    /// Begins a defragmentation for a client. As in etcd, the new file has every change that is applied by now.
+    /// Begins a defragmentation for a client. As in etcd, the new file has every change that has been applied so far.
     pub fn defragment(&mut self, out: &mut Outputs) {
         self.force_commit(out);
         out.defragment = Some(self.space.begin_client_defrag(self.compaction.finished_revision()));

@@ -12,7 +12,7 @@ use units::{Index, Time};
 /// Maximum number of recent entries searched for a request ID.
 const ENTRIES_SEARCHED_MAX: usize = 2000;
 
-/// Orders entries by rows changed, then by request size.
+/// The cost of applying one entry. Costs compare by rows changed, and then by request size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryCost {
     pub(super) rows: usize,
@@ -25,12 +25,13 @@ pub(super) struct Stats {
     pub totals: Totals,
     pub times: Times,
     pub timeline: Timeline,
-    /// The costliest entry of the most recent turn in which entries were applied.
+    /// The entry that changed the most rows, in the last turn of the main loop that applied any entries.
     pub heaviest: EntryCost,
 }
 
 impl Member {
-    /// Key-value operations since the process started, including those on states that snapshots have replaced.
+    /// The counts of key-value operations since the process started, including those from before a received snapshot
+    /// replaced the store.
     pub fn operations(&self) -> mvcc::Operations {
         self.stats.totals.operations + self.state.mvcc().operations()
     }
@@ -48,7 +49,7 @@ impl Member {
         &mut self.stats.times
     }
 
-    /// Returns the costliest entry of the most recent turn in which entries were applied.
+    /// Returns the entry that changed the most rows, in the last turn of the main loop that applied any entries.
     pub fn heaviest_entry(&self) -> Option<raftpb::Entry> {
         self.consensus.node().entry(self.stats.heaviest.index)
     }

@@ -42,7 +42,7 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Makes the next version check due immediately.
+    /// Makes the leader's next periodic check of the cluster version due immediately.
     pub(super) fn check_now(&mut self) {
         self.next_at = Time::ZERO;
     }
@@ -55,19 +55,21 @@ impl Versions {
         }
     }
 
-    /// Retries a failed publication immediately.
+    /// Makes the member propose its attributes (name and client URLs) again at once, after a failed proposal.
     pub(super) fn publish_again(&mut self) {
         self.publish_again_at = Time::ZERO;
     }
 }
 
 impl Member {
-    /// Makes the member tell the cluster that it was started with `auto`. Call this before the first turn.
+    /// Makes the member tell the cluster that it was started with `--initial-cluster-state=auto`. Call this before the main
+    /// loop starts.
     pub fn publish_as_auto(&mut self) {
         self.versions.publishes_auto = true;
     }
 
-    /// True once the attributes that this process has published are applied. The state is then newer than the start.
+    /// True once the attributes that this process has published are applied. The state then includes all entries that
+    /// were committed before the process started.
     pub fn is_published(&self) -> bool {
         self.versions.published
     }
@@ -87,8 +89,8 @@ impl Member {
             return;
         }
 
-        // Check the version before publishing, so that a new cluster's version is proposed just before the first
-        // attributes.
+        // Decide the cluster version before publishing this member's attributes, so that a new cluster's version is
+        // proposed just before the first attributes.
         if is_leader && (self.downgrade_due() || due) {
             if self.is_alone() {
                 self.decide_version();
@@ -97,8 +99,8 @@ impl Member {
             }
         }
 
-        // A restored member publishes only after it has logged a leader's entry. Until then, it takes its client URLs in a
-        // peer's member list as a sign that the peer has another history.
+        // A member restored from a backup publishes its client URLs only after it has logged an entry from a leader. Until
+        // then, a peer that already lists those URLs must have data that is not from the same restore.
         let is_publish_due = !self.versions.published && self.now >= self.versions.publish_again_at;
         if is_publish_due && !self.is_as_restored() {
             match self.speaks_v2() {
@@ -172,7 +174,8 @@ impl Member {
             self.propose_internal(InternalProposal::Publish, Payload::MemberAttributes(&request))
         };
 
-        // A member refuses proposals while it replays a long log. Its clients wait, so the next turn tries again.
+        // The proposal is refused while the member replays a long log. Clients are not served until the attributes are
+        // published, so delay the retry only if the proposal was queued.
         if is_queued {
             self.versions.publish_again_at = self.now + self.settings.request_timeout_ms;
         }
@@ -225,7 +228,7 @@ impl Member {
         }
     }
 
-    /// Returns false if the proposal is refused.
+    /// Proposes a request in etcd's v2 encoding, and tracks its result. Returns false if the proposal is refused.
     fn propose_v2(&mut self, kind: InternalProposal, request: impl FnOnce(u64) -> RequestV2) -> bool {
         let id = self.proposer.ids.draw();
         let enqueue = kind.enqueue();

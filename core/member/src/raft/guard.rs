@@ -1,7 +1,7 @@
 //! Validates peer messages, because the raft crate trusts its peers and panics on invalid input.
 //!
-//! Every etcd release obeys these rules. Raft itself handles messages that are merely stale or come from a member of
-//! another configuration.
+//! No etcd release sends a message that these checks refuse. Raft itself handles messages that are merely stale or come
+//! from a member of another configuration.
 
 use super::convert::{self, Refused};
 use proto::raftpb;

@@ -285,7 +285,7 @@ proptest! {
         let mut harness = Harness::new(if alone { vec![1] } else { vec![1, 2, 3] });
         for act in &acts {
             harness.act(act);
-            // Several messages may come before the node's turn.
+            // Do not poll the node after a message, so that several messages can arrive between two polls.
             if !matches!(act, Act::Receive(_)) {
                 harness.settle();
             }

@@ -27,14 +27,18 @@ pub struct LogWindow {
     first: Index,
     /// Term of entry `first - 1`.
     compacted_term: Term,
+    /// The commit index at the last append. No later append may replace an entry up to this index.
+    committed: Index,
     hard_state: HardState,
     conf_state: ConfState,
-    /// Raft needs it to ask for a snapshot for a peer behind the window. It is never sent.
+    /// The snapshot that raft puts into a `MsgSnap` for a peer that needs compacted entries. That message is never
+    /// sent: it only signals that the peer is behind.
     snapshot: Snapshot,
 }
 
 impl LogWindow {
-    /// A window whose log was compacted at (`index`, `term`); `entries` follow without a gap.
+    /// Creates the in-memory log. `index` and `term` are those of the last compacted entry, and `entries` follow it without
+    /// a gap.
     pub fn new(
         index: Index,
         term: Term,
@@ -55,20 +59,28 @@ impl LogWindow {
             compacted_end: 0,
             first: index + 1,
             compacted_term: term,
+            committed: index,
             hard_state: convert::hard_state_in(hard_state),
             conf_state,
             snapshot,
         };
-        window.append(entries);
+        window.append(entries, hard_state.commit_index());
         window
     }
 
     /// Appends entries. If the first new index is already in the window, the old entries from there on are dropped.
-    pub fn append(&mut self, entries: Vec<Entry>) {
+    /// `committed` is the commit index after this append.
+    pub fn append(&mut self, entries: Vec<Entry>, committed: Index) {
+        let committed_before = std::mem::replace(&mut self.committed, committed);
         let Some(head) = entries.first().map(|entry| Index(entry.index)) else { return };
         assert!(head >= self.first, "append below the window");
         let keep = (head - self.first) as usize;
         assert!(keep <= self.entries.len(), "append leaves a gap");
+        assert!(
+            keep == self.entries.len() || head > committed_before,
+            "a truncation removes no committed entry"
+        );
+        assert!(entries.is_sorted_by(|a, b| a.index + 1 == b.index), "appended indexes are consecutive");
 
         self.entries.truncate(keep);
         self.ends.truncate(keep);
@@ -112,7 +124,7 @@ impl LogWindow {
         self.snapshot = snapshot.clone();
     }
 
-    /// The last index below the window: a snapshot covers it and all before.
+    /// The index of the last entry that was compacted out of memory. A snapshot covers it and all entries before it.
     pub fn compacted(&self) -> Index {
         self.first - 1
     }
@@ -297,7 +309,7 @@ mod tests {
     #[test]
     fn append_overwrites_a_tail_and_compact_forgets_a_head() {
         let mut w = window();
-        w.append(vec![entry(9, 3), entry(10, 3), entry(11, 3)]);
+        w.append(vec![entry(9, 3), entry(10, 3), entry(11, 3)], Index::ZERO);
         assert_eq!(
             (w.last(), w.term_of(Index(9)), w.term_of(Index(8))),
             (Index(11), Some(Term(3)), Some(Term(2)))
@@ -320,7 +332,7 @@ mod tests {
             [50, 49, 40, 39, 0].map(|bytes| w.within(bytes, Index(10))),
             [Index(5), Index(6), Index(6), Index(7), Index(10)]
         );
-        w.append(vec![entry(9, 3)]);
+        w.append(vec![entry(9, 3)], Index::ZERO);
         w.compact(Index(7));
         assert_eq!([7, 8, 9, 10].map(|index| w.end_of(Index(index))), [20, 30, 40, 40]);
         assert_eq!([100, 20, 10].map(|bytes| w.within(bytes, Index(9))), [Index(7), Index(7), Index(8)]);

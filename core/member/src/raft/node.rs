@@ -1,8 +1,8 @@
 //! One raft node. It takes proposals, messages and ticks, and returns work to persist, send and apply.
 //!
-//! A leader sends entries while it persists them, so disk and network work in parallel. Only its term must be durable
-//! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
-//! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
+//! A leader sends entries while it persists them, so disk and network work in parallel. Only the leader's term must be
+//! durable before it sends. A follower sends votes and append responses only after its disk has synced. It sends
+//! heartbeat responses and forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 //!
 //! `tests/models/elections.pml`, `tests/models/slow_log.pml` and `tests/models/reads.pml` check these rules.
 
@@ -47,7 +47,7 @@ const MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Maximum number of append messages in flight to one peer. The value is etcd's.
 const INFLIGHT_MESSAGES_MAX: usize = 512;
 
-/// The duration of a sync is taken as a forecast for this many election timeouts.
+/// The last WAL sync is used as an estimate of the disk's speed until it is this many election timeouts old.
 const PACE_MEMORY_TIMEOUTS: u64 = 10;
 
 /// How the node is set up. Ticks are heartbeat intervals.
@@ -57,8 +57,8 @@ pub struct NodeConfig {
     /// Minimum election timeout in ticks. The actual timeout is random, and less than twice this value.
     pub election_ticks: usize,
     pub pre_vote: bool,
-    /// Seed of the election timeout's jitter. It also tells this process's campaigns from earlier ones, so it must differ
-    /// between members and between starts.
+    /// Seed of the election timeout's jitter. It also distinguishes this process's vote requests from those sent before
+    /// a restart, so it must differ between members and between starts.
     pub seed: u64,
 }
 
@@ -72,7 +72,7 @@ pub struct NodeLog {
     pub hard_state: raftpb::HardState,
     pub conf_state: raftpb::ConfState,
     pub entries: Vec<raftpb::Entry>,
-    /// The WAL, from which followers get earlier entries.
+    /// The WAL, from which lagging followers get the entries that are not in memory.
     pub files: Option<LogFiles>,
 }
 
@@ -117,7 +117,7 @@ pub struct Persist {
 #[derive(Debug, Default)]
 pub struct Output {
     pub persist: Option<Persist>,
-    /// To be sent now.
+    /// Messages that may be sent at once, without waiting for `persist`.
     pub messages: Vec<raftpb::Message>,
     pub committed: Vec<raftpb::Entry>,
     pub reads: Vec<ReadIndex>,
@@ -133,11 +133,11 @@ pub struct PeerProgress {
     pub state: &'static str,
 }
 
-/// The reasons for which the node trusts its own log, or a leader's, less than raft would.
+/// Evidence that this node's log has lost entries or conflicts with a leader's log, and the resulting restrictions on voting.
 #[derive(Default)]
 struct Doubts {
     abstains: bool,
-    /// See [`Node::set_vote_floor`].
+    /// The node votes only for a log that reaches this entry. See [`Node::set_vote_floor`].
     vote_floor: EntryId,
     lost_entries: Option<LostEntries>,
     conflict: Option<Conflict>,
@@ -167,9 +167,10 @@ pub struct Node {
     applied: Index,
     applies_early: bool,
     logged: LoggedTerm,
-    /// A hard state in which only the commit index changed. It is written with the next job.
+    /// A hard state in which only the commit index changed. It needs no sync of its own, and is saved with the next WAL write.
     lazy_state: Option<raftpb::HardState>,
-    /// Messages for the next poll: those from `held` whose job is now durable, and those of `reads.rs`.
+    /// Messages that the next poll returns: those that waited for a WAL write that is now durable, and the ReadIndex
+    /// messages that bypass the raft crate.
     released: Vec<raftpb::Message>,
     reads: Reads,
     doubts: Doubts,
@@ -285,7 +286,7 @@ impl Node {
         self.overlap_next_append(&mut message);
         self.number_read(&mut message);
 
-        // Raft consumes the message, and queues its response, if any, at this position.
+        // Remember where raft will queue its response to this message, if any, so that the response can be amended below.
         let response = self.raw.raft.msgs.len();
         let repeats_probe = self.repeats_probe(&message);
         let candidate_process = votes::asking_process(&message);
@@ -308,9 +309,9 @@ impl Node {
         // Ignore errors, which mean an unknown peer or a dropped proposal. The sender simply gets no response.
         let _ = self.raw.step(message);
 
-        // An append that only raises the commit index needs no response. If an earlier acknowledgement was lost, the
-        // leader repeats the append after each heartbeat. The commit index cannot rise past the append's position, so
-        // a repetition is answered.
+        // Drop the response to an empty append that has only raised the commit index. The leader does not need it, unless
+        // an earlier acknowledgement was lost. In that case the leader repeats the append after each heartbeat. A repeated
+        // append cannot raise the commit index past its own position, so it does get a response.
         if is_empty_append && self.commit() > committed {
             self.raw.raft.msgs.pop_if(|response| response.msg_type == MsgAppendResponse);
         }
@@ -366,7 +367,8 @@ impl Node {
         convert::conf_state_out(&state)
     }
 
-    /// The job with this number, and all before it, are durable.
+    /// Records that the [`Persist`] job with this number, and all before it, are durable. Releases the messages that
+    /// waited for them.
     pub fn persisted(&mut self, number: u64) {
         self.pace.finish(number);
         if !self.leads_as_removed() {
@@ -382,7 +384,7 @@ impl Node {
         self.count_early_votes();
     }
 
-    /// The index of a snapshot that raft has taken since the last poll.
+    /// The index of a received snapshot that raft has accepted since the last poll.
     pub fn accepted_snapshot(&self) -> Option<Index> {
         self.raw.snap().map(|snapshot| Index(snapshot.get_metadata().index))
     }
@@ -493,10 +495,11 @@ impl Node {
 
         let fresh = ready.take_entries();
         let entries: Vec<_> = fresh.iter().map(convert::clone_entry).map(convert::entry_out).collect();
-        self.raw.mut_store().append(fresh);
+        let committed = Index(self.raw.raft.raft_log.committed);
+        self.raw.mut_store().append(fresh, committed);
         self.raw.advance_append_async(ready);
 
-        // A change of only the commit index needs no sync, and is written with the next job.
+        // A change of only the commit index needs no sync, and is saved with the next WAL write.
         self.lazy_state = hard_state.or(self.lazy_state);
         if sync {
             self.pace.begin(number, entries.first().map(raftpb::Entry::raft_index));
@@ -504,7 +507,8 @@ impl Node {
             output.persist = Some(Persist { number, entries, hard_state: self.lazy_state.take(), snapshot });
         }
 
-        // Even without a job of their own, the messages may depend on an earlier job that is not durable yet.
+        // Even if this `Ready` writes nothing, the messages in `after_sync` may depend on an earlier WAL write that is not
+        // durable yet.
         match self.pace.newest() {
             Some(_) if after_sync.is_empty() => {}
             Some(job) => self.held.push_back(HeldMessages { job, messages: after_sync }),
@@ -517,14 +521,8 @@ impl Node {
         }
     }
 
-    /// True if the commit index has risen since the last job for the log.
-    pub fn has_unlogged_commit(&self) -> bool {
-        self.lazy_state.is_some()
-    }
-
-    /// Returns the hard state with that commit index. It must be logged after all jobs so far, which have its entries.
-    pub fn take_unlogged_commit(&mut self) -> Option<raftpb::HardState> {
-        self.lazy_state.take()
+    pub fn has_other_voters(&self) -> bool {
+        self.raw.raft.prs().conf().voters().ids().iter().any(|id| id != self.raw.raft.id)
     }
 
     fn outgoing(&self, mut message: eraftpb::Message) -> raftpb::Message {
@@ -539,8 +537,9 @@ impl Node {
         convert::message_out(message)
     }
 
-    /// Writes the extensions that tell this member's present state. `lateness` is `None` for messages that wait for the
-    /// disk, which get no tick.
+    /// Adds Quorate's fields to heartbeats, their responses and pre-vote requests; see [`Extension`]. Pass `None` as
+    /// `lateness` for messages that wait for a WAL sync. They then carry no timestamp, and are not used to measure the
+    /// round trip.
     fn announce(&self, messages: &mut [raftpb::Message], lateness: Option<&Lateness>) {
         use raftpb::MessageType as T;
         for message in messages {
@@ -618,8 +617,9 @@ impl Node {
     /// that no newer leader is known here. Forwarded requests and pre-votes promise nothing. A candidate describes its
     /// entries, so those must be durable.
     ///
-    /// A rejection waits too. Its leader could otherwise bring back an entry that a queued write replaces, and the raft
-    /// crate would take the sync of the first copy for that of the last.
+    /// The rejection of an append waits for the disk too. The leader could otherwise resend an entry that a queued WAL
+    /// write is about to overwrite. The raft crate would then take the sync of the entry's first copy as proof that the
+    /// resent copy is durable.
     fn needs_durability(&self, message: &raftpb::Message) -> bool {
         use raftpb::MessageType as T;
         match message.r#type() {

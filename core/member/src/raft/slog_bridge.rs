@@ -279,7 +279,7 @@ mod tests {
         assert_eq!(lines("invalid confchange", &found), ["ff invalid confchange error=bad"]);
     }
 
-    /// Uses the raft crate's real type, because its `Debug` format may change.
+    /// Takes the text from a real configuration of the raft crate, so that the test fails if the crate's `Debug` format changes.
     #[test]
     fn configurations_are_lists_of_ids() {
         let state =

@@ -1,10 +1,12 @@
-//! The files of a damaged member: the scratch databases on which it runs meanwhile, and the copies that it keeps.
+//! The files of a member with corrupted data: the temporary *scratch* database on which it runs until it is repaired,
+//! and the corrupted files that it keeps for inspection.
 //!
-//! Damaged files move to a directory inside their own, because that may be a volume of its own. Each such directory
-//! holds the files of one repair, so copies never fill the disk.
+//! Corrupted files move to a subdirectory of their own directory, because that directory may be a separate volume. The
+//! subdirectory holds the files of only one repair, so they never fill the disk.
 
 use super::{
-    Error, InitialLog, Layout, Opened, PEEK_CACHE_BYTES, create, force_new_cluster, implied_commit, markers,
+    Error, InitialLog, Layout, Opened, PEEK_CACHE_BYTES, ahead, create, force_new_cluster, implied_commit,
+    markers,
 };
 use crate::raft::NodeLog;
 use backend::Committer;
@@ -18,7 +20,7 @@ use std::{
 use units::{Index, MemberId};
 use wal::{DAMAGED_DIR, Wal};
 
-/// Bytes of the scratch log, to which nothing is appended.
+/// The segment size of the temporary WAL on which a member runs during a repair. Nothing is appended to it.
 const SCRATCH_LOG_BYTES: u64 = 4096;
 
 /// The IDs of a member and of its cluster.
@@ -35,7 +37,7 @@ pub struct Salvage {
     pub members: Vec<state::member::Member>,
 }
 
-/// Reads whatever is intact, and changes nothing.
+/// Reads the IDs and the membership from a corrupted data directory, as far as they are intact. Changes nothing.
 pub fn salvage(disk: &dyn Disk, layout: &Layout) -> Salvage {
     let read_tx = bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
     let members =
@@ -55,7 +57,8 @@ fn remove_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     if disk.exists(dir)? { disk.remove_dir_all(dir) } else { Ok(()) }
 }
 
-/// True while a member runs on its scratch database, and so holds no lock on its own files.
+/// True while a process that is repairing this member runs on a temporary database. Such a process holds no lock on the
+/// member's real files.
 pub(super) fn is_running_on_scratch(disk: &dyn Disk, layout: &Layout) -> bool {
     matches!(
         bolt::Store::read(disk, &scratch_layout(layout).backend(), PEEK_CACHE_BYTES),
@@ -77,7 +80,7 @@ fn empty_database(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Committer, Er
     Ok(Committer::open(disk.clone(), &scratch.backend(), options)?)
 }
 
-/// Opens an empty log and an empty database, and leaves the member's own files alone. Raft must get no input.
+/// Opens a temporary empty WAL and database, and leaves the member's own files alone. The caller must pass no input to raft.
 pub fn open_without_data(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -106,7 +109,8 @@ pub fn open_without_database(
         }
     };
 
-    let (wal, replay) = Wal::open_sized(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes)?;
+    let (wal, replay) =
+        Wal::open_if(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes, ahead::check_length)?;
     let last = snapshot.raft_index() + replay.entries.len() as u64;
     let needed = replay.hard_state.commit_index();
     if needed > last {
@@ -149,15 +153,15 @@ pub fn is_sole_voter(opened: &Opened) -> Result<bool, Error> {
     Ok(voters.map(|(id, _)| id).eq([opened.member_id]))
 }
 
-/// Returns the database that a repair has moved aside, while the member is not yet repaired. Until then, the member's
-/// own files may be intact and still lack writes that this one has.
+/// Returns the path of the database that an unfinished repair has moved aside. Until the repair ends, the member's
+/// current files may be intact and still lack writes that the moved database has.
 pub fn database_before_repair(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<PathBuf>> {
     let is_unfinished = disk.exists(&layout.snap_dir.with_file_name(markers::DAMAGED))?;
     let database = layout.snap_dir.join(DAMAGED_DIR).join("db");
     Ok((is_unfinished && disk.exists(&database)?).then_some(database))
 }
 
-/// Deletes the files that an earlier repair has kept.
+/// Deletes the corrupted files that an earlier repair has moved aside for inspection.
 pub fn remove_copies(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     remove_dir(disk, &layout.wal_dir.join(DAMAGED_DIR))?;
     remove_dir(disk, &layout.snap_dir.join(DAMAGED_DIR))
@@ -172,7 +176,7 @@ pub fn set_all_aside(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     })
 }
 
-/// Moves the database aside, in place of the files of an earlier repair.
+/// Moves the corrupted database aside for inspection, after deleting the files that an earlier repair has moved aside.
 pub(super) fn set_database_aside(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     if !disk.exists(&layout.backend())? {
         return Ok(());

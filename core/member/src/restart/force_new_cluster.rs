@@ -1,12 +1,15 @@
-//! `--force-new-cluster`: replaces the uncommitted entries with committed removals of all other members. The member
-//! keeps its data and its ID.
+//! `--force-new-cluster`: commits the whole log, and the removal of all other members. The member keeps its data and its ID.
+//!
+//! The lost leader may have acknowledged a write that this member never saw committed, so all writes stay. An uncommitted
+//! change of membership becomes an empty entry, because it could remove or move this member.
 
 use super::{Error, Opened, add_change, change_entry, remove_change};
 use crate::raft::NodeLog;
+use bytes::Bytes;
 use proto::{Message, raftpb};
 use state::member::{Change, Member, promote_context};
 use std::collections::BTreeMap;
-use units::{Index, MemberId};
+use units::{Index, MemberId, Term};
 
 /// The peer URL that the local member gets if its configuration does not list it. This is etcd's default.
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
@@ -16,21 +19,15 @@ const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 pub struct Forced {
     /// The previous commit index.
     pub commit: Index,
-    /// The number of uncommitted entries that were dropped.
+    /// The number of uncommitted entries that were dropped or emptied.
     pub discarded: usize,
 }
 
 /// Removes all other members from the cluster. If the local member is missing from the configuration, it is added
 /// first, and a learner is promoted first, because the configuration must always have a voter.
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
-    let NodeLog { hard_state, entries, .. } = &mut opened.log;
-    let before = hard_state.commit_index();
-
-    // Keep all applied entries. A commit index that the database has recorded may be missing from the log.
-    let mut commit = before.max(opened.state.consistent_index());
-    let kept = entries.iter().take_while(|entry| entry.raft_index() <= commit).count();
-    let discarded = entries.len() - kept;
-    entries.truncate(kept);
+    let before = opened.log.hard_state.commit_index();
+    let discarded = drop_overruled(opened) + empty_uncommitted_changes(opened);
 
     let mut others = members_at_end(opened)?;
     let first = match others.remove(&opened.member_id) {
@@ -39,20 +36,59 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
         None => Some(add_own_change(opened)?),
     };
 
-    let NodeLog { hard_state, entries, .. } = &mut opened.log;
+    // A torn write may have left entries without the hard state of their term.
+    let NodeLog { index, hard_state, entries, .. } = &mut opened.log;
+    let term = entries.last().map_or(Term::ZERO, raftpb::Entry::raft_term).max(hard_state.raft_term());
+    let mut commit = *index + entries.len() as u64;
     for change in first.into_iter().chain(others.into_keys().map(remove_change)) {
         commit += 1;
-        let entry = change_entry(hard_state.raft_term(), commit, &change);
+        let entry = change_entry(term, commit, &change);
         opened.wal.append_entry(&entry);
         entries.push(entry);
     }
 
-    *hard_state = raftpb::HardState::new(hard_state.raft_term(), hard_state.voted_for(), commit);
+    *hard_state = raftpb::HardState::new(term, hard_state.voted_for(), commit);
     opened.wal.append_state(hard_state);
     opened.wal.sync()?;
 
     opened.forced = Some(Forced { commit: before, discarded });
     Ok(())
+}
+
+/// Drops the entries after the applied index if a later leader has overwritten them, and returns their number. The WAL
+/// can end with such entries because Go etcd may apply an entry before logging it.
+fn drop_overruled(opened: &mut Opened) -> usize {
+    let applied = opened.state.consistent_index();
+    let term = opened.state.consistent_term();
+    let entries = &mut opened.log.entries;
+    match entries.iter().position(|entry| entry.raft_index() == applied && entry.raft_term() < term) {
+        Some(at) => entries.drain(at + 1..).count(),
+        None => 0,
+    }
+}
+
+/// Replaces each uncommitted configuration change with an empty entry, and returns their number.
+fn empty_uncommitted_changes(opened: &mut Opened) -> usize {
+    // The database's consistent index is committed too, and may be higher than the commit index in the WAL.
+    let commit = opened.log.hard_state.commit_index().max(opened.state.consistent_index());
+    let mut count = 0;
+    for entry in opened.log.entries.iter_mut().filter(|entry| entry.raft_index() > commit) {
+        if entry.r#type() != raftpb::EntryType::EntryNormal {
+            *entry = raftpb::Entry::new(
+                raftpb::EntryType::EntryNormal,
+                entry.raft_term(),
+                entry.raft_index(),
+                Bytes::new(),
+            );
+            count += 1;
+        }
+
+        // Writing an entry to the WAL truncates all later ones, so write every entry from the first emptied one again.
+        if count > 0 {
+            opened.wal.append_entry(entry);
+        }
+    }
+    count
 }
 
 fn promote_change(id: MemberId) -> raftpb::ConfChange {
@@ -62,7 +98,8 @@ fn promote_change(id: MemberId) -> raftpb::ConfChange {
     }
 }
 
-/// The change that adds the local member. Fails if applying would reject it, which would leave no voter.
+/// Returns the configuration change that adds the local member. Fails if the change would be rejected when it is applied,
+/// because the cluster would then have no voter.
 fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
     let own =
         Member { id: opened.member_id, peer_urls: vec![DEFAULT_PEER_URL.to_owned()], ..Member::default() };
@@ -111,7 +148,6 @@ mod tests {
     use super::*;
     use disk::{Disk, sim::SimDisk};
     use std::{path::PathBuf, sync::Arc};
-    use units::Term;
 
     type Open = fn(
         &Arc<dyn Disk>,
@@ -150,7 +186,7 @@ mod tests {
     /// The committed entries are three initial members, an added member, a removed member and a write. Two uncommitted
     /// entries follow: an added learner and another write.
     #[test]
-    fn the_others_are_removed_where_the_uncommitted_began() {
+    fn uncommitted_writes_stay_and_uncommitted_changes_do_not() {
         use raftpb::ConfChangeType::ConfChangeRemoveNode as Remove;
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let mut first = opened(&disk, open);
@@ -172,7 +208,7 @@ mod tests {
             raftpb::EntryType::EntryNormal,
             Term(2),
             Index(6),
-            bytes::Bytes::new(),
+            Bytes::new(),
         ));
         first.wal.append_state(&raftpb::HardState::new(Term(2), own, Index(6)));
         first.wal.append_entry(&change_entry(Term(2), Index(7), &learner));
@@ -180,26 +216,27 @@ mod tests {
             raftpb::EntryType::EntryNormal,
             Term(2),
             Index(8),
-            bytes::Bytes::new(),
+            "write".into(),
         ));
         first.wal.sync().unwrap();
         drop(first);
 
         let forced = opened(&disk, open_as_new_cluster);
-        assert_eq!(forced.forced, Some(Forced { commit: Index(6), discarded: 2 }));
+        assert_eq!(forced.forced, Some(Forced { commit: Index(6), discarded: 1 }));
         assert_eq!(forced.member_id, own);
-        assert_eq!(forced.log.hard_state, raftpb::HardState::new(Term(2), own, Index(8)));
+        assert_eq!(forced.log.hard_state, raftpb::HardState::new(Term(2), own, Index(10)));
         let mut removed: Vec<MemberId> = vec![others[1], MemberId(u64::MAX)];
         removed.sort_unstable();
-        assert_eq!(changes(&forced)[5..], [(Index(7), Remove, removed[0]), (Index(8), Remove, removed[1])]);
+        assert_eq!(changes(&forced)[5..], [(Index(9), Remove, removed[0]), (Index(10), Remove, removed[1])]);
         drop(forced);
 
         let again = opened(&disk, open);
         assert_eq!(
             (again.forced, again.log.hard_state.commit_index()),
-            (None, Index(8)),
+            (None, Index(10)),
             "the log says so from now on"
         );
+        assert_eq!([6, 7].map(|at| again.log.entries[at].data()), [&b""[..], b"write"]);
         let repeated = changes(&again);
         drop(again);
         let forced = opened(&disk, open_as_new_cluster);

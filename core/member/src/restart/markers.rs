@@ -1,20 +1,20 @@
 //! The small files that Quorate adds to etcd's data directory, and what a restore does with each.
 //!
 //! They are directly in `member/`, a directory that Go etcd never lists. Their names are part of the stored format.
-//! A test compares the table with the one in `docs/data-directory.md`.
+//! A test compares the list of files in this module with the table in `docs/data-directory.md`.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnRestore {
-    /// The file passes a verdict on the old data, and goes with it.
+    /// The file describes a problem with the old data, so a restore moves it to the directory `aside` together with that data.
     SetAside,
     Deleted,
-    /// The old file goes with the old data, and the restore writes a new one.
+    /// A restore moves the old file to the directory `aside` together with the old data, and writes a new file.
     Rewritten,
-    /// The file stays, and the old data gets a copy.
+    /// A restore leaves the file in place, and puts a copy of it in the directory `aside` together with the old data.
     Kept,
 }
 
-/// Defines each name together with its row, so that no marker can lack one.
+/// Defines each marker file's name together with its row in `ALL`, so that every file has a rule for restores.
 macro_rules! markers {
     ($($(#[$doc:meta])* $constant:ident = $name:literal, $on_restore:ident;)*) => {
         $($(#[$doc])* pub const $constant: &str = $name;)*
@@ -23,39 +23,46 @@ macro_rules! markers {
 }
 
 markers! {
-    /// Another process answers for this member, so this copy must not start.
+    /// Another process is already running as this member, so this copy of its data must not start.
     CLONED = "cloned", SetAside;
-    /// The data has bootstrapped a second cluster with the IDs of a running one.
+    /// This member has bootstrapped a second cluster with the same IDs as a running one.
     STRAY = "stray", SetAside;
-    /// A majority has other keys.
+    /// This member's keys differ from the majority's, so it reports that it is not ready.
     DIFFERS = "differs", SetAside;
-    /// A read has failed in the last run.
+    /// A read from the disk has failed, so the member checks its files at the next start.
     FAILED_READ = "failed-read.json", SetAside;
-    /// A repair is not finished.
+    /// A repair of corrupted data has started, and has not finished.
     DAMAGED = "damaged.json", Deleted;
-    /// The times of the last repairs.
+    /// The times at which this member's data was last repaired after corruption.
     REPAIRS = "repairs", Kept;
     /// The index up to which the database may be ahead of the log.
     APPLIED_AHEAD = "applied-ahead", Kept;
-    /// The checks of the Go members, with which entries are applied.
+    /// The permission checks that the Go members make when they apply entries, so that this member makes the same ones.
     APPLY_CHECKS = "apply-checks.json", Kept;
     /// `--force-new-cluster` has once acted on this data.
     FORCED = "forced", Kept;
-    /// `--force-new-cluster` has acted, and has been set at each start since.
+    /// `--force-new-cluster` has taken effect, and has been set at each start since. This file keeps it from taking effect again.
     FORCE_USED = "force-new-cluster-used", Kept;
-    /// The former cluster IDs in hexadecimal, one per line.
+    /// The IDs of the clusters from which this data was restored, in hexadecimal, one per line.
     RECOVERED_FROM = "recovered-from", Rewritten;
-    /// A [`super::recover::RecoveryPoint`] in JSON on each line. Recoveries by earlier releases have none.
+    /// For each source of data that a restore has examined, where its raft log ended: one [`super::recover::RecoveryPoint`]
+    /// in JSON per line. A restored directory may lack this file.
     RECOVERED_AT = "recovered-at", Rewritten;
-    /// The name of the folder under `aside` with the data that was there before.
+    /// The name of the directory under `aside` that holds the data from before the restore.
     REPLACED = "replaced", Rewritten;
-    /// The recoveries and rivals that a member under `auto` knows.
+    /// With `--initial-cluster-state=auto`, lists the restores that this member knows of. During a split brain, it also
+    /// lists the other clusters.
     LINEAGE = "lineage.json", Kept;
-    /// The ticket of a host that waits for a cluster. It alone lies beside `member/`.
+    /// The time of the first start on data from `etcdutl snapshot restore`, in milliseconds since 1970.
+    RESTORED_AT = "restored-at", Deleted;
+    /// Marks an empty host that waits to bootstrap or join a cluster under `--initial-cluster-state=auto`. It is beside
+    /// `member/`.
     NEWCOMER = "newcomer.json", Kept;
+    /// The reason why a member without data must not bootstrap. It lies beside `member/`.
+    EARLIER_CLUSTER = "earlier-cluster", Deleted;
 }
 
-/// The names of the markers that a restore treats in one of these ways.
+/// Returns the names of the marker files whose treatment by a restore is one of `ways`.
 pub(super) fn treated(ways: &[OnRestore]) -> impl Iterator<Item = &'static str> {
     ALL.iter().filter(|(_, way)| ways.contains(way)).map(|(name, _)| *name)
 }

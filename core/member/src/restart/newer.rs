@@ -1,7 +1,7 @@
 //! Recognizes the data of a newer release, before any file is changed.
 //!
-//! Such data may have records, rows and buckets that look like damage to this release. Only the versions in the database
-//! tell the two apart.
+//! Such data may have records, rows and buckets that look like corruption to this release. Only the version numbers stored
+//! in the database distinguish newer data from corrupted data.
 
 use super::{Error, Layout, peek};
 use backend::{Bucket, meta};

@@ -12,8 +12,8 @@ use proto::walpb;
 use state::Membership;
 use units::{Index, Term};
 
-/// Writes the new cluster's members and term into the database, if `snapshot` is the marker of such a restore and no
-/// entry after it is applied. The key bucket is not changed.
+/// Writes the new cluster's members and term into the database, if `snapshot` is the WAL record of a restore by
+/// `etcdctl` 3.4 and no entry after it is applied. The key bucket is not changed.
 pub(super) fn complete(
     disk: &dyn Disk,
     layout: &Layout,
@@ -21,7 +21,8 @@ pub(super) fn complete(
     committer: &mut Committer,
 ) -> Result<(), Error> {
     let read_tx = committer.reader();
-    // Only etcd 3.4 writes markers without a configuration, and only later releases store a term.
+    // Recognize a newer database restored by etcdctl 3.4: only 3.4 writes snapshot records without a `conf_state`, and only
+    // later releases store a term in the database.
     if snapshot.conf_state.is_some()
         || snapshot.raft_term() != EntryId::FIRST.term
         || Index(meta::number(&read_tx, meta::CONSISTENT_INDEX)?) != snapshot.raft_index()
@@ -68,7 +69,8 @@ mod tests {
         Layout { wal_dir: "d/member/wal".into(), snap_dir: "d/member/snap".into(), segment_bytes: 16 << 10 }
     }
 
-    /// Writes what `etcdctl` 3.4 leaves of a backup of three members in term 7, restored as one member.
+    /// Writes the data directory that `etcdctl` 3.4 produces when it restores, as a single member, a backup that a cluster
+    /// of three took in term 7.
     fn restore(keeps_snap_file: bool) -> (Arc<dyn Disk>, MemberId) {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let layout = layout();

@@ -1,4 +1,4 @@
-//! The note that a majority has other keys than this member. It keeps a restart from making the member ready again.
+//! The marker file that says that this member's keys differ from the majority's. It keeps the member unready across restarts.
 
 use super::{Layout, markers};
 use disk::{Disk, small_file};

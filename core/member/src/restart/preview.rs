@@ -1,4 +1,4 @@
-//! Reads the facts that decide how a start goes on, before any file is changed.
+//! Reads facts from a data directory that startup needs for its decisions, without changing any file.
 
 use super::{Error, Layout, consistent_index, peek};
 use disk::Disk;
@@ -10,14 +10,14 @@ use state::{
 use units::MemberId;
 use wal::Wal;
 
-/// Data whose last writer was Go etcd.
+/// Facts about a data directory that Go etcd wrote last: whether authentication is enabled, and the other members.
 #[derive(Debug)]
 pub struct GoData {
     pub is_auth_enabled: bool,
     pub others: Vec<Member>,
 }
 
-/// Returns `None` if there is no database, or if Quorate has written it last.
+/// Reads a data directory that Go etcd wrote last. Returns `None` if there is no database, or if Quorate wrote it last.
 pub fn go_data(disk: &dyn Disk, layout: &Layout) -> Result<Option<GoData>, Error> {
     let Some(read_tx) = peek(disk, layout)?.filter(|read_tx| !read_tx.is_last_commit_checksummed()) else {
         return Ok(None);
@@ -53,7 +53,7 @@ pub fn other_voters(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Member>, Err
         match (Change::read(&change), changed) {
             (Ok(Change::Add(member)), None) => members.push(member),
             (Ok(Change::Promote(_)), Some(member)) => member.is_learner = false,
-            // The change may not be committed, so the old URLs stay listed too.
+            // The update of the peer URLs may not be committed, so list both the old and the new URLs.
             (Ok(Change::Update { peer_urls, .. }), Some(member)) => member.peer_urls.extend(peer_urls),
             _ => {}
         }

@@ -1,10 +1,17 @@
 //! Validates and installs databases received with a snapshot.
 //!
-//! The validation has to build the whole state. The installation takes that state, so the file is scanned once.
+//! Validating a database builds the member's whole in-memory state from it. The installation reuses that state, so the file
+//! is scanned only once.
+//!
+//! The old database is deleted only if a comparison shows that the new one continues its history. Otherwise it is kept
+//! under another name, where it replaces any database kept earlier. It first gets the writes that only the old log has.
 
-use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend};
-use crate::raft;
-use backend::{Bucket, Committer, ReadTx, meta, row_key::RowKey};
+use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend, recover};
+use crate::{
+    comparison::{self, Continuity, Indexed, Writes},
+    raft,
+};
+use backend::{Bucket, Committer, meta};
 use disk::Disk;
 use mvcc::Indexer;
 use proto::raftpb;
@@ -15,20 +22,43 @@ use units::{Index, Term};
 /// A received database that has passed all checks, and its state.
 #[derive(Debug)]
 pub struct Checked {
-    /// The index of its snapshot.
+    /// The index of the snapshot with which the database arrived.
     pub(crate) index: Index,
     file: bolt::Verified,
     state: State,
+    /// False if the disk is short of space while it holds both this database and the old one.
+    pub has_room_for_old: bool,
+    /// Whether this database continues the history of the member's own; `None` until [`Checked::compare`] is called.
+    pub continuity: Option<Continuity>,
+    /// The member's entries after its applied index, if its old database will be kept. Clients may have been told that
+    /// they succeeded.
+    pub unapplied: Vec<raftpb::Entry>,
 }
 
-/// A received snapshot whose marker is durable. [`install`] replaces the backend with its database.
+impl Checked {
+    /// Compares this database with the data that it will replace, and sets `continuity`. This reads both databases.
+    pub fn compare(&mut self, old: &Writes) {
+        let writes = Writes::of(&mut self.state);
+        self.continuity = Some(Indexed { writes: &writes, mvcc: self.state.mvcc() }.continuity(old));
+    }
+}
+
+/// What is known about the old database when a received one replaces it. This decides whether the old file is kept.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Old {
+    Damaged,
+    Compared(Continuity),
+    Uncompared,
+}
+
+/// A received snapshot whose WAL record is durable. [`install`] replaces the backend with its database.
 #[derive(Debug)]
 pub struct InstallJob {
     pub index: Index,
     pub options: state::Options,
     /// True if the old database is damaged, and is moved aside for inspection.
-    pub keeps_old: bool,
-    /// Without this, the file is scanned again.
+    pub replaces_damaged: bool,
+    /// The state that was built when the database was validated. If it is `None`, the installation scans the file again.
     pub checked: Option<Box<Checked>>,
 }
 
@@ -68,30 +98,38 @@ pub fn check_received(
     }
 
     let state = State::open_with(read_tx, rows, of_snapshot(options, &snapshot))?;
-    Ok(Box::new(Checked { index: expected, file, state }))
+    let has_room_for_old = disk.space(path).is_none_or(|space| space.free_bytes >= space.margin_bytes());
+    Ok(Box::new(Checked {
+        index: expected,
+        file,
+        state,
+        has_room_for_old,
+        continuity: None,
+        unapplied: Vec::new(),
+    }))
 }
 
-/// True if the database of the snapshot at `index` cannot be a later state of `own`: it has another write in place of the
-/// newest one in `own`, or none, although no compaction has reached it.
-pub fn lacks_newest_write(
-    disk: &dyn Disk,
-    layout: &Layout,
-    index: Index,
-    own: &ReadTx,
-) -> Result<bool, Error> {
-    if index <= consistent_index(own)? {
-        return Ok(false);
+/// Returns whether the database file `new` continues the history of the file `old`. Neither file may be in use.
+fn compare_files(disk: &dyn Disk, old: &Path, new: &Path) -> Result<Continuity, recover::Error> {
+    let recover::Remains { state, writes, .. } = recover::read_file(disk, old)?;
+    if comparison::is_blank(&state) {
+        return Ok(Continuity::Contained);
     }
 
-    let mut rows = own.cursor(Bucket::Key.name())?;
-    rows.seek_last()?;
-    let Some((key, row)) = rows.next()? else { return Ok(false) };
+    // Drop the old key index first, so that two are never in memory together.
+    drop(state);
+    Ok(recover::read_file(disk, new)?.keys().continuity(&writes))
+}
 
-    let received = bolt::Store::read(disk, &layout.received(index), PEEK_CACHE_BYTES)?;
-    Ok(match received.get(Bucket::Key.name(), &key)? {
-        Some(other) => other != row,
-        None => meta::compaction_mark(&received, meta::SCHEDULED_COMPACT)? < Some(RowKey::read(&key)?.main),
-    })
+fn keep_old(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
+    disk.rename(&layout.backend(), &layout.kept_database())?;
+    disk.sync_dir(&layout.snap_dir)?;
+    log::warn!(
+        path:% = layout.kept_database().display(), see = "docs/data-directory.md",
+        action = "if the cluster may have been bootstrapped again or rolled back, copy that file; otherwise you can delete it";
+        "kept the old database, because nothing shows that the leader's snapshot continues it"
+    );
+    Ok(())
 }
 
 /// Returns the options for opening a snapshot's database.
@@ -103,19 +141,20 @@ pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot)
     }
 }
 
-/// Replaces the backend file with the database of a logged snapshot. With `keeps_old`, the old file is moved aside.
+/// Replaces the backend file with the database of a logged snapshot.
 pub(super) fn take(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
-    old: Committer,
+    committer: Committer,
     index: Index,
-    keeps_old: bool,
+    old: Old,
 ) -> Result<(), Error> {
     let received: &Path = &layout.received(index);
     if !disk.exists(received)? {
         return Err(Error::NoSnapshotDatabase);
     }
-    drop(old);
+    committer.check_file().map_err(std::io::Error::from)?;
+    drop(committer);
 
     let applied = consistent_index(&bolt::Store::read(&**disk, received, PEEK_CACHE_BYTES)?)?;
     if applied < index {
@@ -126,9 +165,17 @@ pub(super) fn take(
         });
     }
 
-    if keeps_old {
-        damaged::set_database_aside(&**disk, layout)?;
+    let continuity = match old {
+        Old::Damaged => damaged::set_database_aside(&**disk, layout).map(|()| None)?,
+        Old::Compared(continuity) => Some(continuity),
+        Old::Uncompared => {
+            Some(compare_files(&**disk, &layout.backend(), received).unwrap_or(Continuity::Unknown))
+        }
+    };
+    if matches!(continuity, Some(Continuity::Unknown | Continuity::Differs)) {
+        keep_old(&**disk, layout)?;
     }
+
     // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
     if applied > index {
         ahead::allow(&**disk, layout, applied)?;
@@ -140,17 +187,31 @@ pub(super) fn take(
 }
 
 /// Replaces the backend with a received database and opens it as a new state. Remaining readers keep the old file. The
-/// snapshot's marker must be durable, so that a restart completes an interrupted installation.
+/// snapshot's WAL record must be durable, so that a restart completes an interrupted installation. The thread needs a
+/// stack of [`state::STACK_BYTES`].
 pub fn install(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
-    old: Committer,
+    mut committer: Committer,
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
-    take(disk, layout, old, job.index, job.keeps_old)?;
+    // The old database must stay behind the snapshot, or a restart would take the installation for complete.
+    let unapplied = job.checked.as_ref().map_or(&[][..], |checked| &checked.unapplied);
+    let unapplied = &unapplied[..unapplied.partition_point(|entry| entry.raft_index() < job.index)];
+    if unapplied.iter().any(|entry| !entry.data().is_empty()) {
+        recover::apply_to_database(&**disk, layout, &mut committer, unapplied)?;
+    }
 
-    // An earlier transfer may have left a file of the same name, with the same data in other pages.
+    let old = match job.checked.as_ref().and_then(|checked| checked.continuity) {
+        _ if job.replaces_damaged => Old::Damaged,
+        Some(continuity) => Old::Compared(continuity),
+        None => Old::Uncompared,
+    };
+    take(disk, layout, committer, job.index, old)?;
+
+    // Reuse the validated state only if it belongs to this very file. Another transfer may have left a file of the same
+    // name, with the same data in other pages.
     if let Some(checked) = job.checked.filter(|checked| checked.file.is_at(&**disk, &layout.backend())) {
         let Checked { file, mut state, .. } = *checked;
         let committer = Committer::from_store(file.open(disk.clone(), &layout.backend(), bolt)?)?;

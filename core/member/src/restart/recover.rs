@@ -1,9 +1,11 @@
-//! Re-forms a cluster from one survivor's data, after the majority is lost. [`inspect`] describes a stopped member, and
-//! [`prepare`] followed by [`Prepared::commit`] makes it the only member of a new cluster. [`prepare_from`] takes a backup or
-//! any other [`Remains`] instead, and [`prepare_joined`] serves the other hosts.
+//! Forms a new cluster from one surviving member's data, after the majority is lost. [`inspect`] describes a stopped
+//! member, and [`prepare`] followed by [`Prepared::commit`] makes it the only member of a new cluster. [`prepare_from`]
+//! starts from a backup or any other [`Remains`] instead. [`prepare_joined`] writes the data of the members that then join
+//! the new cluster.
 //!
-//! The whole log is applied, including entries that the survivor never saw committed: the lost leader may have
-//! acknowledged them. The new log continues the old terms and indexes, so the old database never fits it.
+//! The whole log is applied, including entries that the survivor never saw committed: the lost leader may have acknowledged
+//! them. The new log starts above the old log's last term and index, so the old database can never be mistaken for a match
+//! with it.
 //!
 //! The caller decides whether recovery is safe. This module only refuses data that is in use or damaged.
 
@@ -15,7 +17,8 @@ mod switch;
 mod tests;
 
 pub use origin::{Fate, Origin, RecoveryPoint};
-pub use remains::{Likeness, Remains, read_file, read_member};
+pub(super) use remains::apply_to_database;
+pub use remains::{Remains, read_file, read_member};
 pub use survivor::describe_running;
 pub use switch::{finish, is_unfinished};
 
@@ -35,12 +38,14 @@ use switch::Paths;
 use units::MemberId;
 use wal::Wal;
 
-/// The text with which a host without data answers on its peer port. It proves that the member at that address is lost.
+/// The text with which a host without data responds on its peer port. It proves that the member which had that address has
+/// lost its data.
 pub const EMPTY_HOST: &str = "this host is not a member of a cluster yet";
 
-/// The row of the bucket `meta` with the [`Origin`]. Members keep and ignore it, so every snapshot has it.
+/// The key in the bucket `meta` under which a restore records the data that it has kept and discarded, as an [`Origin`].
+/// Members keep and ignore this row, so every snapshot has it.
 const ORIGIN_KEY: &[u8] = b"quorateRecoveredAt";
-/// The row of the bucket `meta` that says from which backup the data is.
+/// The key in the bucket `meta` whose value names the backup from which the data was restored.
 pub const LABEL_KEY: &[u8] = b"quorateRestoredFrom";
 
 /// A failure to read or recover a survivor's data.
@@ -68,7 +73,8 @@ impl<E: Into<super::Error>> From<E> for Error {
     }
 }
 
-/// Describes a stopped member. Like [`prepare`], it applies entries, and needs a stack of [`state::STACK_BYTES`].
+/// Reads a stopped member's files, and returns its IDs, log position and membership. It applies the log in memory, so the
+/// thread needs a stack of [`state::STACK_BYTES`].
 pub fn inspect(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Survivor, Error> {
     read_member(disk, layout).map(|remains| remains.survivor)
 }
@@ -85,7 +91,8 @@ pub struct Recovered {
     pub aside: PathBuf,
 }
 
-/// New data that is durable beside the old data, but not yet in effect. The member cannot start while this exists.
+/// The files of a restore, written durably beside the old data but not yet in effect. This value holds locks that keep the
+/// member from starting.
 #[derive(Debug)]
 #[must_use = "the old data stays in effect until `commit`"]
 pub struct Prepared {
@@ -107,21 +114,24 @@ impl Prepared {
     }
 }
 
-/// The only member of a new cluster, and the way in which that cluster begins.
+/// The settings for a new cluster that a restore creates with a single member: that member's name and URLs, and the first
+/// revision.
 #[derive(Clone, Debug)]
 pub struct Founder {
     pub name: String,
     pub peer_urls: Vec<String>,
-    /// The new member and cluster IDs are derived from it.
+    /// A random number from which the new member ID and cluster ID are derived.
     pub random: u64,
-    /// The first revision, which is marked as compacted. It must be above that of the data.
+    /// The new cluster's first revision, which is marked as compacted. It must be above the revision of the restored data.
     pub revision: i64,
     pub origin: Origin,
-    /// A new value for [`LABEL_KEY`]. An empty one ends the tie to a backup.
+    /// The name of the backup from which the data is restored, to store under [`LABEL_KEY`]. An empty value deletes the
+    /// stored name, and `None` keeps it.
     pub label: Option<Vec<u8>>,
 }
 
-/// Writes the data of a new cluster whose only member is this survivor. The revision is raised by `bump`.
+/// Writes the data of a new cluster whose only member is the stopped member at `layout`, and raises the revision by `bump`.
+/// The simulation calls this instead of running the planner of `quorate restore`.
 pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) -> Result<Prepared, Error> {
     let old = read_member(disk, layout)?;
     let Peer { name, peer_urls, .. } =
@@ -140,7 +150,8 @@ pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) ->
     prepare_from(disk, layout, old, founder)
 }
 
-/// Like [`prepare`], from any data. The files in `layout` may be damaged or missing.
+/// Writes the data of a new single-member cluster from `old`, which may be a member's data or a backup. The existing files
+/// at `layout` may be corrupted or missing.
 pub fn prepare_from(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -157,14 +168,15 @@ pub fn prepare_from(
     let attributes = Attributes { name, ..Attributes::default() };
     let members = [Member { id: member_id, peer_urls, is_learner: false, attributes }];
 
-    // The backup's writer takes a directory named `before-recovery-…` as proof that the new data continues the old.
+    // Choose the name of the directory that keeps the old data. The backup agent takes the name `before-recovery-…` as
+    // proof that the new data continues the old data's history.
     let cause =
         if label.is_none() && old.database.starts_with(&layout.snap_dir) { "recovery" } else { "restore" };
 
     stage(disk, layout, |paths, new| {
         switch::copy(&**disk, &old.database, &new.backend())?;
         let mut committer = Committer::open(disk.clone(), &new.backend(), bolt::Options::default())?;
-        // The old log was applied only in memory so far.
+        // The old WAL's entries were applied only in memory so far. Commit their changes to the new copy of the database.
         if let Some(batch) = old.state.seal() {
             committer.commit(&batch)?;
         }
@@ -179,7 +191,8 @@ pub fn prepare_from(
         }
         committer.commit(&rows.seal().expect("it holds a row"))?;
 
-        // The last row is older than the revision if a compaction has removed the newest rows.
+        // Compute the bump from the last row of the key bucket. That row is older than the store's revision if a compaction
+        // has removed the newest rows.
         let bump = revision - restored::latest_revision(&committer.reader())?;
         drop((rows, committer));
 
@@ -193,8 +206,9 @@ pub fn prepare_from(
     })
 }
 
-/// Writes the data of a member that a running cluster has added, as if it had received `snapshot` from the leader. It
-/// then needs no flags that name the cluster. `snapshot.survivor` must have the IDs.
+/// Writes the data of a member that a running cluster has added, as if it had received `snapshot` from the leader. The
+/// member then needs no flags that name the cluster. The caller must set the cluster ID and member ID in
+/// `snapshot.survivor`.
 pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains) -> Result<Prepared, Error> {
     let Survivor { cluster_id, member_id, last, revision, .. } = snapshot.survivor;
     let members = snapshot.state.members();
@@ -223,7 +237,7 @@ pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains)
     })
 }
 
-/// Locks the old data, and lets `write` fill and seal the staging directories.
+/// Locks the old data, creates the staging directories, and calls `write` to put the new files there and make them durable.
 fn stage(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
@@ -234,13 +248,14 @@ fn stage(
 
     let written = paths.begin(&**disk).map_err(Error::from).and_then(|new| write(&paths, &new));
     let recovered = written.inspect_err(|_| {
-        // Free the space, but report the first error.
+        // Remove the staging directories to free their space. If that fails too, still report the error from writing them.
         _ = paths.remove_staging(&**disk);
     })?;
     Ok(Prepared { paths, recovered, locks })
 }
 
-/// Locks the backend and the last segment, if they exist. Only the second lock excludes another recovery.
+/// Locks the database file and the last WAL segment, if they exist. The database's lock is shared, so only the segment's
+/// lock keeps out a concurrent recovery.
 fn lock(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Arc<dyn File>>, Error> {
     remains::check_unused(disk, layout)?;
 

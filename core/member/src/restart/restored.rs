@@ -15,7 +15,7 @@ use state::member::{Member, Membership, cluster_id};
 use units::{Index, MemberId};
 use wal::{Wal, snap};
 
-/// Ends the refusal of a damaged database.
+/// The advice at the end of the error message about a corrupted database.
 pub const SALVAGE_HINT: &str =
     "If this is the only one, `quorate salvage FILE --output NEW` saves what is left; see docs/restore.md";
 
@@ -33,7 +33,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Sets damage apart from other failures, because it has a remedy.
+    /// Wraps a backend error. Corruption gets its own variant, because its message tells the operator what to do.
     pub fn of_database(error: backend::Error) -> Error {
         match error {
             backend::Error::Corrupt { .. } | backend::Error::Invalid(_) => Error::Damaged(error),
@@ -42,7 +42,7 @@ impl Error {
     }
 }
 
-/// Returns the index of the last entry, if the entries that add `members` begin with `first`.
+/// Returns the index of the last entry of a new log that begins with `first`, and has one entry to add each of `members`.
 fn last_index(first: EntryId, members: &[Member]) -> Index {
     first.index + members.len() as u64 - 1
 }
@@ -148,7 +148,7 @@ impl Log<'_> {
     }
 }
 
-/// Saves the `.snap` file of a snapshot with these members, and appends its marker.
+/// Saves the `.snap` file of a snapshot with these members, and appends its snapshot record to the WAL.
 pub(super) fn log_snapshot(
     disk: &dyn Disk,
     snap_dir: &Path,
@@ -167,8 +167,8 @@ pub(super) fn log_snapshot(
     Ok(())
 }
 
-/// True if the log shows that its member began without data. That of a restore has a snapshot in the first term. A log
-/// whose beginning has been purged shows neither.
+/// True if the WAL shows that its member began empty, and not from a restore, which leaves a snapshot record in term 1.
+/// Returns false if the beginning of the WAL has been purged.
 pub fn began_empty(disk: &dyn Disk, wal_dir: &Path) -> wal::Result<bool> {
     let snapshots = Wal::valid_snapshots(disk, wal_dir)?;
     let has_beginning = snapshots.iter().any(|snapshot| snapshot.raft_index() == Index::ZERO);

@@ -3,7 +3,7 @@
 use disk::Disk;
 use std::{io, path::Path};
 
-/// A file that cannot be removed is logged and stays.
+/// Removes the temporary database files from `snap_dir`. A file that cannot be removed is logged, and stays.
 pub(super) fn remove(disk: &dyn Disk, snap_dir: &Path) -> io::Result<()> {
     for name in disk.list(snap_dir)?.iter().filter(|name| is_stray(name)) {
         if let Err(error) = disk.remove_file(&snap_dir.join(name)) {

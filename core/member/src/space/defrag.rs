@@ -14,21 +14,21 @@ const INTERVAL_MS: u64 = 30_000;
 const LARGE_BYTES: u64 = 256 << 20;
 /// Free space counts as being refilled if writes at the current rate would use it up within this time.
 const REFILL_MS: u64 = 15 * 60_000;
-/// The time over which that rate is measured.
+/// The time over which the rate is measured at which writes reuse free pages.
 const REFILL_WINDOW_MS: u64 = 10_000;
-/// A nearly full file is defragmented when this percentage of the quota is free.
+/// A database file that is near its quota is defragmented when that would reclaim this percentage of the quota.
 const NEARLY_FULL_FREE_PERCENT: u64 = 5;
-/// A nearly full file needs more free bytes than this, too.
+/// A database file that is near its quota is defragmented only if that would reclaim more than this many bytes.
 const NEARLY_FULL_FREE_BYTES_MIN: u64 = 128 << 10;
-/// The pause between two defragmentations is divided by this while the file is nearly full.
+/// The pause between two defragmentations is divided by this number while the database file is near its quota.
 const NEARLY_FULL_SPEEDUP: u64 = 10;
 
-/// A defragmentation for the driver to run.
+/// A request to defragment the database, which the server runs on the member's behalf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DefragJob {
-    /// True if a client waits for it.
+    /// True if a client has requested this defragmentation, and waits for it.
     pub is_for_client: bool,
-    /// The copy may outgrow the file only up to this size.
+    /// The defragmented copy may be larger than the original file only up to this size.
     pub bytes_max: u64,
 }
 
@@ -38,8 +38,8 @@ impl DefragJob {
 
 #[derive(Clone, Copy, Debug)]
 pub enum DefragOutcome {
-    /// The file now has this many free bytes, which another defragmentation would not remove. That also covers a copy that was
-    /// abandoned because it was larger than the file.
+    /// The defragmentation has left this many free bytes in the file, which another one would not remove. This outcome
+    /// also covers a copy that was abandoned because it was larger than the original file.
     Leaves {
         free_bytes: u64,
     },
@@ -69,7 +69,8 @@ impl FreeSample {
         FreeSample { at: seen.now, free_bytes: seen.sizes.free }
     }
 
-    /// Whether the writes since this sample refill the free space. `None` until a whole window has passed.
+    /// Whether the writes since this sample reuse free pages fast enough to make a defragmentation needless. Returns
+    /// `None` until [`REFILL_WINDOW_MS`] has passed.
     pub fn is_refilled(self, seen: &Observation) -> Option<bool> {
         let elapsed_ms = seen.now.since(self.at);
         let refilled_bytes = self.free_bytes.saturating_sub(seen.sizes.free);
@@ -80,10 +81,11 @@ impl FreeSample {
 #[derive(Debug)]
 pub(super) struct DefragPolicy {
     quota_bytes: Option<u64>,
-    /// `None` if automatic defragmentation is off. [`DefragPolicy::is_urgent`] has the one exception.
+    /// The file may be defragmented once it has more free bytes than this; `None` if automatic defragmentation is off. Even
+    /// then, a file that is near its quota may be defragmented; see [`DefragPolicy::is_urgent`].
     free_bytes_min: Option<u64>,
     is_requested: bool,
-    /// The start of the last automatic defragmentation, and the pause that counts from there.
+    /// When the last automatic defragmentation began, and how long after that time the next one may begin.
     begun_at: Time,
     pause_ms: u64,
     /// The bytes that the last defragmentation has left free, and that another one would not remove either.
@@ -119,13 +121,16 @@ impl DefragPolicy {
             && seen.now >= self.begun_at + self.pause_ms
     }
 
-    /// True if the file is nearly full, and a defragmentation would make much room or let an alarm end. `counts_file` is true if
-    /// the member counts its file's size against the quota.
+    /// True if the file is near its quota, and a defragmentation would free much space or allow a NOSPACE alarm to be
+    /// cleared. `counts_file` is true if the member counts its file's size against the quota, and not only the bytes in
+    /// use.
     #[inline]
     pub fn is_urgent(&self, seen: &Observation, counts_file: bool) -> bool {
         let free_bytes_min = match self.free_bytes_min {
             Some(bytes) => bytes.min(NEARLY_FULL_FREE_BYTES_MIN),
-            // Nothing else limits a file that does not count, and its free pages would stop all writes once it does.
+            // Allow a defragmentation although automatic defragmentation is off. This member counts only the bytes in use
+            // against the quota, so nothing limits the file's size. Once it counts the file's size, as the leader, the free
+            // pages would block all writes.
             None if !counts_file => NEARLY_FULL_FREE_BYTES_MIN,
             None => return false,
         };
@@ -140,8 +145,8 @@ impl DefragPolicy {
         ends_alarm || reaches(gain, NEARLY_FULL_FREE_PERCENT, quota)
     }
 
-    /// True if a defragmentation that is due may first wait for writes to refill the file. The quota applies to the file's size,
-    /// so a file near the quota does not wait.
+    /// True if a due defragmentation may be postponed to see whether new writes reuse the file's free pages. It is never
+    /// postponed for a file near the quota, because the quota applies to the file's size.
     pub fn may_wait(&self, seen: &Observation) -> bool {
         !self.is_requested
             && seen.sizes.in_use() > LARGE_BYTES
@@ -157,12 +162,12 @@ impl DefragPolicy {
         DefragJob { is_for_client: false, bytes_max }
     }
 
-    /// `has_compacted` is true if a compaction has run beside the defragmentation.
+    /// Records the end of a defragmentation. `has_compacted` is true if a compaction has run at the same time.
     pub fn end(&mut self, outcome: DefragOutcome, has_compacted: bool) {
         self.is_requested = false;
         self.leftover_bytes = match outcome {
             DefragOutcome::Leaves { free_bytes } if !has_compacted => free_bytes,
-            // A compaction frees pages of the copy too, and the next copy would remove those.
+            // A concurrent compaction has freed pages of the new file, which another defragmentation could reclaim.
             DefragOutcome::Leaves { .. } | DefragOutcome::Failed => 0,
         };
     }

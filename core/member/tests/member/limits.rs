@@ -33,7 +33,7 @@ fn a_full_backend_raises_one_alarm_and_takes_no_more() {
 fn the_quota_counts_rows_that_the_file_does_not_have_yet() {
     let settings = |settings: &mut super::Settings| {
         settings.quota_bytes = Some(100_000);
-        settings.batch_interval_ms = Some(60_000);
+        settings.batch_interval_ms = 60_000;
     };
     let mut world =
         World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), settings).unwrap();
@@ -143,7 +143,7 @@ fn a_corrupt_member_is_named_in_an_alarm() {
 
 #[test]
 fn the_end_of_an_alarm_is_committed_at_once_and_that_of_a_lease_is_not() {
-    let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = Some(3_600_000);
+    let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = 3_600_000;
     let mut world =
         World::open_with(Arc::new(SimDisk::new()), Time::ZERO, bolt::Options::default(), an_hour).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));

@@ -108,7 +108,7 @@ fn default_settings(member_id: MemberId, cluster_id: u64, name: &str) -> Setting
         request_bytes_max: 1 << 20,
         compaction_pause_ms: 10,
         is_compaction_pause_given: false,
-        batch_interval_ms: Some(100),
+        batch_interval_ms: 100,
         batch_changes_max: backend::BATCH_CHANGES_MAX,
         downgrade_check_ms: Some(5000),
         entry_keys_max: usize::MAX,
@@ -520,7 +520,7 @@ fn a_received_database_may_be_ahead_of_its_snapshot() {
         let job = InstallJob {
             index: Index(index),
             options: state::Options::default(),
-            keeps_old: false,
+            replaces_damaged: false,
             checked: None,
         };
         let World { committer, member, .. } = world;

@@ -100,7 +100,7 @@ fn applied_entries_count_as_committed_after_a_restart() {
 
 #[test]
 fn a_database_that_is_older_than_its_snapshot_replaces_nothing() {
-    for keeps_old in [false, true] {
+    for replaces_damaged in [false, true] {
         let disk = SimDisk::new();
         let mut world = World::start(Arc::new(disk.clone()), Time::ZERO);
         let received =
@@ -114,7 +114,7 @@ fn a_database_that_is_older_than_its_snapshot_replaces_nothing() {
         let job = member::InstallJob {
             index: Index(0x100),
             options: state::Options::default(),
-            keeps_old,
+            replaces_damaged,
             checked: None,
         };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());

@@ -25,13 +25,13 @@ fn committed(world: &World) -> Index {
 #[test]
 fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
     let mut many = started(|settings| {
-        settings.batch_interval_ms = Some(HOUR_MS);
+        settings.batch_interval_ms = HOUR_MS;
         settings.batch_changes_max = 1;
     });
     many.put("k", 0);
     assert_eq!(committed(&many), many.member.applied_index());
 
-    let mut long = started(|settings| settings.batch_interval_ms = Some(HOUR_MS));
+    let mut long = started(|settings| settings.batch_interval_ms = HOUR_MS);
     let before = committed(&long);
     (0..20).for_each(|n| long.put(&format!("k{n}"), 0));
     assert_eq!(committed(&long), before);
@@ -41,47 +41,14 @@ fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
 }
 
 #[test]
-fn the_commit_index_is_logged_alone_only_if_no_batch_records_it() {
-    let mut world = started(|settings| settings.batch_interval_ms = None);
-    let is_log_written = |world: &mut World, turns: usize| {
-        let before = world.writer.written().records;
-        (0..turns).for_each(|_| world.turn());
-        world.writer.written().records > before
-    };
-
+fn a_single_small_write_is_committed_within_the_interval() {
+    let mut world = started(|_| {});
     world.idle(3000);
-    world.put("committed at once", 0);
-    assert!(!is_log_written(&mut world, 2));
-
-    world.put("in a light batch", 0);
-    assert!(is_log_written(&mut world, 1));
-    assert!(committed(&world) < world.member.applied_index());
-
-    assert!(!is_log_written(&mut world, 10), "an idle member writes nothing");
-}
-
-#[test]
-fn by_default_only_a_light_batch_waits_for_a_second() {
-    let light: fn(&mut World) = |world| {
-        world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 7, ttl: 60 })).unwrap();
-        world.put("k", 7);
-        world.call(Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id: 7 })).unwrap();
-    };
-    let large: fn(&mut World) = |world| world.put(&"k".repeat(130 << 10), 0);
-    for (load, waits) in [(light, true), (large, false)] {
-        let mut world = started(|settings| {
-            settings.batch_interval_ms = None;
-            settings.request_bytes_max = 1 << 20;
-        });
-        world.idle(3000);
-        world.put("first", 0);
-        let before = committed(&world);
+    for key in ["after a pause", "after a commit"] {
         let since = world.now;
-        assert_eq!(before, world.member.applied_index(), "a change after a pause does not wait");
-        load(&mut world);
-        world.until(|world| committed(world) > before);
-        assert_eq!(world.now - since > 800, waits);
-        assert!(world.now - since < 1200);
+        world.put(key, 0);
+        world.until(|world| committed(world) == world.member.applied_index());
+        assert!(world.now - since <= 300, "{key}: {} ms", world.now - since);
     }
 }
 
@@ -186,7 +153,7 @@ fn a_slow_disk_gets_fewer_batches_and_then_fewer_writes() {
 #[test]
 fn a_batch_is_full_with_16_mb_too() {
     let mut world = started(|settings| {
-        settings.batch_interval_ms = Some(HOUR_MS);
+        settings.batch_interval_ms = HOUR_MS;
         settings.snapshot_entries = u64::MAX;
         settings.log_bytes_max = 1 << 30;
     });

@@ -1,17 +1,17 @@
 //! Compaction: removes the versions that no read at or above a revision can see.
 //!
-//! The logical compaction happens at apply: reads below the revision fail from then on. The physical work is queued,
-//! and compactions run one at a time, in steps between turns. The first phase compacts the index, 500 keys per step,
-//! and collects the rows that it drops. In the second phase, a reader thread loads their pages ([`CompactionRead`]), so
-//! that the committer need not wait for them, and the rows are deleted, with a pause after each batch as in etcd.
+//! The logical compaction happens at apply: reads below the revision fail from then on. The physical work is queued, and
+//! compactions run one at a time, in steps between turns of the main loop. The first phase compacts the index, 500 keys per step,
+//! and collects the rows that it drops. In the second phase, a reader thread loads the pages of those rows ([`CompactionRead`]),
+//! so that the backend commit need not wait for the disk. The rows are then deleted, with a pause after each batch as in etcd.
 //!
-//! etcd also hashes all rows up to the revision. That reads the whole database, so it is done only up to a size. A larger
-//! database is hashed only for the corruption check that uses the hash. Otherwise a compaction reads only the pages of the
-//! dropped rows, or the pieces of the file around them if they are many. The index also lists the stored rows that it
-//! omits, so even the first compaction needs no walk of all rows.
+//! etcd's compaction also hashes all rows up to its revision. That reads the whole database, so here it is done only up to a
+//! certain database size ([`HASHED_BYTES_MAX`]), or if the corruption check that compares these hashes is enabled. Without
+//! hashing, a compaction reads only the pages of the dropped rows, or large pieces of the file around them if the rows are
+//! many. The index also lists the stored rows that belong to no key, so even the first compaction need not walk all rows.
 //!
-//! In a large database, one pass serves all compactions that wait. It changes each page once, however many rows it
-//! removes. So compactions that fall behind get cheaper for each row, and their delay has a bound.
+//! In a large database, one pass does the work of all queued compactions. It rewrites each page once, however many rows
+//! it removes. So the cost per row falls when compactions queue up, and their delay is bounded.
 //!
 //! Invariants:
 //! - The index drops a revision only when no open scan needs it.
@@ -29,16 +29,18 @@ use std::{collections::VecDeque, sync::Arc};
 
 /// Number of index keys compacted in one step.
 const STEP_KEYS: usize = 500;
-/// Number of dropped rows that one step groups by revision; see [`Dropped::file`].
+/// The index drops old versions key by key, but their rows are deleted in revision order. One compaction step regroups
+/// at most this many dropped versions by revision; see [`Dropped::file`].
 const STEP_ROWS: usize = 10_000;
-/// By default, a compaction is hashed if at most this many bytes of the database are in use. Reading them takes a moment.
+/// By default, a compaction hashes the key space only if at most this many bytes of the database are in use. Hashing
+/// reads every row, which is quick only in a small database.
 pub const HASHED_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of rows that one [`CompactionRead`] selects for deletion.
 const WALK_REMOVED_MAX: usize = 1000;
 /// Approximate maximum bytes of rows that one [`CompactionRead`] reads.
 const WALK_BYTES_MAX: usize = 2 << 20;
-/// A compaction reads the file in large pieces if it removes a row for every so many bytes. With fewer rows, most of each
-/// piece would be read in vain.
+/// A compaction reads the file in large sequential pieces if it removes at least one row per this many bytes of the
+/// file. If the rows are sparser, it reads single pages, because most of each piece would be useless.
 const DENSE_BYTES_PER_ROW: u64 = 64 << 10;
 /// Default number of rows deleted between two pauses. `--compaction-batch-limit` overrides it.
 const BATCH_ROWS: usize = 1000;
@@ -46,19 +48,21 @@ const BATCH_ROWS: usize = 1000;
 /// Tells the caller how to continue after a compaction step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CompactionStep {
-    /// Nothing queued.
+    /// No compaction is queued or running.
     Idle,
-    /// Call again without delay.
+    /// More work is ready: call [`Mvcc::compaction_step`] again without delay.
     Again,
-    /// Call again after the pause between batches (10 ms by default, timed by the caller). Also returned while an open
-    /// scan pins an older revision.
+    /// Run the next compaction step after the pause between batches of deletes (10 ms by default, timed by the caller).
+    /// Also returned while an open scan pins an older revision.
     Pause,
-    /// Seal the buffer's pending changes ([`Buffer::seal`]), and call again after [`Buffer::committed`] has reported
-    /// their commit.
+    /// The compaction waits for a backend commit. Hand out the write buffer's pending changes for commit
+    /// ([`Buffer::seal`]), and run the next compaction step after [`Buffer::committed`] has reported that commit.
     NeedsCommit,
-    /// Run the job from [`Mvcc::compaction_read`], or wait for the one in flight.
+    /// The compaction must read the rows to delete next. Run the job from [`Mvcc::compaction_read`] on a reader thread,
+    /// or wait for the job in flight.
     Read,
-    /// The compaction at `revision` is finished and committed; `removed` rows were deleted since the last one.
+    /// The compaction at `revision` is finished and committed. `removed` is the number of rows deleted since the
+    /// previous `Finished`, and `hash` the hash of the key space, if it was computed.
     Finished { revision: i64, removed: u64, hash: Option<u32> },
 }
 
@@ -89,9 +93,11 @@ struct Job {
 enum Phase {
     Index(IndexWalk),
     Rows(RowWalk),
-    /// A reader thread is walking rows. The token identifies its [`CompactionRead`].
+    /// A reader thread is selecting the next rows to delete. The `Arc` identifies that job (a [`CompactionRead`]) by
+    /// its address.
     Reading(Arc<()>),
-    /// All deletes and the "finished" mark are in the buffer, waiting to be committed.
+    /// The compaction's last deletes, and the `meta` row that marks it as finished, are in the write buffer and wait to
+    /// be committed.
     Committing {
         marked: Ticket,
         removed: u64,
@@ -108,11 +114,11 @@ struct IndexWalk {
 
 #[derive(Debug)]
 struct RowWalk {
-    /// The rows to remove that the walk has not passed yet.
+    /// The rows that the compaction has dropped from the index and has yet to delete from the database.
     dropped: Dropped,
-    /// If set, the walk visits the kept rows too.
+    /// Set if the compaction computes a hash. It then reads all rows up to its revision, not only the rows to delete.
     hasher: Option<RowHasher>,
-    /// The revision at which such a walk continues.
+    /// The revision of the next row to hash. Used only if `hasher` is set.
     next: Revision,
     removed: u64,
     removed_since_pause: usize,
@@ -131,9 +137,10 @@ impl Compactor {
         }
     }
 
-    /// Takes the job for the next pass. Overtaken jobs stay in the queue until that pass has finished.
+    /// Takes the next compaction to run. In a large database that is usually the newest one, which also does the work
+    /// of the older ones. The skipped compactions stay in the queue until it has finished.
     fn next_job(&mut self, used_bytes: u64) -> Option<Job> {
-        // Go etcd logs the hash of each compaction, which takes a pass for each.
+        // Go etcd logs a hash for every compaction. To match that, a small database runs each queued compaction separately.
         let is_small = used_bytes <= self.hashed_bytes_max.min(HASHED_BYTES_MAX);
         if is_small || self.queue.front()?.hash_complete {
             self.queue.pop_front()
@@ -172,7 +179,7 @@ impl Mvcc {
         self.compactor.batch_rows = if rows == 0 { BATCH_ROWS } else { rows };
     }
 
-    /// Replaces [`HASHED_BYTES_MAX`].
+    /// Sets the database size up to which compactions hash the key space. The default is [`HASHED_BYTES_MAX`].
     pub fn set_hashed_bytes_max(&mut self, bytes: u64) {
         self.compactor.hashed_bytes_max = bytes;
     }
@@ -189,14 +196,14 @@ impl Mvcc {
 
         let (phase, step) = match phase {
             Phase::Index(walk) => self.compact_index(job, walk, buffer),
-            // The reader thread sees only committed rows.
+            // The reader thread sees only committed rows, so all rows up to the compaction's revision must be committed first.
             Phase::Rows(_) if buffer.first_uncommitted().is_some_and(|main| main <= job.revision) => {
                 (phase, CompactionStep::NeedsCommit)
             }
             Phase::Rows(_) | Phase::Reading(_) => (phase, CompactionStep::Read),
             Phase::Committing { marked, removed, hash } if buffer.is_committed(marked) => {
-                // This pass has done the work of the older compactions in the queue too. Report them first, one in
-                // each step.
+                // The finished compaction has also done the work of the older ones that are still queued. Report those
+                // as finished first, one per step.
                 let overtaken = self.compactor.queue.front().filter(|first| first.revision < job.revision);
                 let Some(&Job { revision, .. }) = overtaken else { return self.finish(job, removed, hash) };
 
@@ -220,7 +227,8 @@ impl Mvcc {
             return (Phase::Index(walk), CompactionStep::Pause);
         }
 
-        // One key can have millions of versions, so finish the last step's rows before dropping more.
+        // Before dropping more versions from the index, regroup those already dropped by revision. That may take
+        // several steps, because one key can have millions of versions.
         if !walk.dropped.file(STEP_ROWS) {
             return (Phase::Index(walk), CompactionStep::Again);
         }
@@ -247,7 +255,8 @@ impl Mvcc {
         (Phase::Rows(walk), CompactionStep::Again)
     }
 
-    /// The next job for a reader thread; `None` if one is in flight or no rows need reading.
+    /// Returns the reader-thread job that selects the running compaction's next rows to delete; `None` if such a job is
+    /// in flight or no rows need reading.
     pub fn compaction_read(&mut self, buffer: &Buffer) -> Option<CompactionRead> {
         let (job, phase) = self.compactor.running.as_mut()?;
         if !matches!(phase, Phase::Rows(_)) {
@@ -264,18 +273,25 @@ impl Mvcc {
             walk,
             removed_max: removed_max.min(WALK_REMOVED_MAX),
             removed: Vec::new(),
+            values: Vec::new(),
             ended: false,
         })
     }
 
-    /// Completes a [`CompactionRead`]: deletes the rows that it selected, and returns the next step.
-    pub fn compaction_walked(&mut self, buffer: &mut Buffer, read: CompactionRead) -> CompactionStep {
-        let CompactionRead { token, mut walk, removed, ended, .. } = read;
-        let Some((job, phase)) = &mut self.compactor.running else { return CompactionStep::Again };
-        if !matches!(phase, Phase::Reading(awaited) if Arc::ptr_eq(awaited, &token)) {
-            // The read belongs to a store that has since been replaced.
-            return CompactionStep::Again;
-        }
+    /// Completes a [`CompactionRead`]: deletes the rows that it selected. Returns the next step, and the deleted rows' values.
+    pub fn compaction_walked(
+        &mut self,
+        buffer: &mut Buffer,
+        read: CompactionRead,
+    ) -> (CompactionStep, Vec<Bytes>) {
+        let CompactionRead { token, mut walk, removed, values, ended, .. } = read;
+        let is_awaited =
+            |phase: &Phase| matches!(phase, Phase::Reading(awaited) if Arc::ptr_eq(awaited, &token));
+        let Some((job, phase)) = self.compactor.running.as_mut().filter(|(_, phase)| is_awaited(phase))
+        else {
+            // The result is stale: it was read for a store that has since been replaced, as by a snapshot.
+            return (CompactionStep::Again, Vec::new());
+        };
 
         walk.removed += removed.len() as u64;
         walk.removed_since_pause += removed.len();
@@ -290,7 +306,7 @@ impl Mvcc {
             self.compactor.finished = Some(job.revision);
             let hash = walk.hasher.as_ref().map(RowHasher::finish);
             *phase = Phase::Committing { marked: buffer.ticket(), removed: walk.removed, hash };
-            return CompactionStep::NeedsCommit;
+            return (CompactionStep::NeedsCommit, values);
         }
 
         let pause = walk.removed_since_pause >= self.compactor.batch_rows;
@@ -298,7 +314,7 @@ impl Mvcc {
             walk.removed_since_pause = 0;
         }
         *phase = Phase::Rows(walk);
-        if pause { CompactionStep::Pause } else { CompactionStep::Again }
+        (if pause { CompactionStep::Pause } else { CompactionStep::Again }, values)
     }
 
     fn finish(&mut self, job: Job, removed: u64, hash: Option<u32>) -> CompactionStep {
@@ -311,7 +327,8 @@ impl Mvcc {
     }
 }
 
-/// A walk over committed rows that can run on any thread. Pass the result to [`Mvcc::compaction_walked`].
+/// A job that reads committed rows and selects those that a compaction deletes next. It can run on any thread. Pass the
+/// result to [`Mvcc::compaction_walked`].
 #[derive(Debug)]
 pub struct CompactionRead {
     token: Arc<()>,
@@ -321,9 +338,11 @@ pub struct CompactionRead {
     revision: i64,
     walk: RowWalk,
     removed_max: usize,
-    /// Keys of rows that are not kept.
+    /// The backend keys of the rows that this job has selected for deletion.
     removed: Vec<Bytes>,
-    /// Whether the walk has passed all rows up to `revision`.
+    /// The values of the rows in `removed`.
+    values: Vec<Bytes>,
+    /// True once no row up to `revision` is left for the compaction to read.
     ended: bool,
 }
 
@@ -353,7 +372,8 @@ impl CompactionRead {
         bytes < WALK_BYTES_MAX && self.removed.len() < self.removed_max
     }
 
-    /// Leaves the rows' pages in the cache, where the committer finds them. Returns true after the last row.
+    /// Selects for deletion the next rows that the compaction has dropped from the index. Reads them, so that their
+    /// pages are cached when the deletes are committed. Returns true if no such row is left.
     fn load_dropped(&mut self) -> Result<bool, Error> {
         let is_dense = self.walk.dropped.count * DENSE_BYTES_PER_ROW >= self.read_tx.size();
         let get = if is_dense { ReadTx::get_in_pass } else { ReadTx::get };
@@ -365,12 +385,14 @@ impl CompactionRead {
             if let Some(value) = get(&self.read_tx, Bucket::Key.name(), &key)? {
                 bytes += key.len() + value.len();
                 self.removed.push(key);
+                self.values.push(value);
             }
         }
         Ok(false)
     }
 
-    /// Returns true after the last row up to the revision.
+    /// Hashes the next stored rows, and selects those that the index has dropped for deletion. Returns true once it has
+    /// passed the last row up to the compaction's revision.
     fn walk_all(&mut self, hasher: &mut RowHasher) -> Result<bool, Error> {
         let mut cursor = self.read_tx.cursor_at(Bucket::Key.name(), &self.walk.next.row_key())?;
         let mut bytes = 0;
@@ -381,13 +403,15 @@ impl CompactionRead {
                 return Ok(true);
             }
 
-            // Stored and dropped rows both ascend, so a dropped row is the last one that the walk passes here.
+            // The rows in the database, and the list of rows that the index has dropped, are both in ascending order.
+            // Pop that list up to and including `row`. If the last one popped is `row` itself, it must be deleted.
             let passed = std::iter::from_fn(|| self.walk.dropped.pop_if(|dropped| dropped <= row));
             let is_kept = passed.last() != Some(row);
             hasher.row(row, is_kept, &value);
             if !is_kept {
                 // Copy the key, because the cursor's slice would keep its whole page in memory.
                 self.removed.push(Bytes::copy_from_slice(&key));
+                self.values.push(value.clone());
             }
 
             self.walk.next = Revision { main: row.main, sub: row.sub + 1 };

@@ -12,11 +12,14 @@
 //!
 //! A row is "kept" if a compaction at the hashed revision would keep it and it is not a tombstone.
 //!
-//! A reader thread has no access to the key index, so a first pass finds the newest row of each key. It starts where a
-//! key can first repeat, usually at the last finished compaction. An older row is kept unless that pass has met its key.
-//! Memory therefore follows the keys that have changed since. The index supplies the revision at which that pass starts.
-//! The stored mark of the last compaction would not do, since a defect of Go etcd may have left rows behind it.
-//! No row after the last compaction is skipped, so the first pass hashes those as it goes, and the second ends before them.
+//! A reader thread has no access to the key index, so it reads the rows in two passes. The first finds the newest row
+//! of each key. It starts at the lowest revision at which a key can have a second row, usually that of the last
+//! finished compaction. An older row is kept unless the first pass has seen its key, so memory use depends only on the
+//! keys that have changed since then. The index supplies the starting revision. The compaction revision in the `meta`
+//! bucket cannot, because a defect of Go etcd may have left superseded rows below it.
+//!
+//! No row after the last compaction is skipped, so the first pass also hashes those rows. The second pass hashes the
+//! rows before them, and the two CRCs are combined.
 
 mod changed;
 
@@ -35,7 +38,7 @@ pub const COMPACTION_HASHES_MAX: usize = 10;
 #[derive(Debug)]
 pub enum HashJob {
     Done(HashKv),
-    /// Run [`HashWork::run`] on a reader thread.
+    /// The hash must still be computed: run [`HashWork::run`] on a reader thread.
     Work(Box<HashWork>),
 }
 
@@ -48,7 +51,7 @@ pub struct HashKv {
     pub current_revision: i64,
 }
 
-/// The hash that a compaction computed over the rows it walked.
+/// The hash of the key space that is computed during a compaction, over the rows that the compaction has visited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionHash {
     pub hash: u32,
@@ -95,7 +98,8 @@ impl Mvcc {
 
         let hash_revision = if revision == 0 { current_revision } else { revision };
         let hasher = |nothing_kept| RowHasher::new(self.compacted, hash_revision, nothing_kept);
-        // Before the first compaction, it does not matter which rows are kept, so the first pass is left out.
+        // In a store that was never compacted, the hash skips no superseded rows. The first of the two passes over the rows,
+        // which only serves to find superseded rows, is then not needed.
         let was_compacted = self.compacted >= 0;
         Ok(HashJob::Work(Box::new(HashWork {
             view: buffer.view(),
@@ -111,33 +115,38 @@ impl Mvcc {
         })))
     }
 
-    /// Hashes of the last compactions, oldest first; for the leader's comparison with its followers.
+    /// The hashes computed by the last compactions, oldest first. The leader compares them with its followers' hashes to
+    /// detect corruption.
     pub fn compaction_hashes(&self) -> &[CompactionHash] {
         &self.hashes.hashes
     }
 }
 
-/// A hash over an immutable view.
+/// A HashKV computation in progress. It reads an immutable snapshot of the database, so it can run on any thread.
 #[derive(Debug)]
 pub struct HashWork {
     view: View,
     current_revision: i64,
-    /// The revision at which the first pass starts.
+    /// Below this revision, each key has at most one row. The first of the hash's two passes over the rows, which finds each
+    /// key's newest row, therefore starts here.
     distinct_below: i64,
     is_first_pass: bool,
-    /// The rest of the current pass.
+    /// The cursor of the current pass over the rows; `None` before a pass begins.
     rows: Option<RowCursor>,
-    /// The number of rows from `distinct_below` on that the current pass has met.
+    /// The number of rows with a revision of at least `distinct_below` that the current pass over the rows has read. Both
+    /// passes read these rows in the same order, so the number identifies a row.
     position: u64,
-    /// The newest row of each key that the first pass has met.
+    /// The newest row of each key that was seen in the first of the two passes over the rows.
     changed: Changed,
     tail: Option<Tail>,
     hasher: RowHasher,
-    /// The result if no row is kept. It is dropped at the first that is.
+    /// A second hasher, for the case that a compaction at the hashed revision would keep no row. etcd then skips no
+    /// superseded rows. Set to `None` as soon as a kept row is found.
     if_nothing_kept: Option<RowHasher>,
 }
 
-/// The last rows, which the first pass has hashed.
+/// The CRC of the rows after the compacted revision. They are hashed first, and combined with the CRC of the earlier
+/// rows at the end.
 #[derive(Debug)]
 struct Tail {
     first: RowKey,
@@ -154,7 +163,7 @@ impl HashWork {
         }
     }
 
-    /// Reads about `bytes` of rows. Returns the hash after the last slice.
+    /// Advances the computation by about `bytes` bytes of rows. Returns the hash when it is complete, and `None` until then.
     pub fn read_slice(&mut self, mut bytes: usize) -> Result<Option<HashKv>, Error> {
         let RowHasher { compacted: compact_revision, revision: hash_revision, .. } = self.hasher;
         let mut rows = match self.rows.take() {
@@ -182,7 +191,7 @@ impl HashWork {
             }
         }
 
-        // After the first pass, the next call starts over to hash the rows.
+        // The first pass has found the newest row of each key. The next call starts the second pass, which hashes the rows.
         if std::mem::take(&mut self.is_first_pass) {
             if self.changed.has_put() {
                 self.if_nothing_kept = None;
@@ -195,7 +204,7 @@ impl HashWork {
         Ok(Some(HashKv { hash, hash_revision, compact_revision, current_revision: self.current_revision }))
     }
 
-    /// The number of keys that the hash holds in memory.
+    /// The number of keys that this computation holds in memory: those that have changed since the last compaction.
     pub fn keys_held(&self) -> usize {
         self.changed.len()
     }
@@ -250,7 +259,9 @@ impl RowHasher {
         RowHasher { hash: crc32c(Bucket::Key.name()), compacted, revision, nothing_kept }
     }
 
-    /// Adds a row to the hash, unless it is skipped. `kept` matters only for rows up to the compacted revision.
+    /// Adds a row to the hash, unless it is newer than the hashed revision or the last compaction may have removed it.
+    /// `kept` is true if the row is its key's newest put at the hashed revision; it matters only for rows up to the
+    /// compacted revision.
     pub fn row(&mut self, row: RowKey, kept: bool, value: &[u8]) {
         let compacted = row.main <= self.compacted && !kept && !self.nothing_kept;
         let compacted_tombstone = row.main == self.compacted && row.tombstone;

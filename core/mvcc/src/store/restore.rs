@@ -39,10 +39,11 @@ pub struct Restored {
     pub resume_compaction: Option<i64>,
 }
 
-/// Runs a closure on a new thread. The shell supplies it, because the core starts no threads.
+/// Runs a closure on a new thread. The caller supplies this function, because the `core` crates never start threads themselves.
 pub type SpawnThread = fn(Box<dyn FnOnce() + Send>);
 
-/// A batch has this many bytes for each row before it. So it grows with the index, and takes a fraction of its memory.
+/// At startup, rows are added to the key index in batches. A batch's size limit is this many bytes times the number of
+/// rows read so far. Batches thus grow with the index, but take only a fraction of its memory.
 const BATCH_BYTES_PER_ROW: usize = 12;
 const BATCH_BYTES_MIN: usize = 256 << 10;
 const BATCH_BYTES_MAX: usize = 64 << 20;
@@ -63,7 +64,7 @@ pub struct Indexer {
     fault: Option<Error>,
 }
 
-/// The thread on which the index is built.
+/// Where the index is built at startup: on the calling thread, or on a second thread that receives batches of rows.
 #[derive(Debug)]
 enum Builder {
     Inline(Box<Built>),
@@ -75,7 +76,7 @@ enum Builder {
 struct Built {
     index: Index,
     leases: Leases,
-    /// The main revision of the first row that is not the first version of its key.
+    /// The lowest main revision of a row whose key also has an older row; `None` while every key has only one row.
     first_repeat: Option<i64>,
 }
 
@@ -100,7 +101,7 @@ impl Default for Indexer {
 }
 
 impl Indexer {
-    /// With `spawn`, a large index is built on a second thread.
+    /// Creates an indexer without rows. If `spawn` is given, a large index is built on a second thread.
     pub fn new(spawn: Option<SpawnThread>) -> Indexer {
         Indexer {
             work: Builder::Inline(Box::default()),
@@ -119,7 +120,7 @@ impl Indexer {
         Ok(rows)
     }
 
-    /// Adds the next row of the `key` bucket. [`Mvcc::restore`] reports a malformed row.
+    /// Adds the next row of the `key` bucket. If the row is malformed, the error is kept, and [`Mvcc::restore`] returns it.
     pub fn add(&mut self, key: &[u8], value: &[u8]) {
         if self.fault.is_none() {
             self.fault = self.try_add(key, value).err();
@@ -128,12 +129,12 @@ impl Indexer {
 
     fn try_add(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         let row = RowKey::read(key)?;
-        // A page without a checksum may hold rows that belong elsewhere.
+        // Revisions must ascend. Database pages may have no checksum, so a corrupt one can yield rows that are out of order.
         if self.last.replace(row.into()) >= Some(row.into()) {
             return Err(corrupt(format!("revision {}.{} does not ascend", row.main, row.sub)).into());
         }
 
-        // A row of revision 0 is no version of a key, so its value need not be a `KeyValue`.
+        // A row of revision 0 is not a version of any key, so its value need not be a valid `KeyValue`.
         let kv = if row.main < FIRST_REVISION { KeyValueRef::default() } else { KeyValueRef::decode(value)? };
         let lease = if row.tombstone { 0 } else { kv.lease };
         let state = KeyState::read(row, kv.create_revision, kv.version)?;
@@ -185,14 +186,14 @@ impl Indexer {
 impl Builder {
     /// Moves the partly built index to a second thread.
     fn begin(mut built: Built, spawn: SpawnThread) -> Builder {
-        // One batch is filled while the other is added.
+        // The channel has no buffer, so the sender fills one batch while the new thread indexes the previous one.
         let (batches, queue) = mpsc::sync_channel::<Sorted>(0);
         let (done, result) = mpsc::sync_channel(1);
         spawn(Box::new(move || {
             for batch in &queue {
                 built.add(&batch);
             }
-            // The receiver is gone if a row was malformed.
+            // Ignore a failed send: the `Indexer` drops the receiver when it has found a malformed row.
             let _ = done.send(built);
         }));
         Builder::Thread { batches, built: result }
@@ -200,7 +201,8 @@ impl Builder {
 }
 
 impl Mvcc {
-    /// Restores the key space of `read_tx`. `rows` must have received exactly the rows of its `key` bucket.
+    /// Restores the key space from the database that `read_tx` reads. The indexer `rows` must have been given exactly
+    /// the rows of that database's `key` bucket.
     pub fn restore(read_tx: &ReadTx, rows: Indexer) -> Result<Restored, Error> {
         let (Built { index, leases, first_repeat }, current) = rows.finish()?;
         let finished = meta::compaction_mark(read_tx, meta::FINISHED_COMPACT)?;
@@ -237,7 +239,7 @@ struct Leases {
 }
 
 impl Leases {
-    /// A `lease` of 0 detaches the key.
+    /// Records that `key` is attached to `lease`. A `lease` of 0 detaches the key.
     fn attach(&mut self, key: &[u8], lease: i64) {
         if lease == 0 {
             self.attached.remove(key);

@@ -1,4 +1,4 @@
-//! Reads of the index. A long scan is spread over several turns, so that it does not delay applies.
+//! Reads of the key index. A long scan is spread over several turns of the main loop, so that it does not delay applies.
 //!
 //! Revisions are immutable, so a scan needs no copy of the index; it only pins its revision against compaction.
 
@@ -10,7 +10,8 @@ use crate::{
 use backend::Buffer;
 use bytes::Bytes;
 
-/// A step for a smaller page still walks this many keys, because most of them may be deleted.
+/// Even if a scan's limit is lower, one step may walk this many index keys, because most of them may be deleted keys that do
+/// not count towards the limit.
 const PAGE_KEYS_MIN: usize = 64;
 
 /// Selects the data that a scan collects for each key. The number in a variant is a limit: `Rows(10)` collects data for
@@ -26,7 +27,7 @@ pub enum Collect {
 }
 
 impl Collect {
-    /// The number of keys that are collected, unless that is all or none.
+    /// The maximum number of keys to collect; `None` if the scan collects all keys or none.
     fn limit(self) -> Option<usize> {
         match self {
             Collect::Rows(limit) | Collect::Keys(limit) if limit < usize::MAX => Some(limit),
@@ -48,11 +49,13 @@ pub struct Scan {
     range: KeyRange,
     /// The last key walked; `None` before the first.
     resume: Option<Key>,
-    /// The key with which the collection has reached its limit.
+    /// The last key collected, once the number of collected keys has reached the limit.
     limit_key: Option<Key>,
-    /// A count that an earlier page has left.
+    /// A cached count from the scan of an earlier page: how many keys of the range follow a certain key. This scan need not
+    /// walk those keys to count them.
     known: Option<Box<Count>>,
-    /// The number of all keys, once the walk has passed the key of `known`.
+    /// The number of keys in the whole range. It is set early if the walk reaches a key for which the number of following
+    /// keys is cached (`known`).
     total: Option<i64>,
 }
 
@@ -92,7 +95,8 @@ impl Scan {
         }
     }
 
-    /// The last key that is collected, if the limit is reached.
+    /// The last key that the scan has collected, once the number of collected keys has reached the scan's limit; `None`
+    /// until then.
     pub fn limit_key(&self) -> Option<&[u8]> {
         self.limit_key.as_ref().map(Key::as_slice)
     }
@@ -104,6 +108,12 @@ impl Hits {
         self.keys.capacity() * size_of::<KeyInfo>()
             + self.key_bytes
             + self.rows.capacity() * size_of::<Revision>()
+    }
+
+    /// Keeps the collected `keys` for which `is_kept` returns true. It is called for each, in order.
+    pub fn retain(&mut self, is_kept: impl FnMut(&KeyInfo) -> bool) {
+        self.keys.retain(is_kept);
+        self.key_bytes = self.keys.iter().map(|info| info.key.len()).sum();
     }
 
     fn collect(&mut self, key: &[u8], found: Found) {
@@ -120,16 +130,16 @@ impl Hits {
 }
 
 impl Mvcc {
-    /// Resolves a requested revision like [`Mvcc::readable`], and protects it from physical compaction until
-    /// [`Mvcc::unpin`].
+    /// Checks that `revision` is readable and returns it, or the current one for 0 or less. That revision is protected from
+    /// physical compaction until [`Mvcc::unpin`].
     pub fn pin(&mut self, revision: i64) -> Result<i64, Reject> {
         let revision = self.readable(revision)?;
         *self.pins.entry(revision).or_default() += 1;
         Ok(revision)
     }
 
-    /// Releases one pin. Compaction may then delete the rows that the scan found, so fetch their values, or take a
-    /// view, before this call.
+    /// Releases a revision that [`Mvcc::pin`] has protected. Compaction may then delete the rows that a scan has found at
+    /// that revision, so read their values, or take a read snapshot of the database, before this call.
     pub fn unpin(&mut self, revision: i64) {
         let pins = self.pins.get_mut(&revision).expect("a pin is taken back once");
         *pins -= 1;
@@ -157,7 +167,8 @@ impl Mvcc {
         if limit.is_some() && resume.is_none() {
             *known = self.counts.nearest(range, *before).cloned().map(Box::new);
         }
-        // With a known count, no key beyond the limit may be needed.
+        // The number of remaining keys is cached from an earlier page, so the scan can usually stop once it has collected
+        // `limit` keys. Keep this step from walking far beyond that.
         if let (Some(limit), Some(_), None) = (limit, &known, &limit_key) {
             keys = keys.min(limit.max(PAGE_KEYS_MIN));
         }
@@ -183,7 +194,8 @@ impl Mvcc {
         walked
     }
 
-    /// Lets the next page use the count of a scan that is done.
+    /// Caches how many keys follow the last key that a finished scan has collected. The scan for the next page of the
+    /// range then need not count them again.
     pub fn remember_count(&mut self, scan: &Scan) {
         assert!(scan.done && scan.revision <= self.current, "the count is final");
         if let (Some(key), Some(limit)) = (scan.limit_key.clone(), scan.hits.collect.limit()) {
@@ -219,12 +231,12 @@ impl Mvcc {
         Some(row)
     }
 
-    /// Announces a [`Mvcc::read_cached`], so that the key's row can be prefetched.
+    /// Notes that [`Mvcc::read_cached`] will soon be called for `key`, so that its row can be prefetched into the CPU cache.
     pub fn expect_read(&mut self, key: &[u8]) {
         self.row_cache.expect(key);
     }
 
-    /// Empties the row cache, and sets its size. Until then nothing is cached.
+    /// Empties the row cache and sets its size in bytes. Nothing is cached before the first call.
     pub fn set_row_cache_bytes(&mut self, bytes: usize) {
         self.row_cache = RowCache::with_bytes(bytes);
     }

@@ -17,6 +17,8 @@ pub struct Change {
     pub kv: Bytes,
     /// True for a put that created the key (create revision = mod revision).
     pub created: bool,
+    /// The length of the user's value in `kv`.
+    pub value_bytes: u32,
 }
 
 impl Change {
@@ -79,11 +81,11 @@ pub struct Write<'a> {
     buffer: &'a mut Buffer,
     /// Number of changes so far, which is also the next sub-revision.
     next_sub: i64,
-    /// Number of range operations since the last [`Write::count`].
+    /// Number of range operations that [`Write::count`] has not yet added to the store's metrics.
     ranges: Cell<u64>,
-    /// Number of puts since the last [`Write::count`].
+    /// Number of puts that [`Write::count`] has not yet added to the store's metrics.
     puts: u64,
-    /// Number of delete operations since the last [`Write::count`].
+    /// Number of delete operations that [`Write::count`] has not yet added to the store's metrics.
     deletes: u64,
 }
 
@@ -117,10 +119,12 @@ impl Mvcc {
         self.replaced.shrink_to(CHANGES_KEPT_MAX);
     }
 
-    /// The row that a key had before the last write, if the row cache knew it. `change` is the revision of the key's put.
+    /// The row that the put at revision `change` has replaced, for `prev_kv`. Returns `None` unless that put belongs to
+    /// the last write and the old row was in the row cache.
     pub(crate) fn replaced_row(&self, change: Revision) -> Option<&Bytes> {
         let (_, row) = &self.replaced[self.replaced.binary_search_by_key(&change, |(at, _)| *at).ok()?];
-        // A nested transaction can put a key twice.
+        // Nested transactions can put a key twice in one revision. The row of the first put is not a valid `prev_kv`
+        // for the second.
         KeyValueRef::decode(row).is_ok_and(|old| old.mod_revision < change.main).then_some(row)
     }
 }
@@ -142,7 +146,8 @@ impl Write<'_> {
             lease,
         });
 
-        // A watcher that wants `prev_kv` can take the replaced row, and need not read the file.
+        // If the row cache has the key's previous row, save that row in `replaced`, so that a watcher with `prev_kv`
+        // need not read it from the file.
         let Mvcc { row_cache, rows, replaced, .. } = self.mvcc;
         if let Some(old) = row_cache.replace(key, &kv, |old| rows.copy(old)) {
             replaced.push((at, old));
@@ -154,6 +159,7 @@ impl Write<'_> {
             tombstone: false,
             kv,
             created: now.created == at.main,
+            value_bytes: value.len() as u32,
         });
         self.next_sub += 1;
     }
@@ -171,7 +177,7 @@ impl Write<'_> {
             row_cache.evict(key);
             self.buffer.put_row(RowKey { tombstone: true, ..at.into() }, kv.clone());
             on_delete(key, last.modified);
-            changes.push(Change { revision: at, tombstone: true, kv, created: false });
+            changes.push(Change { revision: at, tombstone: true, kv, created: false, value_bytes: 0 });
 
             let tombstone = at;
             at.sub += 1;
@@ -217,7 +223,7 @@ impl Write<'_> {
         self.mvcc.value(self.buffer, revision)
     }
 
-    /// See [`Mvcc::keys_within`].
+    /// Counts the index keys in a range, including deleted ones, up to `max`.
     pub fn keys_within(&self, range: &KeyRange, max: usize) -> usize {
         self.mvcc.keys_within(range, max)
     }
@@ -227,7 +233,8 @@ impl Write<'_> {
         self.ranges.set(self.ranges.get() + 1);
     }
 
-    /// Adds the operations since the last call to the store's metrics, where they count as one transaction.
+    /// Adds the operations that this write has made since the last call of this method to the store's metrics, where
+    /// they count as one transaction.
     pub fn count(&mut self) {
         let puts = std::mem::take(&mut self.puts);
         let deletes = std::mem::take(&mut self.deletes);
@@ -238,7 +245,7 @@ impl Write<'_> {
     pub fn end(mut self) {
         self.count();
         self.mvcc.current += i64::from(self.changed());
-        // `drop` panics unless the write looks unchanged.
+        // Mark the write as unchanged, because `drop` panics for a write that has changes.
         self.next_sub = 0;
     }
 

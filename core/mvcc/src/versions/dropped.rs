@@ -1,18 +1,20 @@
-//! The rows whose versions a compaction has dropped from the index.
+//! The rows that a compaction has dropped from the index and must still delete from the database.
 //!
-//! They arrive by key, and leave by revision, which is the order of the file. Each takes eight bytes meanwhile. They are
-//! *filed* into groups of adjacent revisions, and a group is sorted when it is reached, so no step handles all of them.
+//! They are added in key order, and taken out in revision order, which is the order of the file. Each takes eight bytes
+//! meanwhile. To *file* a row is to put it into a group of adjacent revisions. A group is sorted only when its rows are
+//! taken, so no single step sorts all rows.
 
 use super::list::VersionList;
 use backend::row_key::RowKey;
 use std::collections::BTreeMap;
 
-/// Main revisions per group. A group of full transactions is sorted in a few milliseconds.
+/// Number of main revisions whose dropped rows are sorted together. Even if each revision is a transaction of the
+/// maximum size, the sort takes a few milliseconds.
 const GROUP_REVISIONS: i64 = 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Row {
-    /// The main revision, counted from the group's first.
+    /// The row's main revision, minus the first main revision of its group.
     offset: u16,
     sub: u32,
     tombstone: bool,
@@ -20,17 +22,19 @@ struct Row {
 
 #[derive(Debug, Default)]
 pub(crate) struct Dropped {
-    /// Lists, each with the number of its versions that are not filed yet. One key can have millions.
+    /// The dropped versions of each key that are still to be sorted into `groups`. The number says how many of the list's
+    /// versions are left. They are moved in steps, because one key can have millions of versions.
     unfiled: Vec<(VersionList, usize)>,
-    /// The filed rows, by the first main revision of their group.
+    /// The dropped rows in groups of [`GROUP_REVISIONS`] main revisions, by each group's first revision. A group is unsorted.
     groups: BTreeMap<i64, Vec<Row>>,
-    /// The group that is being taken, in descending order.
+    /// The rest of the group of dropped rows with the lowest revisions, sorted in descending order. [`Dropped::pop_if`] pops
+    /// from its end.
     sorted: Vec<Row>,
-    /// The first main revision of that group.
+    /// The first main revision of the group in `sorted`.
     sorted_from: i64,
-    /// True if the index has kept any version up to the compaction's revision.
+    /// True if the compaction has kept at least one key version at or below the compaction revision.
     pub has_survivor: bool,
-    /// The number of rows that have been filed.
+    /// The number of rows added to `groups` so far, including those already taken out.
     pub count: u64,
 }
 
@@ -48,7 +52,8 @@ impl Dropped {
         self.unfiled.push((list, len));
     }
 
-    /// Files up to `rows` rows. Returns true if none is left to file.
+    /// Moves up to `rows` dropped versions from the per-key lists into the groups by revision. Returns true if none is
+    /// left to move.
     pub fn file(&mut self, mut rows: usize) -> bool {
         while let Some((list, unfiled)) = self.unfiled.pop() {
             let left = unfiled.saturating_sub(rows);
@@ -64,7 +69,8 @@ impl Dropped {
         true
     }
 
-    /// Takes the lowest row, if it meets the condition. All rows must be filed.
+    /// Removes and returns the dropped row with the lowest revision, if it meets `condition`. First call [`Dropped::file`]
+    /// until it returns true.
     pub fn pop_if(&mut self, condition: impl FnOnce(RowKey) -> bool) -> Option<RowKey> {
         debug_assert!(self.unfiled.is_empty());
         if self.sorted.is_empty() {

@@ -6,9 +6,9 @@ use prefetch_index::prefetch_index;
 
 #[derive(Debug)]
 pub(super) enum VersionList {
-    /// The usual history, in 8 bytes per version: successive puts, each the first change of its revision.
+    /// The compact form, 8 bytes per version, for the usual history: consecutive puts, each with sub-revision 0.
     Puts { created: i64, first_version: i64, revisions: Vec<i64> },
-    /// Any other history, in 32 bytes per version.
+    /// The general form, 32 bytes per version, for a history with tombstones or other sub-revisions.
     Full(Vec<KeyState>),
 }
 

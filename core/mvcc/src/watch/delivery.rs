@@ -1,11 +1,12 @@
-//! The responses that the hub queues for watch streams.
+//! The responses that the watch hub ([`super::Hub`]) queues for watch streams.
 
 use super::{Event, StoredEvents};
 
 /// Identifies a watch stream; assigned by the caller.
 pub type StreamId = u64;
 
-/// One response for a stream, or several if its events are many. Deliveries must be sent in the order in which `Hub::take` returns them.
+/// One response for a watch stream, or several if it has many events. Deliveries must be sent in the order in which
+/// `Hub::take` returns them.
 #[derive(Debug)]
 pub enum Delivery {
     Created {
@@ -18,7 +19,8 @@ pub enum Delivery {
         watch_id: i64,
         revision: i64,
     },
-    /// The watcher's next revision was compacted. The watcher stays on the stream until the client cancels it.
+    /// The next revision that the watcher needs has been compacted. The watcher stays registered on its stream until the
+    /// client cancels it.
     Compacted {
         stream: StreamId,
         watch_id: i64,
@@ -27,7 +29,8 @@ pub enum Delivery {
     Events {
         stream: StreamId,
         watch_id: i64,
-        /// With this delivery, the watcher has all its events up to this revision. The store may be further ahead.
+        /// Once these events are sent, the watcher has all its events up to this revision. The store's current revision may
+        /// be higher.
         revision: i64,
         fragment: bool,
         events: Events,
@@ -40,10 +43,10 @@ pub enum Delivery {
     },
 }
 
-/// The events of one delivery.
+/// The events of one [`Delivery`]: either in memory, or still to be read from the database.
 #[derive(Debug)]
 pub enum Events {
     Loaded(Vec<Event>),
-    /// The events are too many to load at once, or a previous value is not in memory.
+    /// Events that a reader thread must load, because they are too many to hold at once or a `prev_kv` is not in memory.
     Stored(Box<StoredEvents>),
 }

@@ -7,7 +7,8 @@ use crate::{Change, Length, Revision, json_len};
 use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 
-/// Streams share the encoding of events from this many bytes on. Below that, a copy is cheaper than its bookkeeping.
+/// Events of at least this many bytes are encoded once and shared by all streams. For smaller events, a copy per stream
+/// is cheaper than the bookkeeping.
 pub const SHARED_BYTES_MIN: usize = 4 << 10;
 
 /// The field number of `events` in a `WatchResponse`.
@@ -21,18 +22,18 @@ const TYPE_DELETE: u64 = 1;
 /// Field number of a tombstone's mod revision inside its `KeyValue`.
 const KV_FIELD_MOD_REVISION: u32 = 3;
 
-/// Cloning an event shares its rows.
+/// A watch event: a put or a delete, optionally with the previous `KeyValue`. Clones share the encoded rows.
 #[derive(Clone, Debug)]
 pub struct Event {
     at: Revision,
     is_delete: bool,
     kv: Bytes,
     prev: Option<Bytes>,
-    /// The size of the `mvccpb.Event`.
+    /// Bytes of the encoded `mvccpb.Event`, without its tag and length prefix.
     body_len: usize,
 }
 
-/// Events with the same ID have the same encoding.
+/// Identifies an event across watchers. Events with the same ID have the same encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventId {
     at: Revision,
@@ -40,14 +41,14 @@ pub struct EventId {
 }
 
 impl Event {
-    /// `prev` is the key's previous `KeyValue`.
+    /// Builds the event for a change. `prev` is the key's previous `KeyValue`, encoded, if the event is to include it.
     #[inline]
     pub(super) fn new(change: &Change, prev: Option<Bytes>) -> Event {
         let body_len = body_len(change, prev.as_ref().map(Bytes::len));
         Event { at: change.revision, is_delete: change.tombstone, kv: change.kv.clone(), prev, body_len }
     }
 
-    /// The length of a change's event, given that of its previous row.
+    /// The encoded length of the event for `change`, without building it. `prev` is the length of its `prev_kv`, if it has one.
     pub(super) fn measure(change: &Change, prev: Option<Length>) -> Length {
         Length {
             protobuf: field_len(body_len(change, prev.map(|row| row.protobuf))),
@@ -109,14 +110,15 @@ fn body_len(change: &Change, prev_len: Option<usize>) -> usize {
     type_and_kv + prev_len.map_or(0, field_len)
 }
 
-/// `deleted_at` is the revision of a tombstone.
+/// The JSON length of an event. `deleted_at` is the revision of the deletion, or `None` for a put. `prev_len` is the
+/// JSON length of `prev_kv`.
 fn event_json_len(row: &[u8], deleted_at: Option<i64>, prev_len: Option<usize>) -> usize {
     let kind = deleted_at.map_or(0, |_| json_len::quoted("type", "DELETE".len()));
     let kv = json_len::row(row) + json_len::number("mod_revision", deleted_at.unwrap_or(0));
     json_len::object(kind + json_len::field("kv", kv) + json_len::field("prev_kv", prev_len.unwrap_or(0)))
 }
 
-/// A tombstone's row stores only the key, so its event adds the mod revision.
+/// The encoded length of a delete event's `KeyValue`. The stored tombstone has only the key, and the event adds `mod_revision`.
 fn tombstone_len(row: &[u8], at: Revision) -> usize {
     row.len() + 1 + encoded_len_varint(at.main as u64)
 }
@@ -144,6 +146,7 @@ mod tests {
             tombstone,
             kv: kv.encode_to_vec().into(),
             created: false,
+            value_bytes: kv.value.len() as u32,
         };
         let prev = mvccpb::KeyValue { key: kv.key.clone(), version: 9, ..Default::default() };
         let event = Event::new(&change, Some(prev.encode_to_vec().into()));

@@ -20,19 +20,21 @@ use std::collections::btree_map;
 /// millisecond of work.
 pub const WATCHERS_PER_SLICE: usize = 1024;
 
-/// [`Hub::close`] removes this many watchers itself, so that a typical stream needs no further turn.
+/// Closing a watch stream frees up to this many of its watchers immediately, which for a typical stream is all of them.
+/// [`Hub::remove_closed`] frees the rest later.
 const WATCHERS_PER_CLOSE: usize = 16;
 
-/// Limit on the matches between one entry's changes and watchers, beyond one for each change. They take 4 MB. A large
-/// deletion under a prefix with many watchers would otherwise need memory for the product of the two numbers.
+/// Limits the (watcher, change) pairs that are collected for one applied entry to this many (4 MB), plus one per change.
+/// Without a limit, a large delete under a prefix with many watchers would need one pair for every key and every watcher.
 const MATCHES_MAX: usize = 1 << 18;
 
-/// Like [`QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams. It
-/// limits the work of a turn, so shared bytes do not count.
+/// Maximum bytes of events queued for all streams together between two calls of [`Hub::take`]. The limit per stream,
+/// [`QUEUED_BYTES_MAX`], is not enough with thousands of streams. The purpose is to bound how much the main loop copies.
+/// Large events are shared between streams instead of copied, so they do not count.
 pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 
-/// Approximate limit on the bytes of events that one pass over history queues for all its watchers. Sending that much
-/// takes a few milliseconds.
+/// Approximate limit on the bytes of events that one read of history queues for all lagging watchers together. Sending
+/// that much takes a few milliseconds.
 pub const PASS_QUEUED_BYTES_MAX: usize = 2 << 20;
 
 /// Estimated bytes of memory per watcher, excluding its range.
@@ -65,9 +67,9 @@ pub enum Refused {
 enum WatcherState {
     /// Gets changes as they are applied.
     Synced,
-    /// Waits for history from `next` on.
+    /// The watcher has missed changes (etcd's "unsynced"), and waits to get them from history, starting at its revision `next`.
     Behind,
-    /// Was sent [`Delivery::Compacted`], and gets no more events.
+    /// The watcher has been told that its next revision is compacted, and gets no more events.
     Compacted,
 }
 
@@ -78,12 +80,13 @@ struct Watcher {
     selection: Selection,
     /// The first revision that the watcher has not seen.
     next: i64,
-    /// The requested start revision, or 0. No progress is reported below it.
+    /// The start revision that the client has requested, or 0. The watcher gets no progress notifications until the store
+    /// reaches it.
     start: i64,
     fragment: bool,
     progress_notify: bool,
     state: WatcherState,
-    /// True if events were queued for the watcher since the last [`Hub::progress_tick`].
+    /// True if events were queued for the watcher since the last round of periodic progress notifications.
     sent: bool,
 }
 
@@ -100,10 +103,18 @@ fn bytes(range: &KeyRange) -> usize {
 }
 
 impl Watcher {
-    /// Records that the watcher is sent `events`, which are all that it wants up to `revision`.
+    /// Sets the watcher's next revision. It must not decrease, or the watcher would get events twice.
+    #[inline]
+    fn advance_to(&mut self, next: i64) {
+        assert!(next >= self.next, "a watcher's next revision never falls");
+        self.next = next;
+    }
+
+    /// Wraps `events` in a response for this watcher, and advances the watcher past `revision`. `events` must be all of the
+    /// watcher's unsent events up to that revision.
     #[inline]
     fn receive(&mut self, events: Events, revision: i64) -> Delivery {
-        self.next = revision + 1;
+        self.advance_to(revision + 1);
         self.sent = true;
         Delivery::Events {
             stream: self.stream,
@@ -114,7 +125,8 @@ impl Watcher {
         }
     }
 
-    /// Makes a synced watcher read history, from `revision` at the earliest. The caller removes it from [`Ranges`].
+    /// Marks a synced watcher as lagging: it reads from history, starting at `revision` or at its own next revision if
+    /// that is later. The caller must remove it from the synced watchers' [`Ranges`].
     fn fall_behind(&mut self, key: usize, revision: i64, stream: &mut Stream, behind: &mut Behind) {
         self.state = WatcherState::Behind;
         self.next = self.next.max(revision);
@@ -122,7 +134,8 @@ impl Watcher {
         behind.add(stream, self.next, key);
     }
 
-    /// Makes a watcher that is in neither table synced if it has seen `revision`, and lagging otherwise.
+    /// Adds the watcher to the synced watchers if it has seen the store's current `revision`, and to the lagging ones
+    /// (`behind`) otherwise. It must not be in either yet.
     fn register(
         &mut self,
         key: usize,
@@ -142,7 +155,8 @@ impl Watcher {
     }
 }
 
-/// A change in the range of a synced watcher. Sorting groups the matches by watcher, and keeps its changes in order.
+/// A change that lies in the key range of a synced watcher. Sorting these values groups them by watcher, and keeps each
+/// watcher's changes in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Match {
     watcher_key: usize,
@@ -156,21 +170,27 @@ pub struct Hub {
     /// Approximate bytes of memory of all watchers.
     bytes: usize,
     streams: FxHashMap<StreamId, Stream>,
-    /// The watcher keys of closed streams. These watchers get no events, and wait for [`Hub::remove_closed`].
+    /// For each closed stream, the keys in `watchers` that are still to be freed by [`Hub::remove_closed`]. These
+    /// watchers get no events.
     closed: Vec<btree_map::IntoValues<i64, usize>>,
     synced: Ranges,
     behind: Behind,
     next_key: usize,
-    /// The deliveries that wait for [`Hub::take`].
+    /// All watchers that were created with a start revision beyond the store's next revision have a key in `watchers` below
+    /// this value. See [`Hub::future_mark`].
+    future_mark: usize,
+    /// The queued watch responses, which the next [`Hub::take`] returns.
     out: Vec<Delivery>,
     passes: Passes,
-    /// Number of [`Hub::take`] calls so far.
+    /// The number of [`Hub::take`] calls so far. Each stream tags its count of queued bytes with this number, so
+    /// incrementing it resets all those counts at once.
     epoch: u64,
-    /// Bytes of events in `out` that are not shared.
+    /// Bytes of the events in `out`, excluding large events whose encoding is shared between streams.
     queued: usize,
     /// A buffer that [`Hub::notify`] reuses.
     matched: Vec<Match>,
-    /// The part of [`ALL_QUEUED_BYTES_MAX`] for which there is no memory; see [`Hub::set_room`].
+    /// For lack of memory, the hub may queue this many bytes of events fewer than its normal limit,
+    /// [`ALL_QUEUED_BYTES_MAX`]. Set by [`Hub::set_room`].
     withheld: usize,
     is_memory_short: bool,
 }
@@ -180,7 +200,7 @@ impl Hub {
         self.streams.entry(stream).or_insert_with(|| Stream::new(stream, &self.behind));
     }
 
-    /// Ends a stream. If it has many watchers, [`Hub::remove_closed`] frees them in slices.
+    /// Ends a watch stream. If it has many watchers, later calls of [`Hub::remove_closed`] free most of them.
     pub fn close(&mut self, stream: StreamId) {
         let Some(mut closed) = self.streams.remove(&stream) else { return };
         self.behind.remove_all(&mut closed);
@@ -209,26 +229,30 @@ impl Hub {
         }
     }
 
-    /// Limits the bytes of events that wait for [`Hub::take`]; the last delivery may exceed the limit. Watchers for which there
-    /// is no room fall behind. With no room at all, no pass over history starts.
+    /// Limits the bytes of events that wait for [`Hub::take`]; the last response queued may exceed the limit. A watcher
+    /// whose events do not fit falls behind, and reads them from history later. With a limit of 0, no read of history
+    /// starts.
     pub fn set_room(&mut self, bytes: usize) {
         self.withheld = ALL_QUEUED_BYTES_MAX.saturating_sub(bytes);
     }
 
-    /// While memory is short, a turn queues only as much history for a stream as [`Hub::set_pace`] allows. Live events
-    /// are exempt: an idle stream has no pace yet, and would fall behind although its client reads.
+    /// Sets whether the member is short of memory. If so, a lagging stream gets past events only as fast as its client has
+    /// been reading (see [`Hub::set_pace`]). Live events are exempt: an idle stream has not yet shown how fast its client
+    /// reads, and would fall behind needlessly.
     pub fn set_memory_short(&mut self, is_short: bool) {
         self.is_memory_short = is_short;
     }
 
-    /// `bytes` must be above 0.
+    /// Sets how many bytes of past events may be queued for the stream between two calls of [`Hub::take`] while memory
+    /// is short. `bytes` must be above 0.
     pub fn set_pace(&mut self, stream: StreamId, bytes: usize) {
         if let Some(stream) = self.streams.get_mut(&stream) {
             stream.paced_bytes = bytes;
         }
     }
 
-    /// Notes that the stream's receiver copies its events, so that large ones count towards the limits of a turn too.
+    /// Notes that the stream's transport copies every event instead of sharing its encoding. Large events for this stream
+    /// then count towards the limit on queued bytes for all streams, [`ALL_QUEUED_BYTES_MAX`].
     pub fn set_copies_events(&mut self, stream: StreamId) {
         if let Some(stream) = self.streams.get_mut(&stream) {
             stream.copies_events = true;
@@ -239,13 +263,15 @@ impl Hub {
         ALL_QUEUED_BYTES_MAX - self.withheld
     }
 
-    /// True if watchers would catch up with more room.
+    /// True if lagging watchers could catch up, but must wait for memory: the limit on queued events is 0 (see
+    /// [`Hub::set_room`]).
     #[inline]
     pub fn lacks_room(&self) -> bool {
         self.room() == 0 && self.behind.has_due()
     }
 
-    /// Sets whether a stream is blocked by backpressure. The watchers of a blocked stream fall behind.
+    /// Sets whether a stream is blocked because its client reads too slowly. The watchers of a blocked stream get no live
+    /// events, and later read what they have missed from history.
     pub fn set_blocked(&mut self, stream: StreamId, blocked: bool) {
         if let Some(stream) = self.streams.get_mut(&stream) {
             self.behind.set_blocked(stream, blocked);
@@ -261,16 +287,36 @@ impl Hub {
         self.bytes
     }
 
-    /// Number of watchers that are waiting for a pass over history.
+    /// Number of watchers that are behind the current revision and wait for past events (etcd's "slow watchers").
     pub fn slow_count(&self) -> usize {
         self.behind.count()
+    }
+
+    pub fn watcher_count_of(&self, stream: StreamId) -> usize {
+        self.streams.get(&stream).map_or(0, |stream| stream.watchers.len())
     }
 
     pub fn stream_count(&self) -> usize {
         self.streams.len()
     }
 
-    /// Takes the queued deliveries, in order for each stream.
+    /// The IDs and ranges of a stream's watchers, ascending from the ID `first`.
+    pub fn ranges(&self, stream: StreamId, first: i64) -> impl Iterator<Item = (i64, &KeyRange)> {
+        let keys =
+            self.streams.get(&stream).into_iter().flat_map(move |stream| stream.watchers.range(first..));
+        keys.map(|(watch_id, key)| (*watch_id, &self.watchers[key].selection.range))
+    }
+
+    /// The IDs of a stream's synced watchers: those for which all events up to the store's current `revision` have been
+    /// queued.
+    pub fn synced(&self, stream: StreamId, revision: i64) -> impl Iterator<Item = i64> {
+        let keys = self.streams.get(&stream).into_iter().flat_map(|stream| stream.watchers.values());
+        keys.map(|key| &self.watchers[key])
+            .filter(move |watcher| watcher.state == WatcherState::Synced && revision >= watcher.start)
+            .map(|watcher| watcher.watch_id)
+    }
+
+    /// Takes the queued watch responses. Those of each stream are in the order in which they must be sent.
     pub fn take(&mut self) -> Vec<Delivery> {
         self.epoch += 1;
         self.queued = 0;
@@ -298,6 +344,9 @@ impl Hub {
         let start = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         if request.start_revision > revision {
             stream.future_starts.insert(Position { revision: start, key });
+        }
+        if start > revision + 1 {
+            self.future_mark = self.next_key;
         }
 
         self.bytes += request.bytes();
@@ -327,6 +376,31 @@ impl Hub {
         self.out.push(Delivery::Canceled { stream: stream_id, watch_id, revision });
     }
 
+    /// Returns a number that identifies the watchers created so far with a future start revision (one beyond the store's
+    /// next revision). Passing it to [`Hub::cancel_future`] later cancels only those watchers, and none created after this
+    /// call.
+    #[inline]
+    pub fn future_mark(&self) -> usize {
+        self.future_mark
+    }
+
+    /// Cancels the watchers whose start revision is above `revision + 1`, and tells their clients that it is compacted.
+    /// After a restore has lowered the store's revision, such watchers would silently miss writes. Only watchers that
+    /// existed when [`Hub::future_mark`] returned `mark` are canceled.
+    pub fn cancel_future(&mut self, mark: usize, revision: i64) {
+        let first = Position { revision: revision + 2, key: 0 };
+        let future = self.streams.values().flat_map(|stream| stream.future_starts.range(first..));
+        let mut keys: Vec<usize> = future.map(|start| start.key).filter(|key| *key < mark).collect();
+        keys.sort_unstable();
+
+        for key in keys {
+            let Watcher { stream, watch_id, .. } = self.watchers[&key];
+            self.streams.get_mut(&stream).and_then(|stream| stream.watchers.remove(&watch_id));
+            self.drop_watcher(key);
+            self.out.push(Delivery::Compacted { stream, watch_id, compact_revision: revision });
+        }
+    }
+
     fn drop_watcher(&mut self, key: usize) {
         let Some(watcher) = self.watchers.remove(&key) else { return };
         self.bytes -= bytes(&watcher.selection.range);
@@ -334,7 +408,7 @@ impl Hub {
             self.synced.remove(&watcher.selection.range, key);
         }
 
-        // A closed stream is removed before its watchers are.
+        // The stream may be gone: closing a stream removes it at once, and frees its watchers later.
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
         stream.future_starts.remove(&Position { revision: watcher.start, key });
         match watcher.state {
@@ -381,7 +455,8 @@ impl Hub {
         for (change_index, change) in changes.iter().enumerate() {
             self.synced.lookup(change.key(), |watcher_key| matched.push(Match { watcher_key, change_index }));
             if matched.len() > MATCHES_MAX + changes.len() {
-                // These watchers read the revision from history instead, which bounds the memory for matches.
+                // The list of (watcher, change) pairs has reached its memory limit. Mark the watchers in it as lagging, so
+                // that they read this revision from history instead.
                 for Match { watcher_key, .. } in matched.drain(..) {
                     self.unsync(watcher_key, revision);
                 }
@@ -398,7 +473,7 @@ impl Hub {
         self.matched = matched;
     }
 
-    /// Makes a watcher read history from `revision` on, if it is synced. The watcher of a closed stream is freed.
+    /// If the watcher is synced, makes it lag and read history from `revision` on. If its stream is closed, frees it instead.
     #[cold]
     fn unsync(&mut self, key: usize, revision: i64) {
         let is_synced = |watcher: &&mut Watcher| watcher.state == WatcherState::Synced;
@@ -412,7 +487,8 @@ impl Hub {
         self.synced.remove(&watcher.selection.range, key);
     }
 
-    /// Queues one watcher's events of a revision. If they cannot be queued now, the watcher falls back to history.
+    /// Queues one watcher's events of a revision. If the queue is full or the stream is blocked, the watcher is marked as
+    /// lagging and reads them from history later.
     fn deliver(&mut self, group: &[Match], changes: &mut Changes<'_>, revision: i64) {
         let key = group[0].watcher_key;
         let is_full = self.queued >= self.room();
@@ -429,7 +505,7 @@ impl Hub {
         }
 
         let indexes = group.iter().map(|matched| matched.change_index);
-        if let Some(events) = changes.events(&watcher.selection, indexes) {
+        if let (Some(events), _) = changes.events(&watcher.selection, indexes) {
             self.queued += stream.queue(self.epoch, &events);
             self.out.push(watcher.receive(events, revision));
         }

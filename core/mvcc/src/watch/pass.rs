@@ -1,47 +1,105 @@
-//! A pass over history: a piece of past changes, which a reader thread loads and sorts for all watchers that lack it.
+//! A *pass over history*: a reader thread loads a span of past changes and sorts them by key, for all lagging watchers whose
+//! next revision is in that span. A pass for watchers of single keys loads only the rows that the key index lists for them.
 
 use super::{StreamId, stored::PreviousRow};
-use crate::{Change, Error, KeyRange, Mvcc, history};
-use backend::View;
+use crate::{
+    Change, Error, KeyRange, Mvcc, RangeEnd,
+    history::{history, history_at},
+};
+use backend::{View, row_key::RowKey};
+use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum number of main revisions that one pass over history reads.
 pub const REVISIONS_PER_PASS_MAX: usize = 1000;
 
-/// Limit on the previous values that one turn finds in the key index, about a millisecond of work.
+/// A pass for single keys takes no further key once it would have this many rows.
+const ROWS_PER_PASS_MAX: usize = 2 * REVISIONS_PER_PASS_MAX;
+
+/// Maximum number of `prev_kv` lookups in the key index per turn of the main loop, about a millisecond of work.
 const LOOKUPS_PER_SLICE: usize = 4096;
 
-/// A pass that has yet to be read.
+/// A job that reads a span of past changes for lagging watchers. Run it with [`CatchUp::read`].
 #[derive(Debug)]
 pub struct CatchUp {
     /// First revision to read.
     pub(super) from: i64,
-    /// Last revision to read: the store's current revision when the pass began.
+    /// Last revision to read: at most the store's current revision when this job was created.
     pub(super) to: i64,
-    /// The stream for which the pass was begun. It is served first.
+    /// The only keys whose changes are read; `None` for all keys.
+    pub(super) only: Option<KeyRows>,
+    /// The stream for which this read of history was started. Its watchers are served first.
     pub(super) stream: StreamId,
-    /// Watchers from this key on are younger than the pass. A compaction may have preceded them, so it skips them.
+    /// The key that `Hub::watchers` would have given to the next watcher when this job was created. Watchers created later
+    /// are not served from this job, because their start revision may have been compacted meanwhile, and they must then get
+    /// an error.
     pub(super) next_key: usize,
 }
 
-/// The result of a pass, for [`super::Hub::caught_up`].
+/// Some keys, and all their rows in the span of a pass.
+#[derive(Debug)]
+pub(super) struct KeyRows {
+    keys: BTreeSet<Bytes>,
+    rows: Vec<RowKey>,
+}
+
+/// The past changes that [`CatchUp::read`] has loaded, to be passed to [`super::Hub::caught_up`].
 #[derive(Debug)]
 pub struct History {
     pub(super) pass: CatchUp,
     pub(super) view: Arc<View>,
-    /// All changes in `pass.from..next`.
+    /// The changes of the pass's keys with a main revision in `pass.from..next`, in revision order.
     pub(super) changes: Vec<Change>,
     pub(super) next: i64,
     /// The indexes of `changes`, ordered by their keys.
     by_key: Vec<usize>,
-    /// The result of [`History::find_previous_rows`] so far.
+    /// Where the `prev_kv` of each change is stored, as far as [`History::find_previous_rows`] has looked them up.
     previous_rows: Vec<PreviousRow>,
 }
 
 impl CatchUp {
-    /// Reads the pass from a view that was taken when it began. Runs on any thread.
-    pub fn read(self, view: View, revisions_max: usize) -> Result<History, Error> {
-        let (changes, next) = history(&view, self.from, self.to + 1, revisions_max)?;
+    /// Limits the pass to single keys, if the first of the watchers' `ranges` is one. The pass then ends early if that key has
+    /// many rows. Further keys are added for as long as their rows fit.
+    pub(super) fn narrow_to<'a>(&mut self, mut ranges: impl Iterator<Item = &'a KeyRange>, mvcc: &Mvcc) {
+        let index = mvcc.index();
+        let is_single = |range: &&KeyRange| range.end == RangeEnd::Single;
+        let Some(first) = ranges.next().filter(is_single).filter(|_| index.has_all_rows_from(self.from))
+        else {
+            return;
+        };
+        if let Some(last) = index.rows_from(&first.key, self.from).nth(REVISIONS_PER_PASS_MAX) {
+            self.to = last.main;
+        }
+
+        let rows_of = |key| index.rows_from(key, self.from).take_while(|row| row.main <= self.to);
+        let mut keys = BTreeSet::from([first.key.clone()]);
+        let mut rows = Vec::from_iter(rows_of(&first.key));
+        for KeyRange { key, .. } in ranges.filter(is_single) {
+            if keys.contains(key) {
+                continue;
+            }
+            let count = rows.len();
+            rows.extend(rows_of(key).take(ROWS_PER_PASS_MAX));
+            if rows.len() >= ROWS_PER_PASS_MAX {
+                rows.truncate(count);
+                break;
+            }
+            keys.insert(key.clone());
+        }
+        self.only = Some(KeyRows { keys, rows });
+    }
+
+    /// Reads the past changes, at most `revisions_max` revisions. `view` must have been taken when this job was
+    /// created. Runs on any thread.
+    pub fn read(mut self, view: View, revisions_max: usize) -> Result<History, Error> {
+        let (changes, next) = match &mut self.only {
+            Some(KeyRows { rows, .. }) => {
+                rows.sort_unstable();
+                history_at(&view, rows, self.to + 1, revisions_max)?
+            }
+            None => history(&view, self.from, self.to + 1, revisions_max)?,
+        };
 
         let mut by_key = Vec::from_iter(0..changes.len());
         by_key.sort_by_cached_key(|index| changes[*index].key());
@@ -50,6 +108,14 @@ impl CatchUp {
 }
 
 impl History {
+    /// True if the pass has read all changes in a range.
+    pub(super) fn covers(&self, range: &KeyRange) -> bool {
+        self.pass
+            .only
+            .as_ref()
+            .is_none_or(|only| range.end == RangeEnd::Single && only.keys.contains(&range.key))
+    }
+
     /// The indexes of the changes in a range, ordered by their keys.
     pub(super) fn within(&self, range: &KeyRange) -> &[usize] {
         let key = |index: &usize| self.changes[*index].key();
@@ -57,12 +123,14 @@ impl History {
         &rest[..rest.partition_point(|index| range.contains(key(index)))]
     }
 
-    /// True if the pass has a large revision, within which it cannot end. Its previous values then need several turns.
+    /// True if there are too many changes to look up their `prev_kv` in one turn of the main loop. That happens when a
+    /// revision has many changes, because a read never stops within a revision.
     pub(super) fn is_long(&self) -> bool {
         self.changes.len() > LOOKUPS_PER_SLICE
     }
 
-    /// Finds the next slice of previous values. Returns them all once they are complete.
+    /// Looks up where the `prev_kv` of the next [`LOOKUPS_PER_SLICE`] changes is stored. Returns the list for all
+    /// changes once it is complete, and `None` until then.
     pub(super) fn find_previous_rows(&mut self, mvcc: &Mvcc) -> Option<Arc<Vec<PreviousRow>>> {
         let rest = &self.changes[self.previous_rows.len()..];
         self.previous_rows.reserve_exact(rest.len());

@@ -7,7 +7,8 @@ use std::collections::{BTreeSet, HashMap};
 
 #[derive(Debug, Default)]
 pub struct Ranges {
-    /// Clients choose the keys, so the hasher is randomly keyed. Iterating over this map would break determinism.
+    /// The watchers of single keys. Clients choose the keys, so the hasher is randomly keyed. Do not iterate over this
+    /// map: its random order would break determinism.
     keys: HashMap<Bytes, BTreeSet<usize>>,
     intervals: Intervals<usize>,
 }

@@ -1,7 +1,8 @@
-//! Events that a reader thread loads from the database, as fast as their client reads.
+//! Watch events that a reader thread loads from the database, no faster than the client reads them.
 //!
-//! A message begins with its length, so the rows are walked twice: to measure a message, and to send it. Both walks
-//! must see the same rows. A view guarantees that, and so does any later view until a compaction reaches them.
+//! A gRPC message begins with its length, so the rows are read twice: to measure the message, and to send it. Both reads
+//! must see the same rows. An immutable view (read snapshot) of the database guarantees that, and so does any later view
+//! until a compaction reaches the rows.
 
 use super::{Event, selection::Selection};
 use crate::{Change, Error, Length, Mvcc, Revision, history, json_len, store::scan::missing};
@@ -12,29 +13,33 @@ use std::sync::{
     atomic::{AtomicU32, Ordering::Relaxed},
 };
 
-/// Limit on the bytes of a response with several revisions. Many clients accept 4 MB, which a single revision rarely exceeds.
+/// Maximum bytes of a watch response that spans several revisions. Many clients accept at most 4 MB. A single revision
+/// is not bound by this limit, but rarely exceeds 4 MB.
 pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// The fields before a response's events take fewer bytes than this.
+/// Upper bound on the bytes of a `WatchResponse`'s fields other than `events`.
 const HEAD_BYTES_MAX: usize = 128;
 
-/// The bytes of rows that one job may read, a millisecond or two of work.
+/// Maximum bytes of rows that one job on a reader thread reads, a millisecond or two of work.
 const READ_BYTES_MAX: usize = 2 << 20;
 
-/// A shorter row counts as this many bytes of work.
+/// Each row counts as at least this many bytes against the limits on work, because even a tiny row has a fixed cost.
 const ROW_BYTES_MIN: usize = 512;
 
-/// Limit on the changes of a [`StoredEvents::is_short`] delivery, as in a small transaction.
+/// Loading a watcher's events counts as a short job if at most this many changes are left to read, as in a small
+/// transaction.
 const SHORT_CHANGES_MAX: usize = 16;
 
-/// A walk seeks past this many unwanted rows or more. Fewer are cheaper to read.
+/// If at least this many consecutive rows lie outside the watcher's key range, the reader seeks past them. A shorter run is
+/// cheaper to read and discard.
 const GAP_ROWS_MIN: usize = 32;
 
-/// The place of a change's previous value. All watchers of the change share it.
+/// Where the `prev_kv` of a change is stored, and its length. All watchers of the change share this value.
 #[derive(Debug)]
 pub(super) struct PreviousRow {
     at: Option<Revision>,
-    /// The row's [`Length`], each part 0 until it is known. Only the first watcher reads the row to measure it.
+    /// The row's length as protobuf and, in the next field, as JSON; 0 until known. Only the first watcher that needs the
+    /// length reads the row to measure it.
     protobuf_len: AtomicU32,
     json_len: AtomicU32,
 }
@@ -60,12 +65,14 @@ impl PreviousRow {
     }
 }
 
-/// False if the change has created its key, or if the revision before it is compacted.
+/// Whether the event for a change can have a `prev_kv`. It cannot if the change created its key, or if the revision
+/// before the change is compacted.
 pub(super) fn has_previous(change: &Change, mvcc: &Mvcc) -> bool {
     !change.created && change.revision.main > mvcc.compact_revision()
 }
 
-/// The bytes that a job may still read and return. Its last event may exceed them.
+/// The budget of one job on a reader thread: the bytes of rows that it may still read, and of events that it may still
+/// return. The job's last event may exceed the budget.
 #[derive(Debug)]
 pub struct Allowance {
     read_bytes: usize,
@@ -86,20 +93,21 @@ impl Allowance {
     }
 }
 
-/// A part of a response.
+/// A piece of a watch response that is sent incrementally: the start of a message, or some of its events.
 #[derive(Debug)]
 pub enum Part {
-    /// A message begins, whose events have this length. If it is a fragment, another message follows.
+    /// A new `WatchResponse` begins, whose events have `length` bytes in total. If `is_fragment`, the next message continues it.
     Begin {
         length: Length,
         is_fragment: bool,
-        /// The revision for the message's header, if later revisions of the delivery may follow.
+        /// Set if the watcher's events are split over several messages, and this message ends before their last revision. It
+        /// is the last revision in this message, which goes into the message's header.
         cut_after: Option<i64>,
     },
     Events(Vec<Event>),
 }
 
-/// A place among consecutive changes.
+/// A position in a list of changes, both as a revision and as an index into the list.
 #[derive(Clone, Copy, Debug)]
 struct Cursor {
     /// The next row is the first one at or after this revision.
@@ -107,18 +115,19 @@ struct Cursor {
     index: usize,
 }
 
-/// Changes outside the watcher's range. Without skipping them, each of many narrow watchers would walk a whole large revision.
+/// A run of changes outside the watcher's key range, which is skipped when the watcher's events are read from the database.
+/// Otherwise every watcher of a few keys would read all rows of a large revision.
 #[derive(Debug)]
 struct Gap {
     first_index: usize,
     end: Cursor,
 }
 
-/// The first events of a message.
+/// The total length and the last revision of the events measured so far for one message.
 #[derive(Clone, Copy, Debug, Default)]
 struct Extent {
     length: Length,
-    /// The revision of the last of them.
+    /// The main revision of the last measured event.
     revision: i64,
 }
 
@@ -128,14 +137,16 @@ impl Extent {
     }
 }
 
-/// A message that is being measured.
+/// The progress of measuring one `WatchResponse`, whose length must be known before it is sent.
 #[derive(Clone, Copy, Debug)]
 struct Draft {
     next: Cursor,
     all: Extent,
-    /// The events before the newest revision.
+    /// The events measured so far, except those of the latest revision among them. If that revision does not fit into the
+    /// message, the message contains only these events.
     earlier: Extent,
-    /// Clients join fragments into one response, so the last fragment of a revision must end with it.
+    /// True if the previous message was a fragment. This message must then contain only the rest of that fragment's
+    /// revision, because clients join fragments into one response.
     follows_fragment: bool,
 }
 
@@ -145,7 +156,8 @@ impl Draft {
     }
 }
 
-/// The place at which a message ends.
+/// Where a `WatchResponse` ends: inside a revision (as a fragment), between two revisions, or after the last of the events
+/// that are being loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     WithinRevision,
@@ -160,30 +172,34 @@ enum Phase {
     Finished,
 }
 
-/// One watcher's events among consecutive changes. Cloning is cheap.
+/// One watcher's events that are not in memory, and that [`StoredEvents::read`] loads from the database piece by piece.
+/// Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct StoredEvents {
     view: Arc<View>,
     selection: Selection,
-    /// One item for each change, if the watcher wants previous values.
+    /// Where the `prev_kv` of each change is stored; `None` if the watcher did not ask for `prev_kv`.
     previous: Option<Arc<Vec<PreviousRow>>>,
     unsent: Cursor,
     last: Cursor,
     gaps: Arc<[Gap]>,
-    /// The number of revisions after the first in which the watcher has events.
+    /// The number of distinct revisions in which the watcher has events here, minus one.
     further_revisions: usize,
-    /// A message with several events has fewer bytes of them than this.
+    /// A response is split into fragments before its events reach this many bytes, unless it has only one event.
+    /// `usize::MAX` disables fragments.
     fragment_bytes: usize,
     phase: Phase,
 }
 
 impl StoredEvents {
-    /// `indexes` ascend, and name the `changes` in the watcher's range. Returns `None` if there are none.
+    /// Prepares the events for the `changes` at `indexes`, which must be those in the watcher's key range, in ascending
+    /// order. Returns `None` if `indexes` is empty. Unless `is_sparse`, `changes` must be consecutive rows.
     pub(super) fn new(
         view: Arc<View>,
         selection: Selection,
         previous: Option<Arc<Vec<PreviousRow>>>,
         changes: &[Change],
+        is_sparse: bool,
         mut indexes: impl Iterator<Item = usize>,
     ) -> Option<StoredEvents> {
         let cursor = |index: usize| Cursor { at: changes[index].revision, index };
@@ -193,7 +209,7 @@ impl StoredEvents {
         let mut further_revisions = 0;
         let mut last = first.index;
         for index in indexes {
-            if index - last > GAP_ROWS_MIN {
+            if is_sparse || index - last > GAP_ROWS_MIN {
                 gaps.push(Gap { first_index: last + 1, end: cursor(index) });
             }
             further_revisions += usize::from(changes[index].revision.main != changes[last].revision.main);
@@ -217,7 +233,8 @@ impl StoredEvents {
         self.fragment_bytes = bytes;
     }
 
-    /// True if only a few rows are left, as when one previous value is not in memory.
+    /// True if only a few rows are left to read. That is typical when the events were left to a reader thread only because
+    /// one `prev_kv` was not in memory.
     pub fn is_short(&self) -> bool {
         self.last.index < self.unsent.index + SHORT_CHANGES_MAX
     }
@@ -226,13 +243,14 @@ impl StoredEvents {
         matches!(self.phase, Phase::Finished)
     }
 
-    /// The bytes that count towards the stream's limits. The size of a revision does not matter: its rows take no
-    /// memory yet, and a stream that is read at once must not lose its next events to a compaction because of them.
+    /// The bytes that these events count towards the limit on their stream's queued bytes. The result depends on the number
+    /// of revisions, not on the size of the rows, which are not in memory yet. If their size counted, one large revision
+    /// would make a fast client's watchers fall behind, and a compaction could cancel them.
     pub fn weight(&self) -> usize {
         size_of::<StoredEvents>() + self.further_revisions * ROW_BYTES_MIN
     }
 
-    /// The bytes of memory in use, with an equal part of the shared ones.
+    /// Approximate bytes of memory in use. The `prev_kv` list that several watchers share is divided equally among them.
     pub fn memory_bytes(&self) -> usize {
         let share = |rows: &Arc<Vec<PreviousRow>>| {
             rows.capacity() * size_of::<PreviousRow>() / Arc::strong_count(rows)
@@ -244,8 +262,8 @@ impl StoredEvents {
         &self.view
     }
 
-    /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a
-    /// compaction may have removed rows that are still needed.
+    /// Switches to `view`, a newer snapshot of the database, so that the pages of the old one can be reused. Keeps the
+    /// old view and returns false if a compaction may have removed rows that are still to be sent.
     pub fn renew_view(&mut self, view: &Arc<View>, mvcc: &Mvcc) -> bool {
         let has_all_rows = mvcc.compact_revision() < self.unsent.at.main;
         if has_all_rows {
@@ -254,7 +272,8 @@ impl StoredEvents {
         has_all_rows
     }
 
-    /// Returns the next parts, or none while a long message is measured. Runs on any thread.
+    /// Loads the next parts of the watcher's responses from the database, until the job's byte budget `allowance` is spent.
+    /// The result is empty while a long message is still being measured. Runs on any thread.
     pub fn read(&mut self, allowance: &mut Allowance) -> Result<Vec<Part>, Error> {
         let mut parts = Vec::new();
         while !allowance.is_spent() {
@@ -299,7 +318,7 @@ impl StoredEvents {
             draft.all = Extent { length, revision };
         }
 
-        // The filters may have left nothing.
+        // If the watcher's filters have rejected every remaining change, there is no message to send.
         Ok(if draft.all.is_empty() { Phase::Finished } else { self.begin(draft.all, End::OfDelivery, parts) })
     }
 
@@ -340,7 +359,7 @@ impl StoredEvents {
         })
     }
 
-    /// Advances by one change, and returns it if the watcher wants it.
+    /// Reads the next row and advances `next`. Returns the change if it is in the watcher's key range and passes its filters.
     fn select_next(
         &self,
         rows: &mut RowCursor,

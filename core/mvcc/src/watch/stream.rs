@@ -1,4 +1,4 @@
-//! The hub's state of one watch stream, and the order in which lagging watchers are served.
+//! The state that the watch hub keeps for one watch stream, and the order in which lagging watchers are served.
 //!
 //! A stream may have hundreds of thousands of watchers, so no operation here visits them all. Invariant: [`Behind`] lists
 //! exactly the *due* streams: those that have lagging watchers and are not blocked.
@@ -9,27 +9,29 @@ use std::{
     ops::RangeInclusive,
 };
 
-/// Estimated bytes of memory per delivery, excluding its events.
+/// Estimated bytes of memory per queued watch response, excluding its events.
 const DELIVERY_BYTES: usize = 100;
 
-/// Limit on the bytes of events queued for one stream between two calls of [`super::Hub::take`]. Beyond it, the
-/// stream's watchers fall behind and later read from history. The limit is needed because thousands of watchers on a
-/// stream could each match every change of a turn.
+/// Limit on the bytes of events queued for one stream between two calls of [`super::Hub::take`]. Beyond it, the stream's
+/// watchers fall behind and later read from history. The limit is needed because thousands of watchers on a stream could
+/// each match every change that is applied in one turn of the main loop.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 
-/// Limit on the streams that a pass searches for watchers between their ends. The others still have their own turns.
+/// One read of history also serves streams whose watchers lag at several revisions. This is the maximum number of such
+/// streams that are examined per read. The others are not starved, because history is also read for each waiting stream in
+/// rotation.
 const SPREAD_STREAMS_MAX: usize = 1024;
 
 /// A watcher at a revision. Positions are ordered by revision first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
     pub revision: i64,
-    /// The watcher key.
+    /// The watcher's key in `Hub::watchers`.
     pub key: usize,
 }
 
-/// The bytes that were queued for a stream in one epoch of the hub. They do not count in a later epoch, so the hub need
-/// not visit each stream to reset them.
+/// The bytes queued for a stream since the last `Hub::take`. `epoch` is the hub's number of `take` calls when the bytes were
+/// counted. A count with an older `epoch` is treated as 0, so `take` need not visit each stream to reset it.
 #[derive(Debug, Default)]
 struct Queued {
     epoch: u64,
@@ -39,31 +41,33 @@ struct Queued {
 #[derive(Debug, Default)]
 pub(super) struct Stream {
     id: StreamId,
-    /// Maps each watch ID to its watcher key, in ID order.
+    /// Maps each watch ID that the client sees to the watcher's key in `Hub::watchers`.
     pub watchers: BTreeMap<i64, usize>,
     /// The number of watchers that get changes as they are applied.
     pub synced_count: usize,
     /// The requested start revisions that lay in the future when their watchers were created.
     pub future_starts: BTreeSet<Position>,
-    /// The watchers that wait for history, by their next revision.
+    /// The lagging watchers, which wait for past events. They are ordered by the next revision that they need.
     behind: BTreeSet<Position>,
     next_id: i64,
     is_blocked: bool,
     queued: Queued,
-    /// The bytes that replace [`QUEUED_BYTES_MAX`] for history while memory is short.
+    /// While the member is short of memory, past events are queued for this stream only up to this many bytes, instead
+    /// of [`QUEUED_BYTES_MAX`].
     pub paced_bytes: usize,
-    /// The stream's receiver copies all events, so sharing them saves nothing.
+    /// True if the stream's transport copies every event, so that even large events cannot share their encoding with
+    /// other streams.
     pub copies_events: bool,
-    /// The stream's place in [`Behind::line`].
+    /// The stream's sequence number in [`Behind::line`], the queue of streams that wait for history. The lowest is served first.
     turn: u64,
-    /// The revision at which the stream's last turn began.
+    /// The revision at which the last read of history on behalf of this stream began.
     turn_from: i64,
 }
 
-/// The entries of a due stream in [`Behind`].
+/// The sort keys of one stream in [`Behind`], the index of unblocked streams that have lagging watchers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Due {
-    /// The next revisions of its furthest and its nearest watcher.
+    /// The lowest and the highest next revision among the stream's lagging watchers.
     ends: [i64; 2],
     turn: u64,
 }
@@ -93,13 +97,15 @@ impl Stream {
             && self.future_starts.last().is_none_or(|start| start.revision <= revision)
     }
 
-    /// The bytes of events that may still be queued for the stream in this epoch.
+    /// How many more bytes of events may be queued for the stream under `limit`. Only bytes queued in `epoch`, that is
+    /// since the last `Hub::take`, count.
     #[inline]
     pub fn room(&self, epoch: u64, limit: usize) -> usize {
         limit.saturating_sub(if self.queued.epoch == epoch { self.queued.bytes } else { 0 })
     }
 
-    /// Adds a delivery to the stream's queued bytes. Returns the bytes that the main loop may have to copy for it.
+    /// Counts `events` towards the stream's queued bytes. Returns how many bytes the main loop may have to copy to send
+    /// them.
     #[inline]
     pub fn queue(&mut self, epoch: u64, events: &Events) -> usize {
         if self.queued.epoch != epoch {
@@ -128,13 +134,15 @@ impl Stream {
         self.behind.range(first..=last).copied()
     }
 
-    /// True if no watcher lags anywhere else than at `revision`.
+    /// True if all lagging watchers of the stream have `revision` as their next revision. Also true if none lags, or
+    /// the stream is blocked.
     pub fn lags_only_at(&self, revision: i64) -> bool {
         self.due().is_none_or(|due| due.ends == [revision; 2])
     }
 
-    /// Chooses the revision at which the stream's turn begins. Successive turns move down through its watchers, and
-    /// served watchers move up, so each gets a turn.
+    /// Chooses the revision at which a read of history on behalf of this stream begins. Successive calls go through the
+    /// stream's lagging watchers, from the one closest to the current revision to the one furthest behind, and then start
+    /// over. Watchers that have been served only move to higher revisions, so none is starved.
     pub fn begin_turn(&mut self) -> i64 {
         let below = self.behind.range(..Position { revision: self.turn_from, key: 0 }).next_back();
         self.turn_from = below.or(self.behind.last()).expect("the stream is due").revision;
@@ -147,14 +155,15 @@ impl Stream {
     }
 }
 
-/// The watchers that wait for history.
+/// An index of the streams whose watchers lag and wait for history. It lists only *due* streams: those that are not blocked.
 #[derive(Debug, Default)]
 pub(super) struct Behind {
-    /// Both [`Due::ends`] of each due stream.
+    /// For each unblocked stream with lagging watchers, the lowest and the highest next revision among those watchers.
     ends: BTreeSet<(i64, StreamId)>,
-    /// The due streams, the one that has waited longest first.
+    /// The queue of unblocked streams with lagging watchers, by sequence number. The stream that has waited longest is first.
     line: BTreeSet<(u64, StreamId)>,
-    /// The due streams whose ends differ. They may have watchers at any revision in between.
+    /// The unblocked streams whose lagging watchers are at different revisions. `ends` lists only the lowest and the highest
+    /// of those revisions, so it misses any in between.
     spread: BTreeSet<StreamId>,
     turns: u64,
     /// The number of waiting watchers, including those of blocked streams.
@@ -176,7 +185,7 @@ impl Behind {
         self.ends.first().copied()
     }
 
-    /// The next revision and the stream of the watcher that is nearest to the head.
+    /// The next revision and the stream of the lagging watcher that is closest to the current revision.
     pub fn nearest(&self) -> Option<(i64, StreamId)> {
         self.ends.last().copied()
     }
@@ -185,14 +194,15 @@ impl Behind {
         self.line.first().map(|(_, stream)| *stream)
     }
 
-    /// The streams whose furthest or nearest watcher is among `revisions`. A stream may appear twice.
-    pub fn streams_at(&self, revisions: &RangeInclusive<i64>) -> impl Iterator<Item = StreamId> {
+    /// The streams whose most lagging or least lagging watcher has its next revision in `revisions`. A stream may appear twice.
+    pub fn streams_at(&self, revisions: RangeInclusive<i64>) -> impl Iterator<Item = StreamId> {
         self.ends
             .range((*revisions.start(), 0)..=(*revisions.end(), StreamId::MAX))
             .map(|(_, stream)| *stream)
     }
 
-    /// Streams that [`Behind::streams_at`] may miss, since it sees only their ends.
+    /// Returns a bounded number of the streams whose lagging watchers are at different revisions. [`Behind::streams_at`] can
+    /// miss them, because it checks only each stream's lowest and highest revision.
     pub fn spread(&self) -> impl Iterator<Item = StreamId> {
         self.spread.iter().copied().take(SPREAD_STREAMS_MAX)
     }
@@ -219,7 +229,7 @@ impl Behind {
         self.change(stream, |stream| stream.is_blocked = is_blocked);
     }
 
-    /// Applies `change` to a stream, and updates the stream's entries here to match.
+    /// Applies `change` to a stream, and updates the stream's entries in this index of lagging streams to match.
     fn change(&mut self, stream: &mut Stream, change: impl FnOnce(&mut Stream)) {
         let old_due = stream.due();
         let old_count = stream.behind.len();

@@ -1,7 +1,7 @@
-//! Lagging watchers are served fairly, counted in passes over history of one revision each.
+//! Lagging watchers are served fairly and without needless work, counted in passes over history.
 
-use crate::watch::{STREAM, Watched, create};
-use mvcc::watch::{Create, Delivery};
+use crate::watch::{STREAM, Watched, create, decode};
+use mvcc::watch::{Create, Delivery, Events, REVISIONS_PER_PASS_MAX};
 
 /// The last revision, at which the key `quiet` changes.
 const HEAD: i64 = 60;
@@ -15,7 +15,7 @@ fn with_history() -> Watched {
 
 fn resume(watched: &mut Watched, stream: u64, watch_id: i64, from: i64) {
     watched.hub.open(stream);
-    watched.hub.create(stream, Create { watch_id, ..create("quiet", "", from) }, HEAD).unwrap();
+    watched.hub.create(stream, Create { watch_id, ..create("quiet", "r", from) }, HEAD).unwrap();
 }
 
 /// Counts the passes until a watcher has its event. Before each pass, a newcomer arrives at each of `arrivals`.
@@ -108,4 +108,68 @@ fn short_memory_paces_history_and_not_live_events() {
     watched.begin_pass();
     watched.end_pass(10);
     assert_eq!(watched.sent(), ["1 created r3", "1 r2: put a r2"]);
+}
+
+#[test]
+fn a_single_key_is_served_without_reading_the_other_keys() {
+    let mut watched = with_history();
+    for (key, end) in [("quiet", ""), ("absent", ""), ("quiet", "r")] {
+        watched.hub.create(STREAM, create(key, end, 2), HEAD).unwrap();
+    }
+    watched.sent();
+
+    watched.begin_pass();
+    watched.end_pass(1);
+    assert_eq!(watched.sent(), ["0 r60: put quiet r60"]);
+    assert_eq!(watched.hub.slow_count(), 1, "only the watcher of a range still lags");
+
+    watched.catch_up();
+    assert_eq!(watched.sent(), ["2 r60: put quiet r60"]);
+}
+
+#[test]
+fn keys_with_more_versions_than_a_pass_takes_lose_none() {
+    let keys = ["a", "b", "c", "d"];
+    let mut watched = Watched::new();
+    let mut expected = keys.map(|_| Vec::new());
+    for n in 0..10 * REVISIONS_PER_PASS_MAX {
+        let key = [0, 1, 0, 2, 0, 1, 3][n % 7];
+        watched.put(keys[key], "");
+        expected[key].push(watched.revision());
+    }
+    for key in keys.iter().rev() {
+        watched.hub.create(STREAM, create(key, "", 1), watched.revision()).unwrap();
+    }
+
+    let mut got = keys.map(|_| Vec::new());
+    let mut passes = 0;
+    while watched.begin_pass() {
+        watched.end_pass(REVISIONS_PER_PASS_MAX);
+        passes += 1;
+        for delivery in watched.hub.take() {
+            let Delivery::Events { watch_id, events, .. } = delivery else { continue };
+            got[3 - watch_id as usize]
+                .extend(decode(events).into_iter().map(|it| it.kv.unwrap().mod_revision));
+        }
+    }
+    assert_eq!(got, expected);
+    assert!(passes <= 20, "{passes}");
+}
+
+#[test]
+fn previous_values_that_fill_a_response_are_sent_as_loaded() {
+    let mut watched = Watched::new();
+    (0..20).for_each(|_| watched.put("a", &"v".repeat(100_000)));
+    watched.hub.create(STREAM, Create { prev_kv: true, ..create("a", "b", 3) }, watched.revision()).unwrap();
+
+    let mut events = 0;
+    while watched.begin_pass() {
+        watched.end_pass(REVISIONS_PER_PASS_MAX);
+        for delivery in watched.hub.take() {
+            if let Delivery::Events { events: Events::Loaded(loaded), .. } = delivery {
+                events += loaded.len();
+            }
+        }
+    }
+    assert_eq!(events, 19);
 }

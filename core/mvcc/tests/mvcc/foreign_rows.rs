@@ -1,7 +1,10 @@
-//! Compactions and hashes of any rows that a file can hold, also those that only a defect of Go etcd leaves behind:
+//! Compactions, hashes and watches of any rows that a file can hold, also those that only a defect of Go etcd leaves behind:
 //! repeated tombstones, and versions that a finished compaction should have removed.
 
-use crate::world::World;
+use crate::{
+    watch::{STREAM, Watched, create},
+    world::World,
+};
 use backend::{meta, row_key::RowKey};
 use mvcc::{CompactionStep, HashJob, KeyValueRef};
 use proptest::prelude::*;
@@ -99,4 +102,13 @@ fn a_hash_holds_only_the_keys_that_have_changed_since_the_compaction() {
         assert_eq!((hash.hash, work.keys_held()), (plain_hash(&mut world, 1101), 7));
         world = world.restart();
     }
+}
+
+#[test]
+fn a_watcher_of_one_key_gets_a_tombstone_that_the_index_lacks() {
+    let mut watched = Watched::new();
+    watched.world = stored(&[(b'a', false, true), (b'a', true, true), (b'a', true, true)], 3);
+    watched.hub.create(STREAM, create("a", "", 3), 3).unwrap();
+    watched.catch_up();
+    assert_eq!(watched.sent(), ["0 created r3", "0 r3: del a r3"]);
 }

@@ -73,7 +73,7 @@ fn one_pass_over_a_large_revision_serves_more_watchers_than_their_stream_has_roo
     watched.hub.set_memory_short(true);
     watched.hub.set_pace(STREAM, 1000);
     for key in &keys {
-        let request = Create { prev_kv: true, ..create(key, "", watched.revision()) };
+        let request = Create { prev_kv: true, ..create(key, &format!("{key}/"), watched.revision()) };
         watched.hub.create(STREAM, request, watched.revision()).unwrap();
     }
     watched.begin_pass();
@@ -86,6 +86,11 @@ fn one_pass_over_a_large_revision_serves_more_watchers_than_their_stream_has_roo
 
 #[test]
 fn a_narrow_watcher_skips_the_rows_between_its_events() {
+    skips_rows([("k0000", "k0001"), ("k4999", "l")]);
+    skips_rows([("k0000", ""), ("k4999", "")]);
+}
+
+fn skips_rows(ranges: [(&str, &str); 2]) {
     let mut watched = Watched::new();
     (0..5000).for_each(|n| watched.put(&format!("k{n:04}"), ""));
     let last_put = watched.revision();
@@ -94,8 +99,8 @@ fn a_narrow_watcher_skips_the_rows_between_its_events() {
     // The first watcher uses up the stream's room.
     watched.hub.set_memory_short(true);
     watched.hub.set_pace(STREAM, 1);
-    for key in ["k0000", "k4999"] {
-        watched.hub.create(STREAM, create(key, "", last_put), watched.revision()).unwrap();
+    for (key, end) in ranges {
+        watched.hub.create(STREAM, create(key, end, last_put), watched.revision()).unwrap();
     }
     let Some(Events::Stored(stored)) = take_events(&mut watched).pop() else { panic!("no stored events") };
 

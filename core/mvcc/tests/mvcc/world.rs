@@ -114,7 +114,7 @@ impl World {
                 let read = self.mvcc.compaction_read(&self.buffer).expect("nobody else reads");
                 assert_eq!(self.mvcc.compaction_step(&self.buffer), CompactionStep::Read);
                 assert!(self.mvcc.compaction_read(&self.buffer).is_none(), "it is away");
-                self.mvcc.compaction_walked(&mut self.buffer, read.run().unwrap())
+                self.mvcc.compaction_walked(&mut self.buffer, read.run().unwrap()).0
             }
             step => step,
         }

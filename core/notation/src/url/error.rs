@@ -2,7 +2,7 @@
 
 use crate::quote;
 
-/// Why a text is no URL, or none that etcd accepts. Each variant has that text.
+/// Why a text is not a URL that etcd accepts. Each variant holds the text, for the error message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     #[error("parse {}: {syntax}", quote(.text))]

@@ -5,16 +5,16 @@ use std::net::{IpAddr, Ipv6Addr};
 
 /// Characters other than letters and digits that never need escaping.
 const UNRESERVED: &[u8] = b"-_.~";
-/// Further characters allowed unescaped in a host.
+/// Characters besides letters, digits and [`UNRESERVED`] that may appear unescaped in a host.
 const HOST: &[u8] = b"!$&'()*+,;=:[]<>\"";
-/// Further characters allowed unescaped in a path or fragment. If the text has any character that is not allowed, Go
-/// escapes the whole text again by stricter rules.
+/// Characters besides letters, digits and [`UNRESERVED`] that may appear unescaped in a path or fragment. If a path or
+/// fragment has any other character, Go decodes it and escapes all of it again by stricter rules.
 const TOLERATED: &[u8] = b"!$&'()*+,;=:@[]%/";
 
 /// The percent-decoded components of a URL. Invalid UTF-8 becomes U+FFFD.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct UrlParts {
-    /// Lower case; empty if there is none.
+    /// The scheme in lower case; empty if the URL has none.
     pub scheme: String,
     /// `host:port`; either may be absent. An IPv6 address is in brackets.
     pub host: String,
@@ -131,7 +131,7 @@ fn parse_bracketed(text: &str) -> Result<Vec<u8>, UrlSyntax> {
     host.extend(unescape_zone(zone)?);
 
     let shown = String::from_utf8_lossy(&host);
-    // The zone may be absent, but not empty.
+    // An IPv6 zone (the part after `%`) may be absent, but not empty. `"none"` is only a non-empty stand-in for an absent zone.
     let (address, zone) = shown.split_once('%').unwrap_or((&shown, "none"));
     if address.parse::<Ipv6Addr>().is_err() || zone.is_empty() {
         return Err(match shown.parse::<IpAddr>() {

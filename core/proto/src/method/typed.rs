@@ -17,7 +17,7 @@ pub struct Unary<Req, Resp> {
 #[derive(Debug)]
 pub struct ServerStreaming<Req, Resp> {
     pub path: &'static str,
-    /// True if the stream may be reopened until its first response arrives.
+    /// True if a client may retry the call after a failure, provided that it has received no response on the stream yet.
     pub retryable: bool,
     types: PhantomData<fn(Req) -> Resp>,
 }
@@ -41,7 +41,7 @@ impl<Req, Resp> ServerStreaming<Req, Resp> {
     }
 }
 
-// Deriving these would require message types that are `Copy`.
+// `Copy` and `Clone` are implemented by hand, because deriving them would require the message types to be `Copy`.
 impl<Req, Resp> Copy for ServerStreaming<Req, Resp> {}
 
 impl<Req, Resp> Clone for ServerStreaming<Req, Resp> {

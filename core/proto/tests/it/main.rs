@@ -6,6 +6,7 @@
 mod contract;
 mod fields;
 mod generated;
+mod keys;
 mod txn;
 mod varint;
 

@@ -46,3 +46,23 @@ fn it_goes_deeper_than_prost() {
     assert!(TxnRequest::decode(bytes.clone()).is_err());
     assert_eq!(txn::decode(bytes.clone()).unwrap().encode_to_vec(), bytes);
 }
+
+#[test]
+fn a_response_goes_deeper_than_prost() {
+    let level = |inner: Vec<u8>, _| [vec![2 << 3, 1], field(3, &field(4, &inner))].concat();
+    let bytes = Bytes::from((0..200).fold(field(3, &field(2, b"")), level));
+    assert_eq!(txn::decode_response(bytes.clone()).unwrap().encode_to_vec(), bytes);
+}
+
+#[test]
+fn items_count_even_if_a_later_field_replaces_them() {
+    let nested = field(4, &field(3, b"").repeat(txn::UNCHECKED_ITEMS_MAX));
+    let replaced = [nested.clone(), field(2, b"")].concat();
+    for (operation, ops) in [(nested, txn::UNCHECKED_ITEMS_MAX + 1), (replaced, 1)] {
+        let bytes = Bytes::from(field(2, &operation));
+        let (lengths, items) = txn::fold::<txn::Lengths>(bytes.clone()).unwrap();
+        assert_eq!((lengths.ops(), items), (ops, txn::UNCHECKED_ITEMS_MAX + 1));
+        assert!(!txn::is_short(&bytes));
+    }
+    assert!(txn::is_short(&field(2, &field(2, &field(2, &[0; 100_000]))).into()));
+}

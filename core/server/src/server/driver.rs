@@ -1,4 +1,5 @@
-//! The interface through which a server reaches the outside. The crate's documentation lists a driver's duties.
+//! The [`Driver`] trait, through which the server's state machine reaches clocks, disks and the network. The crate's
+//! documentation lists what an implementation must do.
 
 use super::Server;
 use crate::{
@@ -27,30 +28,25 @@ pub trait Driver {
     /// Passes each event that has arrived from clients to [`Server::on_client_event`].
     fn client_events(&mut self, server: &mut Server);
 
-    /// Returns the oldest result of a job, if there is one.
+    /// Returns the oldest result of a background job that the server has not taken yet, if there is one.
     fn job_result(&mut self, server: &mut Server) -> Option<JobResult>;
 
-    /// Serves the plain HTTP requests that [`Server::on_client_event`] has returned.
+    /// Serves the clients' plain HTTP (not gRPC) requests, which [`Server::on_client_event`] hands back to the driver.
     fn http_requests(&mut self, _server: &mut Server) {}
 
     fn execute(&mut self, output: Output);
 
-    /// The member's files, if this driver saves received snapshots there. The server reads a few pages of each.
-    fn files(&self) -> Option<upkeep::repair::Files> {
-        None
-    }
-
-    /// Reports a change in the member, for logs and metrics.
+    /// Tells the driver of a change in the local member's state, such as a new membership, for logs and metrics.
     fn notify(&mut self, _notice: Notice, _member: &Member) {}
 
     /// Reports that the member has had no leader for a while, or has one again.
     fn notify_leader(&mut self, _notice: LeaderNotice) {}
 
-    /// Sends the outbox's responses to their clients and empties it.
+    /// Sends the responses that are queued in `outbox` to their clients, and empties it.
     fn deliver(&mut self, outbox: &mut Outbox);
 
-    /// Applies an entry that touches many keys. A driver with threads applies it on another thread and meanwhile calls
-    /// [`RaftOnly::turn`], so that heartbeats continue.
+    /// Applies a log entry that touches many keys and so takes long. A driver with threads applies it on another thread
+    /// and meanwhile calls [`RaftOnly::turn`], so that raft heartbeats continue.
     fn apply_long_entry(
         &mut self,
         entry: LongEntry<'_>,
@@ -59,7 +55,8 @@ pub trait Driver {
         entry.apply()
     }
 
-    /// Called in every turn of a shutdown. Stops accepting calls, and returns true once all responses are sent.
+    /// Called in every iteration of the main loop during a graceful shutdown. Stops accepting requests, and returns true
+    /// once all responses are sent.
     fn drain_connections(&mut self) -> bool {
         true
     }
@@ -67,13 +64,13 @@ pub trait Driver {
     fn observe(&mut self, _phase: Phase, _server: &mut Server) {}
 }
 
-/// The part of a server that keeps running while a long entry has borrowed the state: raft and its log.
+/// The part of a server that keeps running while another thread applies an entry that touches many keys: raft and its log.
 #[derive(Debug)]
 pub struct RaftOnly<'a> {
     raft: RaftHalf<'a>,
     timers: &'a mut Timers,
     out: &'a mut Outputs,
-    /// See [`upkeep::Upkeep::is_suspended`].
+    /// True if raft must not run, because another process may have this member's ID. See [`upkeep::Upkeep::is_suspended`].
     is_suspended: bool,
 }
 
@@ -87,8 +84,8 @@ impl<'a> RaftOnly<'a> {
         RaftOnly { raft, timers, out, is_suspended }
     }
 
-    /// Returns true for the messages that [`RaftOnly::turn`] takes. The driver keeps all other inputs for the server's
-    /// next turn.
+    /// Returns true for the raft message types that [`RaftOnly::turn`] can handle while another thread applies a slow
+    /// entry. The driver must hold back all other inputs until the next [`Server::turn`].
     pub fn accepts(kind: MessageType) -> bool {
         RaftHalf::takes(kind)
     }
@@ -115,7 +112,7 @@ impl<'a> RaftOnly<'a> {
     }
 }
 
-/// Hands over raft's log jobs and messages.
+/// Passes raft's WAL jobs and outgoing messages to the driver.
 pub(super) fn dispatch_raft(out: &mut Outputs, driver: &mut impl Driver) {
     for job in out.log.drain(..) {
         driver.execute(Output::Log(job));

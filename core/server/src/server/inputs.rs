@@ -1,4 +1,4 @@
-//! Routes each input to the part of the server that waits for it.
+//! Routes each input (client event, result of a background job, or peer event) to the part of the server that handles it.
 
 use super::{
     Departure, Server,
@@ -19,9 +19,11 @@ use call::{
 };
 use member::{Fault, InternalRequester, Member, reader::ReadDone};
 
-/// Maximum number of job results that one turn handles, so that the turn takes only a millisecond or two.
+/// Maximum number of results of background jobs that one iteration of the main loop handles, so that the iteration takes
+/// only a millisecond or two.
 const RESULTS_PER_TURN_MAX: usize = 256;
-/// A turn stops handling job results once they have added this many bytes of responses. This keeps turns short.
+/// One iteration of the main loop stops handling the results of background jobs once they have produced this many bytes
+/// of responses. This keeps each iteration short.
 const RESULT_BYTES_PER_TURN_MAX: usize = 512 << 10;
 
 /// Returns the body of `GET /version`, which clients and peers can request.
@@ -35,17 +37,18 @@ pub fn versions(member: &Member) -> Versions {
 }
 
 impl Server {
-    /// Takes an event during [`Driver::client_events`]. A plain HTTP request is returned for the driver to serve.
+    /// Handles one event from a client connection; call it from [`Driver::client_events`]. If the event is a plain HTTP
+    /// (not gRPC) request, returns it, and the caller must serve it.
     #[inline]
     pub fn on_client_event(&mut self, event: Event) -> Option<(CallId, Origin, HttpRequest)> {
-        // Not `with_api`: its closure would copy the event, which is large.
+        // This repeats the body of `with_api`, because a closure would copy the event, which is large.
         let Server { api, member, out, outbox, now, .. } = self;
         api.event(event, &mut api::Context { member, out, outbox, now: *now })
     }
 
     pub(super) fn take_job_results(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
-        // Count only the bytes that job results add. Otherwise client responses already in the outbox could use up the
-        // limit in every turn, and keep the log writer's results waiting.
+        // Apply the byte limit only to the responses that job results add. Otherwise the responses that are already queued could
+        // use up the limit in every iteration of the main loop, and the results of WAL writes would keep waiting.
         let bytes_max = self.outbox.bytes() + RESULT_BYTES_PER_TURN_MAX;
 
         self.has_more_results = false;
@@ -57,7 +60,7 @@ impl Server {
             }
         }
 
-        // The driver may hold more results, so the next turn is due at once.
+        // The loop has stopped at a limit and more results may be waiting, so the main loop must run again without sleeping.
         self.has_more_results = true;
         Ok(())
     }
@@ -80,7 +83,11 @@ impl Server {
             }
 
             JobResult::Read(
-                done @ (ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Log(_)),
+                done @ (ReadDone::History(_)
+                | ReadDone::Compaction(_)
+                | ReadDone::Count(_)
+                | ReadDone::Rows
+                | ReadDone::Log(_)),
             ) => {
                 self.member.read_done(done, &mut self.out)?;
             }
@@ -89,8 +96,11 @@ impl Server {
             {
                 self.with_upkeep(|upkeep, cx| upkeep.on_own_hash(tag, hash, cx))
             }
+            JobResult::Read(ReadDone::Compared(received)) => self.on_compared(*received),
             JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice, self.now),
-            JobResult::Read(ReadDone::Census(census)) => self.upkeep.on_census(census),
+            JobResult::Read(ReadDone::Usage { tag, walk }) if tag == InternalRequester::Usage.token() => {
+                self.with_upkeep(|upkeep, cx| upkeep.on_usage_slice(walk, cx))
+            }
             JobResult::Read(ReadDone::Usage { tag, walk }) => {
                 self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now))
             }
@@ -98,7 +108,7 @@ impl Server {
 
             JobResult::DiskSpace(measured) => {
                 self.upkeep.on_disk_space(measured);
-                // The disk may have no room for the WAL segments that are kept for followers.
+                // Delete old WAL segments at once if the disk may have no room for those that are kept for lagging followers.
                 if self.retention().is_pressed(measured.log, measured.database) {
                     self.timers.hasten_purge();
                 }
@@ -119,10 +129,11 @@ impl Server {
 
     pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
         match event {
-            // While another process may be this member, raft must not vote or acknowledge in its name.
+            // While another process may be running with this member's ID, raft must not vote or acknowledge entries.
             PeerEvent::Messages(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Messages(mut messages) => {
-                // Only a member under repair or with restored data drops messages, and neither may serve.
+                // Only a member that is under repair or was just restored from a backup must drop some raft messages.
+                // `may_serve` is false in both cases, so a healthy member skips the filter.
                 if !self.upkeep.may_serve() {
                     messages.retain(|message| self.upkeep.passes(message, &self.member, self.now));
                 }
@@ -138,10 +149,7 @@ impl Server {
             PeerEvent::SnapshotAnnounced { id, message } => {
                 driver.execute(Output::Response(id, self.on_announcement(&message)));
             }
-            PeerEvent::SnapshotReceived { id, message, checked } => {
-                let response = self.on_snapshot(&message, checked, driver);
-                driver.execute(Output::Response(id, response));
-            }
+            PeerEvent::SnapshotReceived { id, message, checked } => self.on_snapshot(id, message, checked),
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
 
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
@@ -161,7 +169,9 @@ impl Server {
             PeerEvent::Removed => {
                 self.departure.get_or_insert(Departure { at: self.now, reason: Rejoin::Removed });
             }
-            PeerEvent::UnknownCaller { id, urls } => self.upkeep.on_unknown_caller(id, urls, self.now),
+            PeerEvent::UnknownCaller { id, urls, is_foreign } => {
+                self.upkeep.on_unknown_caller(id, urls, is_foreign, self.now)
+            }
             PeerEvent::Addresses(addresses) => self.autopilot.on_addresses(addresses),
             PeerEvent::ClusterSize(size) => self.autopilot.set_size(size),
 

@@ -1,4 +1,4 @@
-//! Hands the outputs of the member and the API to the driver.
+//! Passes the jobs, messages and events that the member and the client API have queued to the driver, which does the I/O.
 
 use super::{
     Departure, Server,
@@ -10,7 +10,8 @@ use member::Notice;
 use messages::refusal::ClientRefusal;
 use std::{collections::BTreeMap, mem::take};
 
-/// A member keeps running this long after it has applied its own removal, so that its last messages reach the others.
+/// Milliseconds for which a member keeps running after it has applied its own removal, so that its last messages reach
+/// its peers.
 const EXIT_AFTER_REMOVAL_MS: u64 = 1000;
 
 impl Server {
@@ -45,7 +46,7 @@ impl Server {
         self.dispatch_peer_http(driver);
     }
 
-    /// Passes the member's notices on, and has the driver accept clients once the member may serve.
+    /// Reports the member's state changes to the driver, and tells the driver to accept clients once the member may serve.
     fn dispatch_notices(&mut self, driver: &mut impl Driver) {
         for notice in self.out.notices.drain(..) {
             if matches!(notice, Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. })
@@ -57,8 +58,8 @@ impl Server {
             driver.notify(notice, &self.member);
         }
 
-        // A member is outvoted if a majority has other keys. If it starts too far behind, it never joins, but the
-        // operator must reach its data.
+        // A member whose data differs from the majority's (`Outvoted`) accepts client connections even if it has not caught up
+        // with the cluster. It may be too far behind ever to catch up, and the operator must still be able to reach its data.
         if !self.is_serving
             && (self.has_joined() || self.api.refusal() == Some(ClientRefusal::Outvoted))
             && self.root_setup.as_ref().is_none_or(|setup| setup.conclude(&self.member))
@@ -70,7 +71,8 @@ impl Server {
     }
 
     fn dispatch_peer_http(&mut self, driver: &mut impl Driver) {
-        // Without peers, no response would complete the survey.
+        // Ask the peers for their versions if the member needs them. Without peers no response would ever arrive, so
+        // report an empty result at once.
         if take(&mut self.out.ask_versions) && !self.requests.survey_versions(&self.member) {
             self.member.versions_known(BTreeMap::new());
         }

@@ -1,4 +1,4 @@
-//! Decides when the member refuses clients, because its data stays behind until an operator acts.
+//! Decides when the member refuses clients, because its data is wrong or will stay stale until an operator acts.
 //!
 //! Such a member does not exit. The operator needs its data, and a supervisor would only start it again.
 
@@ -20,11 +20,12 @@ impl Server {
     }
 
     fn reason_to_refuse(&self) -> Option<ClientRefusal> {
-        if self.upkeep.lacks_refused_snapshot(&self.member) {
+        if self.upkeep.is_outvoted() {
             return Some(ClientRefusal::Outvoted);
         }
 
-        // The data stays stale even if the cluster that succeeds this one becomes unreachable.
+        // Remember that another cluster was restored from this cluster's data, even if that cluster becomes unreachable:
+        // the local data is still stale.
         let has_successor =
             self.api.refusal() == Some(ClientRefusal::Superseded) || self.autopilot.knows_successor();
         let is_superseded = has_successor && !self.autopilot.has_live_leader(&self.member);

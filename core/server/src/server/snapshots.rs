@@ -1,14 +1,23 @@
 //! Decides whether a received snapshot may replace the member's data.
 //!
-//! The reasons that need no data are tested before the database is read, and again afterwards, since that can take minutes.
+//! A snapshot arrives in two parts: a raft message, then the database file. The checks that need only the message run
+//! before the file is received, and again afterwards, because the transfer can take minutes.
+//!
+//! A background thread then compares the snapshot's keys with the member's own. If they conflict, the two histories have
+//! diverged, and the snapshot is refused. If the comparison is inconclusive, the member must still catch up. So it
+//! installs the snapshot, and keeps its old database file.
 
-use super::{Server, driver::Driver};
+use super::Server;
 use call::{
     HttpResponse,
     http::{plain, text_error},
-    peer::SNAPSHOT_UNWANTED,
+    peer::{RequestId, SNAPSHOT_UNWANTED},
 };
-use member::restart::{Checked, lacks_newest_write};
+use member::{
+    comparison::{self, Continuity, Writes},
+    reader::{ReadJob, ReceivedSnapshot},
+    restart::Checked,
+};
 use proto::raftpb::Message;
 use units::Index;
 
@@ -16,38 +25,81 @@ const HAS_OTHER_DATA: &str = "this member has other data, and keeps it";
 const TEXT: &str = "text/plain; charset=utf-8";
 
 impl Server {
-    /// Decides whether the database of this snapshot is worth receiving.
+    /// Responds to a snapshot message before its database is transferred: 204 to receive the database, or else a refusal.
     pub(super) fn on_announcement(&mut self, message: &Message) -> HttpResponse {
-        if let Some(refusal) = self.refuse_snapshot(message) {
-            return refusal;
-        }
-
-        // The snapshot is compared with the newest write in the file, so do not wait for the commit interval.
-        if self.upkeep.repair().is_none() {
-            self.member.force_commit(&mut self.out);
-        }
-        plain(204, TEXT, String::new())
+        self.refuse_snapshot(message).unwrap_or_else(|| plain(204, TEXT, String::new()))
     }
 
-    /// Passes the snapshot to raft, or refuses it. Returns the response to its sender.
     pub(super) fn on_snapshot(
         &mut self,
-        message: &Message,
+        id: RequestId,
+        message: Box<Message>,
         checked: Option<Box<Checked>>,
-        driver: &impl Driver,
-    ) -> HttpResponse {
-        if let Some(refusal) = self.refuse_snapshot(message) {
-            return refusal;
+    ) {
+        if let Some(refusal) = self.refuse_snapshot(&message) {
+            return self.outbox.respond(id, refusal);
         }
 
-        // A snapshot that lacks a write committed here comes from another history. Installing it would lose that
-        // write.
-        if self.upkeep.repair().is_none() && self.is_of_other_past(message, driver) {
-            let index = self.member.state().consistent_index();
-            self.member.node_mut().ignore_leader(message.sender(), message.raft_term(), index);
-            return text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA);
+        // Compare the snapshot's keys with the local ones only if installing it could overwrite data that matters. Raft ignores a
+        // snapshot that is not ahead of the applied index, and a member under repair has already discarded its data.
+        let own_index = self.member.state().consistent_index();
+        let risks_data = self.upkeep.repair().is_none()
+            && snapshot_index(&message) > Some(own_index)
+            && !comparison::is_blank(self.member.state());
+
+        match checked {
+            Some(checked) if risks_data => self.out.reads.push(ReadJob::Compare {
+                received: Box::new(ReceivedSnapshot { tag: id.0, message, checked, own_index }),
+                own: Box::new(Writes::of(self.member.state_mut())),
+            }),
+            checked => {
+                let response = self.step_snapshot(&message, checked);
+                self.outbox.respond(id, response);
+            }
+        }
+    }
+
+    pub(super) fn on_compared(&mut self, received: ReceivedSnapshot) {
+        let ReceivedSnapshot { tag, message, mut checked, own_index } = received;
+        let id = RequestId(tag);
+        if own_index != self.member.state().consistent_index() {
+            checked.continuity = None;
+            return self.on_snapshot(id, message, Some(checked));
         }
 
+        let refusal = self.refuse_snapshot(&message).or_else(|| self.protect_data(&message, &mut checked));
+        let response = refusal.unwrap_or_else(|| self.step_snapshot(&message, Some(checked)));
+        self.outbox.respond(id, response);
+    }
+
+    fn protect_data(&mut self, message: &Message, checked: &mut Checked) -> Option<HttpResponse> {
+        match checked.continuity {
+            Some(Continuity::Differs) => {
+                let index = self.member.state().consistent_index();
+                self.member.node_mut().ignore_leader(message.sender(), message.raft_term(), index);
+                Some(text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA))
+            }
+            Some(Continuity::Unknown) if !checked.has_room_for_old => {
+                log::error!(
+                    action = "free disk space. Or, to discard this member's data, resync the member", see = "docs/errors.md";
+                    "refused a snapshot, because nothing shows that it continues this member's data, and the disk has no \
+                     room to keep both"
+                );
+                Some(text_error(SNAPSHOT_UNWANTED, "this member has no room to keep its old database"))
+            }
+            Some(Continuity::Unknown) => {
+                // The current database file will be kept after the snapshot replaces it, so commit the newest writes to it first.
+                self.member.force_commit(&mut self.out);
+                let node = self.member.consensus().node();
+                let indexes = self.member.state().consistent_index().0 + 1..;
+                checked.unapplied = indexes.map_while(|index| node.entry(Index(index))).collect();
+                None
+            }
+            Some(Continuity::Contained | Continuity::Related) | None => None,
+        }
+    }
+
+    fn step_snapshot(&mut self, message: &Message, checked: Option<Box<Checked>>) -> HttpResponse {
         match self.member.step_snapshot(message, checked) {
             Ok(()) => plain(204, TEXT, String::new()),
             Err(refused) => plain(500, TEXT, format!("failed to process raft message ({refused})\n")),
@@ -58,7 +110,8 @@ impl Server {
         if self.upkeep.is_suspended(&self.member) {
             return Some(text_error(503, "another process may be this member"));
         }
-        // Otherwise a member with a hung disk would collect databases, each of which it would have to keep.
+        // Accept one snapshot at a time. Otherwise a member with a hung disk would pile up received databases, each of
+        // which it would have to keep.
         if self.member.installing_index().is_some() {
             return Some(text_error(503, "this member is still installing an earlier snapshot"));
         }
@@ -71,24 +124,16 @@ impl Server {
             return Some(text_error(SNAPSHOT_UNWANTED, "this member was restored from a backup"));
         }
 
-        // Raft would ignore it.
+        // Raft would ignore a snapshot from an older term.
         if message.raft_term() < self.member.consensus().status().term {
             return Some(text_error(503, "the sender is no longer the leader"));
         }
 
         if self.upkeep.is_outvoted() {
-            log::error!(see = "docs/recovery.md"; "refused a snapshot, because this member's data differs from a majority's");
-            self.upkeep.on_snapshot_refused(snapshot_index(message).unwrap_or(Index::ZERO));
+            log::error!(see = "docs/split-brain.md"; "refused a snapshot, because this member's data differs from a majority's");
             return Some(text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
         }
         None
-    }
-
-    /// A failed read proves nothing. The result is then false, which trusts raft that the member is merely behind.
-    fn is_of_other_past(&self, message: &Message, driver: &impl Driver) -> bool {
-        let Some((files, index)) = driver.files().zip(snapshot_index(message)) else { return false };
-        let own = self.member.state().read_tx();
-        lacks_newest_write(&*files.disk, &files.layout, index, own).unwrap_or(false)
     }
 }
 

@@ -27,6 +27,7 @@ fn with_auto(config: &mut Config) {
         name: "x".into(),
         peer_urls: config.upkeep.process.peer_urls.clone(),
         cluster_token: "t".into(),
+        verifies_peers: true,
         size: 3,
         replace_after_ms: None,
         election_ms: 1000,

@@ -1,9 +1,9 @@
 //! The regular comparison of hashes.
 
 use crate::hosts::{Hosts, like_go, url};
-use call::{CallId, Event, Metadata, peer::RequestId};
-use proto::{etcdserverpb as pb, method::Rpc, raftpb};
-use server::{Config, PeerEvent};
+use call::{CallId, Event, Metadata};
+use proto::{etcdserverpb as pb, method::Rpc};
+use server::Config;
 use units::Index;
 
 const INTERVAL_S: u64 = 20;
@@ -151,30 +151,6 @@ fn an_outvoted_leader_hands_over_even_if_that_is_switched_off() {
     hosts.until(|all| !all[ODD].member().consensus().is_leader());
 }
 
-/// Announces a snapshot that is one entry ahead of the odd member.
-fn announce_snapshot(hosts: &mut Hosts) {
-    let member = hosts.all[ODD].member();
-    let metadata =
-        raftpb::SnapshotMetadata { index: Some((member.applied_index() + 1).0), ..Default::default() };
-    let message = Box::new(raftpb::Message {
-        term: Some(member.consensus().status().term.0),
-        snapshot: Some(Box::new(raftpb::Snapshot { metadata: Some(metadata), data: None })),
-        ..Default::default()
-    });
-    hosts.all[ODD].driver.peer_events.push(PeerEvent::SnapshotAnnounced { id: RequestId(0), message });
-}
-
-#[test]
-fn the_newest_write_is_committed_for_the_comparison_with_a_snapshot() {
-    let mut hosts = Hosts::found("abc", |config| config.member.batch_interval_ms = Some(60_000));
-    hosts.put(ODD, "value");
-    assert_ne!(hosts.all[ODD].member().state().buffer_pending(), 0);
-
-    announce_snapshot(&mut hosts);
-    hosts.step();
-    assert_eq!(hosts.all[ODD].member().state().buffer_pending(), 0);
-}
-
 /// Counts the calls that the odd member refuses or ends within a second.
 fn refusals(hosts: &mut Hosts) -> usize {
     hosts.pass_seconds(1);
@@ -184,9 +160,8 @@ fn refusals(hosts: &mut Hosts) -> usize {
 }
 
 #[test]
-fn an_outvoted_member_refuses_clients_while_it_needs_a_snapshot() {
+fn an_outvoted_member_refuses_clients_at_once() {
     let mut hosts = diverged("abc", &[ODD], checking);
-    hosts.until(|all| all[ODD].server.upkeep().is_outvoted());
 
     let read = pb::RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
     hosts.call(ODD, "Range", &read);
@@ -195,9 +170,10 @@ fn an_outvoted_member_refuses_clients_while_it_needs_a_snapshot() {
         let open = Event::Open { id, method: rpc as usize, metadata: Metadata::default() };
         hosts.all[ODD].driver.client_events.push(open);
     }
-    assert_eq!(refusals(&mut hosts), 0);
+    hosts.step();
+    assert!(hosts.all[ODD].errors.is_empty());
 
-    announce_snapshot(&mut hosts);
+    hosts.until(|all| all[ODD].server.upkeep().is_outvoted());
     assert_eq!(refusals(&mut hosts), 2, "the streams end");
 
     hosts.call(ODD, "Range", &read);
@@ -210,7 +186,9 @@ fn an_outvoted_member_refuses_clients_while_it_needs_a_snapshot() {
     hosts.call(ODD, "Range", &pb::RangeRequest { revision: 2, ..read });
     assert_eq!(refusals(&mut hosts), 0, "the operator is served");
 
-    hosts.put(0, "the missing entry");
+    hosts.put(0, "the same value for all");
+    let revision = hosts.all[0].member().state().revision();
+    hosts.call(0, "Compact", &pb::CompactionRequest { revision, physical: true });
     hosts.until(|all| all[ODD].server.api().refusal().is_none());
 }
 

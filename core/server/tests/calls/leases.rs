@@ -214,7 +214,6 @@ fn a_follower_gets_the_read_index_of_queued_renewals_while_it_forwards() {
     assert_eq!(renewals(&cluster, call), [(LEASE, 100); 3]);
 }
 
-/// Earlier builds name no term either.
 #[test]
 fn a_renewal_that_names_no_term_skips_the_confirmation_only_if_a_voter_may_be_go() {
     for is_go in [true, false] {

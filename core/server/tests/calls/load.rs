@@ -16,11 +16,15 @@ use server::{Port, Route, RouteReply, RouteRequest};
 
 /// Returns the status and the body of root's request.
 fn get(cluster: &mut Cluster, path: &str, query: &str) -> (u16, Value) {
+    get_as(cluster, "root", path, query)
+}
+
+pub fn get_as(cluster: &mut Cluster, user: &str, path: &str, query: &str) -> (u16, Value) {
     let method = "GET".into();
     let path = path.into();
     let query = query.into();
     let http = &HttpRequest { method, path, query, headers: Vec::new(), body: Default::default() };
-    let origin = &Origin { common_name: Some("root".into()), ..Origin::default() };
+    let origin = &Origin { common_name: Some(user.into()), ..Origin::default() };
     let route = Route::find(Port::Client, &http.path).unwrap();
     let port = Port::Client;
     match cluster.processes[LEADER].server.serve_route(route, &RouteRequest { token: 1, port, origin, http })
@@ -32,7 +36,7 @@ fn get(cluster: &mut Cluster, path: &str, query: &str) -> (u16, Value) {
     }
 }
 
-fn top(cluster: &mut Cluster) -> Report {
+pub fn top(cluster: &mut Cluster) -> Report {
     serde_json::from_value(get(cluster, "/quorate/top", "").1).unwrap()
 }
 
@@ -40,7 +44,7 @@ fn counts(rows: &[Row<String>], name: &str) -> Counts {
     rows.iter().find(|row| row.name.as_deref() == Some(name)).map(|row| row.counts).unwrap_or_default()
 }
 
-fn put(key: &str, value_bytes: usize) -> pb::PutRequest {
+pub fn put(key: &str, value_bytes: usize) -> pb::PutRequest {
     pb::PutRequest { key: key.to_owned().into(), value: vec![7; value_bytes].into(), ..Default::default() }
 }
 

@@ -329,3 +329,45 @@ fn no_mix_of_clients_leaves_work_waiting() {
     }
     assert!(seeds_with_waits > seeds * 3 / 4, "memory was short in only {seeds_with_waits} seeds");
 }
+
+#[test]
+fn a_long_transaction_gets_gos_error_unless_only_memory_is_lacking() {
+    let mut links = start(16 << 20);
+    let range = Request::RequestRange(pb::RangeRequest { key: "k".into(), ..Default::default() });
+    let list = |len, request: Option<Request>| pb::TxnRequest {
+        success: vec![pb::RequestOp { request }; len],
+        ..Default::default()
+    };
+    let cube =
+        |side, request| (0..2).fold(list(side, request), |txn, _| list(side, Some(Request::RequestTxn(txn))));
+    let mut error_of = |txn| {
+        let call = links.call(WRITER, Rpc::Txn, &txn);
+        links.finish::<()>(call, 5000).err().unwrap_or_default()
+    };
+
+    assert_eq!(error_of(list(100_000, None)), "etcdserver: too many operations in txn request");
+    assert_eq!(error_of(cube(42, None)), "etcdserver: key not found");
+    assert!(error_of(cube(42, Some(range.clone()))).contains("too many operations for the member's memory"));
+
+    // Only one of these fits at a time.
+    let txn = cube(32, Some(range));
+    for _ in 0..2 {
+        let [first, second] = [(); 2].map(|()| links.call(WRITER, Rpc::Txn, &txn));
+        assert_eq!(links.finish::<()>(second, 5000).unwrap_err(), "etcdserver: too many requests");
+        links.finish::<()>(first, 5000).unwrap();
+    }
+}
+
+#[test]
+fn puts_that_keep_a_large_value_fill_their_batches() {
+    let mut links = Links::start_with(16 << 20, |config| config.member.batch_bytes_max = 100_000);
+    let writer = links.connect(FAST);
+    fill(&mut links, "a", 1, 200_000);
+    let before = links.server.member().batches_committed();
+
+    let put = pb::PutRequest { key: "a/000000".into(), ignore_value: true, ..Default::default() };
+    for call in [(); 20].map(|()| links.call(writer, Rpc::Put, &put)) {
+        links.finish::<()>(call, 100).unwrap();
+    }
+    assert!(links.server.member().batches_committed() - before >= 19);
+}

@@ -15,6 +15,7 @@ fn under_auto(config: &mut Config, replace_after_ms: Option<u64>) {
         name: config.member.name.clone(),
         peer_urls,
         cluster_token: String::new(),
+        verifies_peers: true,
         size: 3,
         replace_after_ms,
         election_ms: config.member.election_ms,

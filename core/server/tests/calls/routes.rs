@@ -65,7 +65,7 @@ fn each_route_enforces_its_role() {
     for (route, port) in routes_by_port() {
         let expected = match (port, route.method, route.path) {
             (Port::Peer, _, _) | (_, "GET", "/quorate/log") => ANYONE,
-            (_, _, "/quorate/settings" | "/quorate/top" | "/quorate/usage") => ROOT,
+            (_, _, "/quorate/limits" | "/quorate/settings" | "/quorate/top" | "/quorate/usage") => ROOT,
             (_, "GET", _) => USER,
             _ => ROOT,
         };
@@ -111,6 +111,18 @@ fn only_the_client_port_names_the_directories() {
 }
 
 #[test]
+fn with_authentication_only_root_gets_the_directories() {
+    let mut cluster = Cluster::start_with(|config| config.upkeep.process.data_dir = Some("/data".into()));
+    crate::add_users(&mut cluster);
+    let route = Route::find(Port::Client, "/quorate/log").unwrap();
+    let is_shown = CALLERS.map(|caller| {
+        let body = send(leader(&mut cluster), route, Port::Client, "GET", caller).unwrap().body;
+        serde_json::from_slice::<messages::log::Survivor>(&body).unwrap().data_dir.is_some()
+    });
+    assert_eq!(is_shown, [false, false, false, true]);
+}
+
+#[test]
 fn a_member_under_repair_serves_only_the_routes_that_need_none_of_its_data() {
     let mut hosts = with_damaged(Hosts::default(), "abc", member::Part::Log);
     let served = [messages::process::PATH, messages::process::SIGHTING_PATH, upkeep::repair::PATH];
@@ -124,7 +136,8 @@ fn a_member_under_repair_serves_only_the_routes_that_need_none_of_its_data() {
 #[test]
 fn only_the_load_and_the_process_forbid_caching() {
     let mut cluster = Cluster::start();
-    let uncached = [messages::top::PATH, messages::usage::PATH, messages::process::PATH];
+    let uncached =
+        [messages::top::PATH, messages::limits::PATH, messages::usage::PATH, messages::process::PATH];
     for (route, port) in routes_by_port() {
         let response = send(leader(&mut cluster), route, port, route.method, CALLERS[0]);
         let is_uncached =

@@ -295,6 +295,7 @@ fn with_auto(config: &mut Config) {
         name: "a".into(),
         peer_urls: vec![url("a")],
         cluster_token: String::new(),
+        verifies_peers: true,
         size: 3,
         replace_after_ms: None,
         election_ms: 1000,

@@ -30,7 +30,11 @@ fn start_empty(hosts: &mut Hosts, configure: impl Fn(&mut Config)) -> usize {
     hosts.all[empty].server.member_mut().campaign_once_applied();
     let id = hosts.all[CALLER].member().settings().member_id;
     for _ in 0..20 {
-        hosts.all[empty].driver.peer_events.push(PeerEvent::UnknownCaller { id, urls: vec![url("b")] });
+        hosts.all[empty].driver.peer_events.push(PeerEvent::UnknownCaller {
+            id,
+            urls: vec![url("b")],
+            is_foreign: false,
+        });
         hosts.pass_seconds(1);
     }
     empty
@@ -53,11 +57,60 @@ fn an_emptied_founder_stops_if_its_former_peers_have_a_leader() {
 }
 
 #[test]
-fn a_stale_host_without_a_leader_stops_nobody() {
+fn an_emptied_founder_serves_nothing_even_beside_one_former_peer() {
     let mut hosts = cluster_without_founder();
     hosts.kill(2);
     let empty = start_empty(&mut hosts, |_| {});
-    expect_only_alert(&mut hosts, empty);
+    assert!(matches!(hosts.all[empty].end, Some(Ok(Exit::Stray))));
+    assert!(!hosts.all[empty].accepts_clients);
+}
+
+/// A restore has given the cluster other IDs than the founder's flags do.
+#[test]
+fn a_founder_is_known_by_its_peer_url_to_a_cluster_with_other_ids() {
+    for (name, has_keys, is_stray) in [("a", false, true), ("d", false, false), ("a", true, false)] {
+        let mut hosts = cluster_without_founder();
+        let configure = |config: &mut Config| config.upkeep.process.peer_urls = vec![url(name)];
+        let empty = hosts.start(Arc::new(SimDisk::new()), new_cluster("d", 'd'), configure);
+        if has_keys {
+            hosts.until(|all| all[empty].accepts_clients);
+            hosts.put(empty, "value");
+        }
+        let id = hosts.all[CALLER].member().settings().member_id;
+        for _ in 0..10 {
+            hosts.all[empty].driver.peer_events.push(PeerEvent::UnknownCaller {
+                id,
+                urls: vec![url("b")],
+                is_foreign: true,
+            });
+            hosts.pass_seconds(1);
+        }
+
+        assert_eq!(matches!(hosts.all[empty].end, Some(Ok(Exit::Stray))), is_stray, "{name}");
+        assert_eq!(hosts.all[empty].accepts_clients, !is_stray, "{name}");
+        assert_eq!(
+            hosts.all[empty].server.upkeep().unknown_callers(),
+            0,
+            "that alert is about equal cluster IDs"
+        );
+    }
+}
+
+#[test]
+fn only_a_founder_that_others_can_reach_waits_for_callers() {
+    for (peer_url, waits) in
+        [("http://a:2380", true), ("http://localhost:2380", false), ("https://[::1]:2380", false)]
+    {
+        let mut hosts = cluster_without_founder();
+        let configure = |config: &mut Config| config.upkeep.process.peer_urls = vec![peer_url.into()];
+        let founder = hosts.start(Arc::new(SimDisk::new()), new_cluster("d", 'd'), configure);
+
+        hosts.until(|all| all[founder].member().is_published());
+        hosts.step();
+        assert_eq!(hosts.all[founder].accepts_clients, !waits, "{peer_url}");
+        hosts.pass_seconds(1);
+        assert!(hosts.all[founder].accepts_clients, "{peer_url}");
+    }
 }
 
 #[test]
@@ -74,6 +127,7 @@ fn a_former_stray_is_judged_again_before_it_serves() {
     hosts.pass_seconds(3);
     let first = start_empty(&mut hosts, was_stray);
     assert!(matches!(hosts.all[first].end, Some(Ok(Exit::Stray))) && !hosts.all[first].accepts_clients);
+    hosts.kill(CALLER);
     hosts.kill(2);
     let second = start_empty(&mut hosts, was_stray);
     assert!(hosts.all[second].end.is_none() && hosts.all[second].accepts_clients);

@@ -20,8 +20,8 @@ use proto::{
 use sha1::{Digest, Sha1};
 use units::Index;
 
-/// bcrypt cost for a plaintext password that a member older than 3.5 put into the log. The cost must be the same on all
-/// members.
+/// The bcrypt cost with which a password is hashed at apply. That happens only for entries from etcd before 3.5, which puts
+/// passwords into the log as plain text. The cost must be the same on all members.
 const OLD_PASSWORD_COST: u32 = 10;
 
 type Done = Result<(Response, Option<Event>), Refusal>;
@@ -71,7 +71,7 @@ impl Auth {
         }
     }
 
-    /// Fails if the request would be refused now for lack of a permission.
+    /// Predicts, before a request is proposed, whether applying it to the current state would fail for lack of a permission.
     pub(crate) fn foresee(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
         match request {
             Request::UserGet(request) if self.check_root(caller).is_err() => {
@@ -84,7 +84,8 @@ impl Auth {
         }
     }
 
-    /// The checks that depend on no user or role but the caller.
+    /// Checks that the caller is root if the request needs that, and that a granted permission has a valid key range.
+    /// It does not look at the user or role that the request names.
     pub(crate) fn check_request(
         &self,
         caller: &Caller,
@@ -187,7 +188,8 @@ impl Auth {
             refusal => refusal,
         })?;
 
-        // All members must derive the same token. etcd 3.4 uses this entry's index, later releases the previous one.
+        // A simple token ends in a log index, and all members must derive the same token. etcd 3.4 uses this entry's
+        // index, and later releases the index of the previous entry.
         let named = if cluster == Some(V3_4) { index } else { index - 1 };
         let token = (!simple_token.is_empty()).then(|| format!("{simple_token}.{named}"));
         let event = token.clone().map(|token| Event::LoggedIn { user: user.clone(), token });
@@ -354,7 +356,7 @@ impl Auth {
 
         let role = self.roles.get(name).ok_or(Refusal::RoleNotFound)?;
         let perm = match name {
-            // This role allows everything, whatever permissions its row holds.
+            // The role `root` allows everything, so report full access whatever permissions are stored for it.
             ROOT => vec![Permission {
                 perm_type: Type::Readwrite as i32,
                 key: Bytes::new(),
@@ -415,8 +417,8 @@ fn without_role(user: &User, role: &str) -> User {
     user
 }
 
-/// The password hash to store for a request. Members before 3.5 log plaintext passwords; only those are hashed here,
-/// with a salt that every member derives identically.
+/// The password hash to store for a request. A request normally carries the hash already. etcd before 3.5 puts the
+/// plain-text password into the log instead, and that is hashed here, with a salt that every member derives identically.
 fn stored_password(index: Index, password: &str, hashed: &str) -> Result<Bytes, Refusal> {
     if password.is_empty() || !hashed.is_empty() {
         return STANDARD.decode(hashed).map(Bytes::from).map_err(|_| Refusal::NoPassword);

@@ -62,7 +62,8 @@ impl Auth {
         }
     }
 
-    /// Returns the account of a caller that has logged in since the last change of users or roles.
+    /// Returns the caller's account. Fails if the caller has no credentials, or if they predate the last change of
+    /// users or roles.
     fn current_account(&self, caller: &Caller) -> Result<&Account, Refusal> {
         if caller.revision == 0 {
             return Err(Refusal::UserEmpty);
@@ -86,7 +87,8 @@ impl Auth {
         keys.try_for_each(|key| self.check(caller, access, key, b""))
     }
 
-    /// Like [`Auth::check_keys`], for the keys of these leases. It does not visit every key.
+    /// Requires `access` to all keys attached to `leases`, or the role `root`. The cost depends on the number of the user's
+    /// permitted ranges, not on the number of keys.
     pub fn check_leased<'a>(
         &self,
         caller: &Caller,
@@ -117,7 +119,7 @@ impl Auth {
         lease: i64,
         checks: ApplyChecks,
     ) -> Result<(), Refusal> {
-        // In these older Go releases, even root needs the current auth revision to revoke a lease with keys.
+        // In etcd before 3.4.27 and 3.5.10, even root needs the current auth revision to revoke a lease with keys.
         if self.enabled
             && checks <= ApplyChecks::CurrentRoot
             && leases.get(lease).is_some_and(|lease| !lease.keys.is_empty())
@@ -168,7 +170,8 @@ impl Auth {
             Some(Request::RequestRange(range)) => {
                 self.check(caller, Access::Read, &range.key, &range.range_end)
             }
-            // Older Go releases check neither a put's lease and `prev_kv`, nor nested transactions; see `ApplyChecks`.
+            // Depending on its release, Go etcd skips the checks of a put's lease and `prev_kv`, and of nested
+            // transactions. `checks` says which release to match.
             Some(Request::RequestPut(put)) if checks.is_all() => self.check_put(caller, leases, put.into()),
             Some(Request::RequestPut(put)) => self.check(caller, Access::Write, &put.key, b""),
             Some(Request::RequestDeleteRange(request)) => self.check_delete(caller, request),

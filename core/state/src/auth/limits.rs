@@ -11,7 +11,7 @@ use proto::Message;
 /// grant rewrites the whole record.
 const PROPOSED_RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// Maximum bytes to which a committed entry may grow a record; beyond that, the entry is rejected. A leaf of the
+/// Maximum bytes to which a committed entry may grow a record; beyond that, the entry is rejected. A B+tree leaf of the
 /// database holds up to four large rows and must stay below 4 GiB.
 const STORED_RECORD_BYTES_MAX: usize = (1 << 30) - (1 << 20);
 
@@ -38,7 +38,7 @@ impl Auth {
             _ => return true,
         };
 
-        // The name becomes the row's key.
+        // A user's or role's name becomes a database key, so it must not exceed the maximum key length.
         new_name.len() <= backend::KEY_MAX && record_bytes <= record_bytes_max
     }
 }

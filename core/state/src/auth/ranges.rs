@@ -11,7 +11,7 @@ const OPEN: &[u8] = b"\0";
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Range {
     begin: Bytes,
-    /// Exclusive; `None` is unbounded.
+    /// The exclusive end of the range; `None` if the range has no upper bound.
     end: Option<Bytes>,
 }
 
@@ -24,7 +24,8 @@ pub fn is_valid(key: &[u8], range_end: &[u8]) -> bool {
 }
 
 impl Ranges {
-    /// Merges (key, range end) pairs, given as in requests. Old releases have stored invalid ones, which grant nothing.
+    /// Builds the union of (key, range end) pairs, given as in requests. Invalid pairs, which some etcd releases accept
+    /// and store, grant nothing.
     pub fn new<'a>(given: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Ranges {
         let mut ranges: Vec<Range> = given
             .filter(|(key, range_end)| is_valid(key, range_end))
@@ -35,7 +36,7 @@ impl Ranges {
         let mut merged: Vec<Range> = Vec::with_capacity(ranges.len());
         for Range { begin, end } in ranges {
             match merged.last() {
-                // An unbounded range covers all that begin later.
+                // The last merged range has no upper bound, so it already covers all remaining ranges.
                 Some(Range { end: None, .. }) => break,
                 Some(Range { end: Some(last), .. }) if begin <= *last => match end {
                     Some(end) if end <= *last => {}
@@ -47,7 +48,7 @@ impl Ranges {
         Ranges(merged)
     }
 
-    /// True if these ranges contain all of `keys`. The work depends on the ranges that hold keys, not on the keys.
+    /// True if these ranges contain all of `keys`. It checks one key per range and skips the others, so many keys are cheap.
     pub fn cover_all(&self, keys: &BTreeSet<Bytes>) -> bool {
         let mut next = keys.first();
         while let Some(key) = next {
@@ -69,7 +70,8 @@ impl Ranges {
 
     /// True if these ranges contain all keys of a request's range.
     pub fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
-        // The ranges do not touch, so a single one must contain the whole request.
+        // Adjacent permitted ranges have been merged, so the requested range is covered only if a single one contains all of
+        // it.
         let Some(range) = self.last_from(key) else { return false };
         let Some(last) = &range.end else { return true };
         match range_end {

@@ -19,7 +19,7 @@ pub enum Refusal {
     RoleNotGranted,
     PermissionNotGranted,
     NotEnabled,
-    /// The caller's credentials are of an older auth revision.
+    /// The caller's credentials were issued before the last change of users or roles.
     OldRevision,
     InvalidManagement,
     InvalidToken,

@@ -105,7 +105,8 @@ impl Request {
         }
     }
 
-    /// True if applying the request may hash a password, which members before 3.5 log in plain text.
+    /// True if the request has a plain-text password and no hash, as etcd before 3.5 proposes it. Applying it may then have
+    /// to hash the password.
     pub(crate) fn has_plain_password(&self) -> bool {
         let (plain, hashed) = match self {
             Request::UserAdd(request) => (&request.password, &request.hashed_password),
@@ -127,10 +128,11 @@ impl Request {
 /// The response to an auth request. The API layer adds the header.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
-    /// Nothing but a header.
+    /// The request succeeded, and its response has only a header.
     Done,
     Status(pb::AuthStatusResponse),
-    /// Authentication succeeded. `token` is the simple token, if the proposer supplied a prefix for one.
+    /// Authentication succeeded. `token` is the simple token, or `None` if the log entry contained no random string to build
+    /// one from.
     LoggedIn {
         user: String,
         token: Option<String>,

@@ -7,8 +7,8 @@ use proto::put_varint;
 
 /// Minimum bytes of a chunk.
 const CHUNK_BYTES_MIN: usize = 512;
-/// Maximum bytes of a chunk. A longer write is split over several chunks. Zeroing the unused part of the last
-/// one is wasted work.
+/// Maximum bytes of a chunk; a longer write is split over several chunks. Chunks are zeroed when allocated, so the limit
+/// bounds the work wasted on the unused part of the last chunk.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
 /// Bytes of the longest varint.
 const VARINT_BYTES_MAX: usize = 10;
@@ -150,7 +150,7 @@ mod tests {
         let mut out = Backward::default();
         (0..100_000).for_each(|_| out.put(&[7; 100]));
         let chunks = out.finish();
-        // The first chunks are smaller.
+        // Allow ten extra chunks, because the first chunks of a message are smaller than the maximum.
         assert!(chunks.len() < 10_000_000 / CHUNK_BYTES_MAX + 10, "{} chunks", chunks.len());
         assert!(chunks.iter().all(|chunk| chunk.len() <= CHUNK_BYTES_MAX));
     }

@@ -1,7 +1,8 @@
 //! Sorts rows by their values, without holding all values in memory.
 //!
-//! Each value is compared with one of them, the *pivot*. The place at which the two differ and the next few bytes usually settle the
-//! order, even if all values begin alike. Only the values that agree in those bytes too are read again, and compared whole.
+//! Each value is read once and compared with one of the values, the *pivot*. The offset at which the two differ and the
+//! next few bytes are kept. They usually decide the order, even if all values have a long common prefix. Only values
+//! that also agree in those bytes are read again and compared whole.
 
 use super::{measure::measure_row, reply::EncodeError};
 use crate::Error;
@@ -11,12 +12,14 @@ use std::cmp::Ordering;
 
 const EXCERPT_BYTES: usize = 31;
 
-/// Values with different summaries have the order of their summaries.
+/// A fixed-size sort key for a value, relative to one reference value (the pivot). If the summaries of two values
+/// differ, they are in the same order as the values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Summary {
-    /// Negative below the pivot, and positive above it. It is closer to 0 the longer the prefix that both share.
+    /// Negative if the value sorts below the pivot, positive if above, and 0 if equal. The longer the prefix that the
+    /// value shares with the pivot, the closer to 0.
     distance: isize,
-    /// The bytes after that prefix, padded with zeroes.
+    /// The value's first bytes after the prefix that it shares with the pivot, padded with zeroes.
     excerpt: [u8; EXCERPT_BYTES],
     excerpt_len: u8,
 }
@@ -32,7 +35,8 @@ impl Summary {
         Summary { distance: side * (isize::MAX - shared as isize), excerpt, excerpt_len: rest.len() as u8 }
     }
 
-    /// True if all values with this summary are equal.
+    /// True if the bytes kept in `excerpt` reach the end of the value. All values with this sort key are then equal, and
+    /// need not be compared in full.
     fn is_complete(&self) -> bool {
         usize::from(self.excerpt_len) < EXCERPT_BYTES
     }
@@ -51,7 +55,7 @@ fn shared_len(a: &[u8], b: &[u8]) -> usize {
 pub(super) struct Row {
     pub at: Revision,
     pub length: Length,
-    /// The place in the order of the keys, which decides between equal values.
+    /// The row's position in key order, which breaks ties between equal values.
     position: usize,
     summary: Summary,
 }
@@ -60,7 +64,7 @@ pub(super) struct Sorter<'a> {
     pub read: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
     pub is_descending: bool,
     pub is_json: bool,
-    /// The limit on the memory for sorting.
+    /// Maximum bytes of memory for the sort. Beyond it, the sort fails with [`EncodeError::TooLarge`].
     pub bytes_max: usize,
 }
 
@@ -74,7 +78,7 @@ impl Sorter<'_> {
 
         let row = |(position, at): (usize, &Revision)| Row { at: *at, position, ..Row::default() };
         let mut rows: Vec<Row> = rows.iter().enumerate().map(row).collect();
-        // This is the file's order.
+        // Read the rows in revision order, which is their order in the database file.
         rows.sort_unstable_by_key(|row| row.at);
         let mut pivot = None;
         for row in &mut rows {
@@ -97,7 +101,8 @@ impl Sorter<'_> {
         Ok(rows)
     }
 
-    /// `bytes` is the memory that is in use already.
+    /// Sorts rows by reading and comparing their whole values. `bytes` is the memory already in use, which counts
+    /// towards `bytes_max`.
     fn sort_whole(&self, rows: &mut [Row], mut bytes: usize) -> Result<(), EncodeError> {
         rows.sort_unstable_by_key(|row| row.at);
         let mut values = Vec::new();
@@ -134,7 +139,8 @@ mod tests {
     use proto::{Message, mvccpb::KeyValue};
 
     proptest! {
-        /// The values consist of a few long runs, so that they agree far beyond an excerpt.
+        /// Each value consists of a few long runs of one byte, so that values often share far more bytes than the sort key
+        /// holds.
         #[test]
         fn the_order_is_that_of_a_stable_sort(
             values in prop::collection::vec(prop::collection::vec((0..2u8, prop::sample::select(&[1, 30, 31, 70][..])), 0..4), 0..40),

@@ -1,7 +1,7 @@
 //! A large response is measured first, and then encoded one chunk at a time as the client reads it.
 //!
-//! The rows are read straight into the chunk, which is then handed to the network. They come from a view (an immutable snapshot of
-//! the database), whose pages cannot be reused while the response holds it.
+//! The rows are read straight into the chunk, which is then handed to the network. They come from a view (an immutable
+//! snapshot of the database), whose pages cannot be reused while the response holds it.
 
 use super::{ResponseView, backward::Tag, missing_row};
 use crate::Error;
@@ -11,16 +11,19 @@ use mvcc::{Length, Revision};
 use proto::put_varint;
 use std::{collections::VecDeque, ops::Deref};
 
-/// Target bytes per chunk; only smaller chunks split rows. A chunk delays the work queued behind it by less than a millisecond.
+/// Target bytes per chunk of a large response. Encoding one delays other work by less than a millisecond. A row is split
+/// across chunks only if a slow client gets chunks smaller than this.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
-/// A remainder of up to this many bytes joins the chunk before it, so that a response does not wait a turn for its last fields.
+/// If at most this many bytes of a response are left, they are added to the current chunk. The last fields then need no
+/// chunk, and no turn of the main loop, of their own.
 const TAIL_BYTES: usize = 64;
 
-/// The room in front of a chunk. It holds a response's header, and the tag and length of a stream's message.
+/// Bytes reserved in front of each chunk, so that the response header and the tag and length of a RangeStream message
+/// can be prepended without a copy.
 const HEAD_BYTES_MAX: usize = 64;
 
-/// Encoded bytes of a response, with room to put a few more in front.
+/// A piece of an encoded response. Its buffer has spare bytes at the front, so that a header can be prepended without a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk(Vec<u8>);
 
@@ -46,12 +49,12 @@ impl Deref for Chunk {
 pub struct ChunkedResponse {
     view: ResponseView,
     skeleton: VecDeque<Bytes>,
-    /// Total bytes in `skeleton`.
+    /// Total bytes in `skeleton`, the already encoded parts of the response that are not yet copied into a chunk.
     skeleton_left: usize,
     sections: VecDeque<Section>,
-    /// Number of rows of the first section that are already encoded.
+    /// Number of rows in `sections[0]` that are already encoded.
     encoded_rows: usize,
-    /// Bytes of the next row that are already encoded.
+    /// If a row is being split across chunks, the number of its bytes that are already encoded; otherwise 0.
     row_offset: usize,
     remaining: usize,
     json_len: usize,
@@ -59,17 +62,20 @@ pub struct ChunkedResponse {
     chunk_bytes: usize,
 }
 
-/// Consecutive rows of one repeated field.
+/// Stored rows that form one repeated field of a chunked response. They are read from the database only when their
+/// chunk is encoded.
 #[derive(Clone, Debug)]
 pub(super) struct Section {
     pub tag: Tag,
     pub rows: Vec<Revision>,
-    /// Number of skeleton bytes that follow this section.
+    /// Where these rows go in the response, given as the number of bytes that follow them. Only the pre-encoded part of the
+    /// response (its skeleton) counts, not the rows of later sections.
     pub skeleton_after: usize,
 }
 
 impl ChunkedResponse {
-    /// `length` covers the skeleton and the rows.
+    /// `skeleton` is the encoded response without the rows of `sections`. `length` is the length of the whole response,
+    /// including those rows.
     pub(super) fn new(
         view: ResponseView,
         skeleton: Vec<Bytes>,
@@ -89,17 +95,17 @@ impl ChunkedResponse {
         }
     }
 
-    /// Bytes still to come.
+    /// Bytes of the response that [`ChunkedResponse::next_chunk`] has not returned yet.
     pub fn remaining(&self) -> usize {
         self.remaining
     }
 
-    /// The length of all fields after the header; see [`super::RangeFetch::measure_json`].
+    /// The JSON length of all fields after the header. It is 0 unless [`super::RangeFetch::measure_json`] was called.
     pub fn json_len(&self) -> usize {
         self.json_len
     }
 
-    /// Stored rows still to come.
+    /// Number of rows that are still to be read from the database and encoded.
     pub fn remaining_rows(&self) -> usize {
         self.sections.iter().map(|section| section.rows.len()).sum::<usize>() - self.encoded_rows
     }
@@ -114,7 +120,7 @@ impl ChunkedResponse {
         size_of::<ChunkedResponse>() + self.skeleton_left + rows * size_of::<Revision>()
     }
 
-    /// Makes the next chunk contain the whole remainder, so that the view can be released.
+    /// Makes the next chunk contain all the rest of the response, so that its database snapshot can be released.
     pub fn disable_chunking(&mut self) {
         self.chunk_bytes = usize::MAX;
     }
@@ -141,8 +147,9 @@ impl ChunkedResponse {
         chunk_bytes < self.chunk_bytes || self.remaining - chunk_bytes <= TAIL_BYTES
     }
 
-    /// Appends the rest of a row, or a small chunk's worth of it. Reading it again for the next chunk costs less than
-    /// holding it for a client that may have stopped.
+    /// Appends the row at revision `at` to `chunk`. If the chunk size was lowered for a slow client, a large row is split
+    /// over several chunks, and read from the database again for each. That is cheaper than holding the row in memory for a
+    /// client that may have stopped.
     fn encode_row(
         &mut self,
         tag: Tag,
@@ -174,7 +181,8 @@ impl ChunkedResponse {
         Ok(())
     }
 
-    /// Appends the next part of the skeleton or the next row. Returns false at the end.
+    /// Appends the next piece of the response to `chunk`: already encoded bytes, or a stored row. Returns false at the
+    /// end of the response.
     fn encode_next(&mut self, reader: &mut RowReader<'_>, chunk: &mut Vec<u8>) -> Result<bool, Error> {
         let section = self.sections.front();
         let before_section = self.skeleton_left - section.map_or(0, |section| section.skeleton_after);

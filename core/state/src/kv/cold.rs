@@ -12,7 +12,7 @@ use backend::View;
 use mvcc::{Collect, Revision, Scan};
 use proto::etcdserverpb::{TxnRequest, request_op::Request};
 
-/// Why an entry was not applied. Nothing has changed.
+/// Why [`crate::State::try_apply`] did not apply an entry. The state is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Stop {
     #[error("it looks at many keys, or hashes a password")]
@@ -68,7 +68,8 @@ impl KvStore {
         Ok(())
     }
 
-    /// Collects the cold rows of both branches, because the compares that choose the branch may need cold rows too.
+    /// Adds to `rows` the rows that a transaction needs and that are not in memory. Both branches are included, because
+    /// evaluating the compares to find the branch could itself need such rows.
     fn cold_rows_of_txn(&self, request: &TxnRequest, rows: &mut Vec<Revision>) -> Result<(), Error> {
         for compare in request.compare.iter().filter(|compare| compare::needs_rows(compare)) {
             let mut scan =

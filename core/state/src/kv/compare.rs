@@ -92,8 +92,8 @@ fn key_holds(
     Ok(result_holds(compare, ordering))
 }
 
-/// Orders the stored number relative to the request's operand, which is 0 if it is missing or of another kind. An
-/// unknown target compares as equal.
+/// Compares a key's version, revision or lease, which `stored` returns, with the operand of `compare`. The operand counts as
+/// 0 if it is missing or does not match the compare's target. An unknown target gives `Equal`.
 fn number(compare: &Compare, stored: impl FnOnce(CompareTarget) -> i64) -> Ordering {
     let Ok(target) = CompareTarget::try_from(compare.target) else {
         return Ordering::Equal;
@@ -109,7 +109,7 @@ fn number(compare: &Compare, stored: impl FnOnce(CompareTarget) -> i64) -> Order
     stored(target).cmp(&given)
 }
 
-/// An unknown operator is treated as true.
+/// True if `ordering` satisfies the compare's operator. An unknown operator is always satisfied.
 fn result_holds(compare: &Compare, ordering: Ordering) -> bool {
     match CompareResult::try_from(compare.result) {
         Ok(CompareResult::Equal) => ordering.is_eq(),

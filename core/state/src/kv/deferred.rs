@@ -1,5 +1,5 @@
-//! Deferred ranges: long ranges in a write transaction are read after the apply, over several turns, and only by the
-//! member that responds.
+//! Deferred ranges: long ranges in a write transaction are read after the apply, over several turns of the main loop,
+//! and only by the member that responds.
 //!
 //! This keeps one client's read from delaying the apply on every member. Deferring does not change the result, because
 //! each range reads the state as of its position in the transaction.
@@ -21,8 +21,9 @@ pub struct DeferredRanges {
 }
 
 impl KvStore {
-    /// Pins the lowest revision that a just applied transaction has read or will read. The values of its other ranges
-    /// are read later too.
+    /// Prepares an applied transaction whose long ranges are read later. Pins the lowest revision that any of its ranges
+    /// reads, so that compaction keeps those rows. That includes ranges whose keys were already found during the apply,
+    /// because their values are also read later.
     pub(super) fn defer_ranges(&mut self, draft: Draft) -> DeferredRanges {
         let mut lowest = draft.oldest_revision_found().unwrap_or(i64::MAX).min(self.mvcc.revision());
         draft.each_deferred(&mut |request, before| lowest = lowest.min(revision(request, before)));
@@ -43,7 +44,8 @@ impl KvStore {
     }
 }
 
-/// The revision that must stay readable for a deferred range.
+/// The revision to pin against compaction for a transaction's range that is read after the apply. It is the revision in the
+/// request or, if there is none, the one before the transaction.
 fn revision(request: &RangeRequest, before: mvcc::Revision) -> i64 {
     if request.revision > 0 { request.revision } else { before.main - 1 }
 }

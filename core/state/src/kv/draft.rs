@@ -7,19 +7,20 @@ use super::select;
 use mvcc::{Hits, KeyInfo, Revision};
 use proto::etcdserverpb::RangeRequest;
 
-/// The draft of a whole response, or of one operation's response within a transaction.
+/// A response whose values have not been read yet: either a whole response, or that of one operation within a transaction.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
-    /// The header's revision; 0 leaves the header empty.
+    /// The revision for the response header. With 0, the header is left empty, as for a nested transaction.
     pub revision: i64,
     pub part: Part,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum Part {
-    /// A range to read after the apply, as of just before this revision; see [`super::deferred`].
+    /// A long range in a write transaction, which is read only after the transaction is applied. It sees the state just
+    /// before the given revision; see [`super::deferred`].
     Deferred(Box<RangeRequest>, Revision),
-    /// The hits of a range, before filters, sorting and the limit are applied.
+    /// The keys that the index scan has found for a range, before filters, sorting and the limit are applied.
     Found(Box<RangeRequest>, Hits),
     Range {
         rows: Rows,
@@ -50,10 +51,12 @@ pub(super) enum Rows {
 }
 
 impl Part {
-    /// Applies filters, sorting and the limit to hits that were collected according to [`select::collect`].
+    /// Builds a range result from the keys that the index scan has found, by applying the request's filters, sort order and
+    /// limit. The scan must have collected what [`select::collect`] chooses for this request.
     fn of(request: RangeRequest, hits: Hits) -> Part {
         let Hits { count, mut keys, mut rows, .. } = hits;
-        // A scan collects bare rows only if the request needs neither filters nor sorting.
+        // `keys` is empty if the scan has collected only row revisions. It does that only for a request without filters
+        // or sorting, so just the limit is left to apply.
         if keys.is_empty() {
             let more = select::apply_limit(&request, &mut rows);
             return Part::Range { rows: Rows::stored(request, rows), more, count };
@@ -65,7 +68,8 @@ impl Part {
 }
 
 impl Rows {
-    /// The KeyValues of selected keys.
+    /// Chooses how the response gets the KeyValues of `keys`: from the index alone for a keys-only request, or from
+    /// their stored rows.
     pub fn of(request: RangeRequest, keys: Vec<KeyInfo>) -> Rows {
         if !select::needs_rows(&request) {
             return Rows::Keys(keys);
@@ -105,7 +109,8 @@ impl Draft {
         }
     }
 
-    /// The lists of rows that go into the response as they are stored, in order. [`Draft::select`] must have been called.
+    /// The lists of rows that are copied into the response unchanged, in response order. Filters, sorting and limits must
+    /// already have been applied by [`Draft::select`].
     pub fn stored_rows(&self) -> Vec<&[Revision]> {
         let mut lists = Vec::new();
         let mut drafts = vec![self];
@@ -115,7 +120,7 @@ impl Draft {
                     lists.push(&rows[..])
                 }
                 Part::Put { previous } => lists.push(previous.as_slice()),
-                // Reversed, so that the first response is popped first.
+                // `drafts` is a stack, so push the responses in reverse to visit them in order.
                 Part::Txn { responses, .. } => drafts.extend(responses.iter().flatten().rev()),
                 Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => {}
             }
@@ -134,7 +139,7 @@ impl Draft {
         size_of::<Draft>() + within
     }
 
-    /// Applies filters, sorting and limits to the hits of all ranges.
+    /// Applies each range's filters, sort order and limit to the keys that its index scan has found.
     pub fn select(&mut self) {
         match &mut self.part {
             Part::Found(request, hits) => {
@@ -145,7 +150,8 @@ impl Draft {
         }
     }
 
-    /// The lowest revision that one of the finished ranges has asked for.
+    /// The lowest revision that a range in this response names explicitly, if any. Ranges that are still to be read
+    /// (`Part::Deferred`) are not considered.
     pub fn oldest_revision_found(&self) -> Option<i64> {
         match &self.part {
             Part::Found(request, _) => Some(request.revision).filter(|revision| *revision > 0),
@@ -156,7 +162,7 @@ impl Draft {
         }
     }
 
-    /// Visits the deferred ranges in order.
+    /// Visits, in order, the transaction's ranges that are still to be read after the apply.
     pub fn each_deferred(&self, visit: &mut impl FnMut(&RangeRequest, Revision)) {
         match &self.part {
             Part::Deferred(request, before) => visit(request, *before),
@@ -169,7 +175,8 @@ impl Draft {
         }
     }
 
-    /// Replaces the deferred ranges with their results, given in the same order.
+    /// Replaces each range that was left to be read after the apply with its result. `found` yields the results in the order
+    /// of the ranges.
     pub fn fill(&mut self, found: &mut impl Iterator<Item = Part>) {
         match &mut self.part {
             Part::Deferred(..) => self.part = found.next().expect("all ranges were read"),

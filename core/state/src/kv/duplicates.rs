@@ -18,7 +18,7 @@ pub(super) fn check(ops: &[RequestOp]) -> Result<(), Invalid> {
     collect(ops).map(drop)
 }
 
-/// The keys a list may put and the intervals it may delete.
+/// The keys that a list of transaction operations may put, and the key intervals that it may delete.
 #[derive(Default)]
 struct Writes<'a> {
     puts: BTreeSet<&'a [u8]>,
@@ -32,7 +32,7 @@ impl<'a> Writes<'a> {
 }
 
 fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
-    // Collect the list's own deletes first, because they conflict with earlier puts too.
+    // Collect the deletes at this nesting level first, because a delete also conflicts with a put that comes before it.
     let mut writes = Writes::default();
     for op in ops {
         if let Some(Request::RequestDeleteRange(delete)) = &op.request {
@@ -49,14 +49,15 @@ fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
             writes.put(key)?;
         }
         for key in &failure.puts {
-            // Both branches may put the same key, because only one runs. Such a key was already checked against the
-            // deletes.
+            // Both branches of the nested transaction may put the same key, because only one runs. The loop above has
+            // already checked such a key against the deletes.
             if !success.puts.contains(key) {
                 writes.put(key)?;
             }
         }
 
-        // Add these only now, so that one branch's deletes do not conflict with the other's puts.
+        // Add the nested deletes only after the nested puts are checked, so that one branch's deletes do not conflict
+        // with the other branch's puts.
         writes.deletes.merge(success.deletes);
         writes.deletes.merge(failure.deletes);
     }

@@ -1,7 +1,7 @@
 //! Builds a response on a reader thread, whole or in chunks, when its values are large or not in memory.
 //!
-//! A message begins with its length, so a large response is measured before its first chunk is sent. That may take many
-//! jobs, between which other responses have their turn.
+//! A gRPC message begins with its length, so a large response is measured before its first chunk is sent. That may take
+//! many short jobs, between which the reader threads serve other responses.
 
 use super::{
     ResponseView,
@@ -19,23 +19,27 @@ use bytes::Bytes;
 use mvcc::Revision;
 use std::cell::{Cell, RefCell};
 
-/// A response with fewer rows counts as small, until its first job finds otherwise.
+/// A response with fewer rows than this is assumed to be small, and is built without waiting for memory. That attempt is
+/// abandoned if the encoding exceeds [`SMALL_BYTES`].
 const LARGE_ROWS: usize = 64;
-/// A small response has at most this many bytes. It never waits for memory, so there may be one for each call.
+/// Maximum bytes of a *small* response. A small response is built without waiting for memory, so every request in
+/// flight may hold one.
 pub(super) const SMALL_BYTES: usize = 64 << 10;
-/// A response of up to this many chunks is *short*: it is sent in one piece.
+/// A response that would take at most this many chunks is sent in one piece instead.
 const SHORT_CHUNKS: usize = 2;
-/// That limit in bytes for a response that cannot be chunked. It covers the usual message of a RangeStream.
+/// Maximum bytes of a response that is built in a single job if the caller cannot accept chunks. It covers the usual
+/// message of a RangeStream.
 const SHORT_UNCHUNKED_BYTES: usize = 4 << 20;
-/// More rows are rarely a short response, and sorting them takes milliseconds.
+/// A response with more rows than this has its length measured in several jobs first, with no attempt to build it in one
+/// job. It would rarely be short enough to send in one piece, and sorting that many rows takes milliseconds.
 const SHORT_ROWS_MAX: usize = 50_000;
 
-/// The work of a fetch's next job.
+/// The kind of work that the next call of [`RangeFetch::run`] does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchStage {
-    /// Builds the response if it is short.
+    /// Tries to build the whole response at once, which succeeds if it is short enough to be sent in one piece.
     Short,
-    /// Measures a slice of the rows.
+    /// Measures the encoded length of some more rows, because a large response's length must be known before it is sent.
     Measuring,
     /// Builds a large response that needs all of its rows at once. This job can be long, and take much memory.
     Whole,
@@ -62,11 +66,12 @@ pub enum Fetched {
         first: KvReply,
         rest: Box<ChunkedResponse>,
     },
-    /// The response was not built, because it would have at least `bytes` bytes and exceed the given [`Bounds`].
+    /// The response was not built, because it would have at least `bytes` bytes, which exceeds the caller's size limits
+    /// ([`Bounds`]).
     TooLarge {
         bytes: usize,
     },
-    /// Another job must follow.
+    /// The response needs more work: call [`RangeFetch::run`] again on the returned value.
     Unfinished(Box<RangeFetch>),
 }
 
@@ -94,13 +99,13 @@ impl RangeFetch {
         self.is_small
     }
 
-    /// Makes a response begin with a small chunk, unless it is small itself. It then takes little memory until its client
-    /// has shown that it reads.
+    /// Makes the first chunk of a large response small. The response then takes little memory until its client has
+    /// shown that it is reading.
     pub fn start_slowly(&mut self) {
         self.starts_slowly = true;
     }
 
-    /// [`Draft::select`] must have been called.
+    /// The target bytes of the response's first chunk. [`Draft::select`] must have been called.
     fn first_chunk_bytes(&self) -> usize {
         if self.starts_slowly && self.has_only_stored_rows() {
             SMALL_BYTES / SHORT_CHUNKS
@@ -109,7 +114,8 @@ impl RangeFetch {
         }
     }
 
-    /// Makes a chunked response know its length as JSON too. Call it before the first job.
+    /// Also measures the response's length as JSON, which the HTTP gateway needs for a chunked response. Call it before
+    /// the first [`RangeFetch::run`].
     pub fn measure_json(&mut self) {
         self.measure.is_json = true;
     }
@@ -118,17 +124,17 @@ impl RangeFetch {
         &mut self.view
     }
 
-    /// The memory for the order in which rows are read ahead.
+    /// Bytes of memory for the list of rows that wait to be read and measured.
     pub fn window_bytes(&self) -> usize {
         self.measure.window_bytes()
     }
 
-    /// True if all rows can be read as their chunks are sent.
+    /// True if every KeyValue of the response is a stored row, sent unchanged. Each can then be read when its chunk is sent.
     fn has_only_stored_rows(&self) -> bool {
         self.draft.stored_rows().iter().map(|rows| rows.len()).sum::<usize>() >= self.draft.len()
     }
 
-    /// Does one job.
+    /// Does the next piece of work on a reader thread. Returns [`Fetched::Unfinished`] if it must be called again.
     pub fn run(mut self, bounds: Bounds) -> Result<Fetched, Error> {
         match self.advance(bounds) {
             Ok(Some(fetched)) => Ok(fetched),
@@ -139,7 +145,7 @@ impl RangeFetch {
         }
     }
 
-    /// Returns `None` if another job must follow.
+    /// Does the next piece of work: measuring, encoding or both. Returns `None` if the response is not ready yet.
     fn advance(&mut self, bounds: Bounds) -> Result<Option<Fetched>, EncodeError> {
         self.draft.select();
 
@@ -149,7 +155,8 @@ impl RangeFetch {
 
         if self.is_small {
             return match self.encode_directly(short_bytes.min(SMALL_BYTES), &|at| self.view.row(at)) {
-                // A small response has not waited for memory. End the job, so that this one can before it is built.
+                // The response was assumed to be small, so this job was started without waiting for memory. It is larger
+                // than expected, so end the job. The caller then waits for memory before it runs the next one.
                 Err(EncodeError::TooLarge(_)) => {
                     self.is_small = false;
                     Ok(None)
@@ -158,7 +165,8 @@ impl RangeFetch {
             };
         }
 
-        // The length of keys and of sorted rows shows only when they are encoded.
+        // Keys-only results and rows sorted by value cannot be measured in advance. Their length is known only once
+        // they are encoded.
         let has_only_stored_rows = self.has_only_stored_rows();
         if self.stage == FetchStage::Short && !has_only_stored_rows {
             let reader = RefCell::new(self.view.reader());
@@ -195,7 +203,7 @@ impl RangeFetch {
         bytes_max: usize,
         read: &dyn Fn(Revision) -> Result<Bytes, Error>,
     ) -> Result<Fetched, EncodeError> {
-        // A short response can need many bytes of rows, if it leaves their values out.
+        // Also limit the bytes read: a keys-only response can be short, yet need many large rows from the database.
         let read_bytes = Cell::new(0);
         let row = |at| match read_bytes.get() {
             0..SHORT_UNCHUNKED_BYTES => {
@@ -208,7 +216,9 @@ impl RangeFetch {
         writer::encode(&self.draft, bytes_max, &row).map(Fetched::Reply)
     }
 
-    /// Encodes the first chunk, or everything if the response is short or the caller cannot take chunks.
+    /// Encodes a response after the length of its rows has been measured. Returns the whole response if it has at most
+    /// `short_bytes` or the caller cannot accept chunks. Otherwise returns its first chunk and the source of the remaining
+    /// ones.
     fn encode_measured(&self, bounds: Bounds, short_bytes: usize) -> Result<Fetched, EncodeError> {
         let reader = RefCell::new(self.view.reader());
         let row = |at| Ok(copy_row(&mut reader.borrow_mut(), at)?);
@@ -236,13 +246,13 @@ impl RangeFetch {
         self.draft.len() == 0
     }
 
-    /// Approximate memory use in bytes, excluding the window and the encoded response.
+    /// Approximate memory use in bytes, excluding [`RangeFetch::window_bytes`] and the encoded response.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 }
 
-/// Returns a row that keeps no leaf alive.
+/// Reads a row into its own allocation, so that it does not keep a whole database page in memory.
 fn copy_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
     let mut row = Vec::new();
     let exists = reader.append(at.into(), &mut row, |len, row| row.reserve_exact(len))?;

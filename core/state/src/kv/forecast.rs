@@ -1,13 +1,15 @@
-//! Judges by the first rows of a response whether all of them will fit into a number of bytes.
+//! Predicts from the first rows of a response whether the whole response will fit into a size limit.
 
-/// A response of more bytes than this is long: a reader thread encodes it, and its leaves are not cached.
+/// Maximum bytes of a response that is encoded on the main loop. A longer response is encoded on a reader thread, which
+/// avoids filling the cache with the database pages that it reads.
 pub(super) const SHORT_BYTES_MAX: usize = 512 << 10;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Forecast {
-    /// The mean size of a row with which the response just fits.
+    /// The size limit divided by the number of rows: the highest mean row size at which the response fits.
     row_bytes_max: usize,
-    /// The first rows may exceed that mean by this many bytes, because a few large rows can be among small ones.
+    /// Tolerance in bytes: the rows seen so far may exceed `row_bytes_max` per row by this much in total, because a few
+    /// large rows can be among small ones.
     excess_max: usize,
 }
 
@@ -16,7 +18,7 @@ impl Forecast {
         Forecast { row_bytes_max: bytes_max / all_rows.max(1), excess_max: bytes_max / 16 }
     }
 
-    /// Whether the response is unlikely to fit, if its first `rows` have `bytes`.
+    /// True if the response is unlikely to fit, given that its first `rows` rows take `bytes` bytes.
     pub fn is_too_large(self, rows: usize, bytes: usize) -> bool {
         bytes > rows * self.row_bytes_max + self.excess_max
     }

@@ -2,7 +2,8 @@
 
 use call::code;
 
-/// Why a request is malformed. All but the last two are gRPC InvalidArgument.
+/// Why a KV request is malformed. The gRPC code is Unimplemented for the two RangeStream variants, and InvalidArgument
+/// for the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Invalid {
     EmptyKey,

@@ -1,5 +1,5 @@
-//! Estimates how many keys an entry compares or deletes. Such work cannot be spread over turns, so the member applies
-//! an entry with many keys (a *long entry*) on a separate thread.
+//! Estimates how many keys an entry compares or deletes. Such work cannot be spread over several turns of the main
+//! loop, so the member applies an entry with many keys (a *long entry*) on a separate thread.
 //!
 //! Ranges are counted in the index as it is before the entry, and both branches of a transaction count.
 
@@ -32,7 +32,8 @@ impl KvStore {
             keys += match &op.request {
                 Some(Request::RequestDeleteRange(range)) => self.keys(&range.key, &range.range_end, left),
                 Some(Request::RequestTxn(nested)) => self.keys_visited_by_txn(nested, left),
-                // Long range reads are deferred until after the apply.
+                // A put touches one key, and a long range read is deferred until after the apply, so neither makes the
+                // apply slow.
                 Some(Request::RequestRange(_) | Request::RequestPut(_)) | None => 0,
             };
         }

@@ -1,7 +1,9 @@
-//! Measures the stored rows of a response, in slices.
+//! Measures the encoded length of a response's stored rows, in several short jobs.
 //!
-//! The backend knows the length of a row that a list has read before. The other rows are read in the file's order, so that each leaf
-//! is loaded once. So are all rows if a sample of them has left the kernel's cache: the response then finds them there again.
+//! The backend remembers the length of a row that an earlier range has read. The other rows are read in file order, so that
+//! each B+tree leaf is loaded once. If a sample shows that rows have left the kernel's page cache, even those of known
+//! length are read in that order. That brings them back into the page cache before the response is encoded, which reads them
+//! in key order.
 
 use super::{
     forecast::{Forecast, SHORT_BYTES_MAX},
@@ -12,48 +14,57 @@ use crate::Error;
 use backend::RowReader;
 use mvcc::{Length, Revision, json_len};
 
-/// The most rows that are sorted together, which takes about ten milliseconds.
+/// Maximum number of rows that are sorted into file order together before they are read. The sort takes about ten milliseconds.
 const WINDOW_ROWS_MAX: usize = 128 << 10;
-/// One job reads about this many bytes of leaves and rows.
+/// One call of [`Measure::advance`] reads about this many bytes of B+tree leaves and rows.
 const SLICE_BYTES: usize = 4 << 20;
-/// Looking a length up costs as much as reading this many bytes.
+/// Each job that measures a response may read a limited number of bytes ([`SLICE_BYTES`]). A row whose length is already
+/// known is not read, but counts as this many bytes against that limit.
 const LOOKUP_BYTES: usize = 256;
-/// The rows that are looked up together, and share a sample.
+/// Number of rows whose lengths are looked up in one batch. Only a sample of each batch is tested for being in the kernel's
+/// page cache, and the result is applied to the whole batch.
 const BATCH_ROWS: usize = 1024;
-/// The sample takes one in this many rows.
+/// To test whether a batch of rows is in the page cache, one row in this many is checked.
 const SAMPLE_STEP: usize = 64;
 
-/// The work that measuring a row needs although its length is known.
+/// What must be read from the database file to measure a row, even if the backend already knows the row's length.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     #[default]
     Nothing,
-    /// Reading the row, for its length as JSON, or because it may be uncached.
+    /// The row must be read, to compute its JSON length or because the file system does not tell whether it is in the page
+    /// cache.
     Row,
-    /// Loading its leaf, which is uncached. Its other rows then need no access to the disk.
+    /// The row's whole B+tree leaf must be loaded, because it is not in the page cache. The leaf's other rows then need no
+    /// disk access.
     Leaf,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Measure {
     pub is_json: bool,
-    /// The encoded bytes of each list, as far as it is measured.
+    /// For each list of rows in the response, the encoded length of the rows measured so far.
     pub lengths: Vec<Length>,
-    /// The number of rows in `lengths`.
+    /// The number of rows measured so far, in all lists.
     measured_rows: usize,
-    /// The list at which measuring continues.
+    /// The sum of the protobuf lengths in `lengths`. It is kept as a running total because it is read for every row,
+    /// and a transaction can have as many lists as rows.
+    measured_bytes: usize,
+    /// The index of the list that is being measured, among the response's lists of rows.
     next_list: usize,
-    /// The first row of that list that is not looked up yet.
+    /// The position, in the list `next_list`, of the first row whose length has not been looked up yet.
     next_row: usize,
-    /// The positions of the rows that must be read. Once they are sorted, the next one is last.
+    /// The rows that must be read from the database to learn their length, as indexes into the list that is being measured.
+    /// Once `is_sorted` is true, they are in descending revision order, so that popping them reads the file sequentially.
     window: Vec<u32>,
     is_sorted: bool,
-    /// The highest need of the window's rows.
+    /// The most expensive kind of read that any row in `window` needs. It is used for all of them.
     need: Need,
 }
 
 impl Measure {
-    /// Does one job's work, and returns true once all rows are measured. `lists` must be the same in each call.
+    /// Measures the next few megabytes of rows, and returns true once all rows are measured. `lists` must be the same
+    /// in each call.
     pub fn advance(&mut self, lists: &[&[Revision]], reader: &mut RowReader<'_>) -> Result<bool, Error> {
         self.lengths.resize(lists.len(), Length::default());
         let mut scratch = Vec::new();
@@ -91,7 +102,8 @@ impl Measure {
         Ok(true)
     }
 
-    /// Measures the next batch of `rows` as far as that needs no reading. Returns its size.
+    /// Takes the next batch of `rows`: adds up the lengths that the backend already knows, and queues the other rows in
+    /// `window` to be read. Returns the number of rows in the batch.
     fn look_up(&mut self, rows: &[Revision], reader: &RowReader<'_>) -> usize {
         let positions = self.next_row..rows.len().min(self.next_row + BATCH_ROWS);
         self.next_row = positions.end;
@@ -116,7 +128,7 @@ impl Measure {
     }
 
     fn read(&self, at: Revision, reader: &mut RowReader<'_>, scratch: &mut Vec<u8>) -> Result<Length, Error> {
-        // The leaf of an earlier row may have brought the length.
+        // The length may be known by now, if an earlier row has loaded the B+tree leaf that holds this one.
         if self.need == Need::Nothing
             && let Some(len) = reader.known_len(at.into())
         {
@@ -136,14 +148,15 @@ impl Measure {
     fn add(&mut self, length: Length) {
         self.lengths[self.next_list] = self.lengths[self.next_list] + length;
         self.measured_rows += 1;
+        self.measured_bytes += length.protobuf;
     }
 
-    /// The encoded bytes of the rows so far.
+    /// The protobuf length of the rows measured so far.
     pub fn total(&self) -> usize {
-        self.lengths.iter().map(|length| length.protobuf).sum()
+        self.measured_bytes
     }
 
-    /// The memory that the order of reading takes.
+    /// Bytes of memory for the list of rows that wait to be read.
     pub fn window_bytes(&self) -> usize {
         self.window.capacity() * size_of::<u32>()
     }

@@ -47,8 +47,9 @@ pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'
 
     let kept;
     if ignore_value || ignore_lease {
-        // The key may be gone: an open-ended delete earlier in the transaction may have removed it after the check. The
-        // put then keeps an empty value or no lease. Go etcd crashes in this case.
+        // The key existed when the transaction was validated, but an earlier open-ended delete in the same transaction may
+        // have removed it. `ignore_value` then gives an empty value, and `ignore_lease` no lease. Go etcd crashes in this
+        // case.
         kept = match previous {
             Some(at) => decode_row(write.value(at).map_err(Error::from_mvcc)?)?,
             None => KeyValue::default(),
@@ -61,7 +62,10 @@ pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'
         }
     }
 
-    leases.attach(key, lease);
+    // With `ignore_lease`, the lease ID comes from the key's stored row, and that lease may not exist. Validation has
+    // checked only a lease that the request itself names.
+    let is_attached = leases.attach(key, lease);
+    assert!(is_attached || lease == 0 || ignore_lease, "the lease of a put exists");
     write.put(key, value, lease);
 
     let previous = if prev_kv { previous } else { None };

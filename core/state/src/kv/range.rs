@@ -1,8 +1,8 @@
 //! Range requests on the applied state.
 //!
-//! A short range whose rows are in memory is served at once. A longer one walks the index over several turns
-//! ([`RangeTask`]). If the values are not in memory or exceed half a megabyte, a reader thread builds the response from
-//! an immutable [`backend::View`], which compaction does not affect.
+//! A short range whose rows are in memory is served at once. A longer one walks the index over several turns of the
+//! main loop ([`RangeTask`]). If the values are not in memory or exceed half a megabyte, a reader thread builds the
+//! response from an immutable [`backend::View`], which compaction does not affect.
 //!
 //! The revision is fixed when the range begins, so the response is consistent however long it takes.
 
@@ -31,7 +31,7 @@ pub const INLINE_ROWS_MAX: usize = 1000;
 #[derive(Debug)]
 pub enum RangeStart {
     Reply(KvReply),
-    /// Step it with [`crate::State::step_range`].
+    /// The read needs more work. Pass the task to [`crate::State::step_range`] until it finishes.
     Task(Box<RangeTask>),
 }
 
@@ -81,13 +81,15 @@ impl KvStore {
         match self.step_range(&mut task)? {
             RangeStep::Reply(reply) => return Ok(RangeStart::Reply(reply)),
             RangeStep::Again => {}
-            // A `RangeStart` cannot carry a fetch, so the task's next step returns it.
+            // The values must be fetched on a reader thread. `RangeStart` has no variant for that, so store the job in the
+            // task, whose next step returns it.
             RangeStep::Fetch(fetch) => task.fetch_later(fetch),
         }
         Ok(RangeStart::Task(Box::new(task)))
     }
 
-    /// Serves a single-key range, unless its row has to wait for the disk or for memory.
+    /// The fast path for a plain read of one key. Returns `None` for any other request, if the row must be read from
+    /// the disk, or if it is large while memory is short.
     fn range_one(&mut self, request: &RangeRequest) -> Result<Option<KvReply>, Failure> {
         if !select::is_one_row(request) {
             return Ok(None);
@@ -129,7 +131,8 @@ impl KvStore {
         walked
     }
 
-    /// Like [`KvStore::respond`], for a write. It can return the values of the revision before its own.
+    /// Builds the response to a put, delete or transaction, or a reader job that will build it. Its `prev_kv` values come
+    /// from the revision before the write, so that revision counts among those that the response reads.
     #[inline]
     pub(super) fn respond_to_write(&mut self, draft: Draft) -> Result<KvResponse, Error> {
         // The response to a plain put is only a header.
@@ -141,8 +144,9 @@ impl KvStore {
         self.respond(draft, oldest_revision)
     }
 
-    /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread. Each of its
-    /// rows was current at `oldest_revision` or later.
+    /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread.
+    /// `oldest_revision` is the lowest revision that the response reads: a compaction up to it removes none of the
+    /// response's rows.
     pub(super) fn respond(&mut self, mut draft: Draft, oldest_revision: i64) -> Result<KvResponse, Error> {
         let is_long = draft.len() > INLINE_ROWS_MAX;
         if !is_long {
@@ -159,7 +163,8 @@ impl KvStore {
         Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, view))))
     }
 
-    /// Gives up as soon as the first rows show that the rest would not fit.
+    /// Encodes the response on the calling thread. Fails if a row is not in memory, or as soon as the first rows
+    /// suggest that the response would exceed `bytes_max`.
     fn encode_inline(&self, draft: &Draft, bytes_max: usize) -> Result<KvReply, EncodeError> {
         let forecast = Forecast::new(draft.len(), bytes_max);
         let rows = Cell::new(0);
@@ -180,7 +185,7 @@ impl KvStore {
         self.mvcc.value(&self.buffer, at).map_err(Error::from_mvcc)
     }
 
-    /// `None` if the row would have to be read from the file.
+    /// The encoded KeyValue at a revision; `None` if it would have to be read from the database file.
     pub(super) fn row_in_memory(&self, at: Revision) -> Result<Option<Bytes>, Error> {
         self.mvcc.value_in_memory(&self.buffer, at).map_err(Error::from_mvcc)
     }

@@ -46,7 +46,7 @@ impl HeaderFields {
             }
         }
 
-        // The four fields have at most 44 bytes, so their length fits in one.
+        // Fill in the header's length prefix. The four fields take at most 44 bytes, so the length is a one-byte varint.
         out[start - 1] = (out.len() - start) as u8;
     }
 }
@@ -76,7 +76,7 @@ pub struct CachedRow<'a> {
 }
 
 impl CachedRow<'_> {
-    /// Appends the response.
+    /// Appends the encoded `RangeResponse`, including its header, to `out`.
     pub fn encode(self, header: HeaderFields, out: &mut BytesMut) {
         header.encode(self.revision, out);
         put_row(self.row, out);
@@ -90,7 +90,8 @@ const HEADER_TAG: u8 = 1 << 3 | 2;
 pub(super) const KVS: Tag = Tag::bytes(2);
 const MORE_TAG: u8 = 3 << 3;
 const COUNT_TAG: u8 = 4 << 3;
-/// Bytes that [`put_tail`] appends for `count` 1 without `more`.
+/// Encoded bytes of the `more` and `count` fields in a range response with exactly one key (`count` is 1, and `more` is
+/// omitted).
 const TAIL_OF_ONE: usize = 2;
 
 impl KvReply {
@@ -102,7 +103,8 @@ impl KvReply {
         KvReply { revision, body: Body::Chunk(chunk) }
     }
 
-    /// Returns `head`, followed by the response without a header. That takes no copy of a large one.
+    /// Returns the bytes `head`, followed by the encoded response without its header. A response that is held as a
+    /// [`Chunk`] is not copied.
     pub fn after(self, head: &[u8]) -> Bytes {
         if let Body::Chunk(chunk) = self.body {
             return chunk.after(head);
@@ -119,7 +121,7 @@ impl KvReply {
         KvReply { revision, body: Body::Row(row) }
     }
 
-    /// Appends the response.
+    /// Appends the encoded response, including its header, to `out`.
     pub fn encode(&self, header: HeaderFields, out: &mut BytesMut) {
         header.encode(self.revision, out);
         out.reserve(self.body_len());
@@ -222,7 +224,8 @@ mod tests {
     use super::*;
     use proto::etcdserverpb::RangeResponse;
 
-    /// A row and pieces encode to the same bytes as prost.
+    /// A reply encodes to the same bytes as prost produces, whether it is built from a single row or from pre-encoded
+    /// pieces.
     #[test]
     fn bytes_equal_the_message() {
         let header = HeaderFields { cluster_id: u64::MAX, member_id: MemberId(1), raft_term: Term(300) };

@@ -1,4 +1,5 @@
-//! The view from which a long response reads its rows. The view's pages cannot be reused while the response holds it.
+//! The database snapshot from which a reader thread reads the rows of a response. The snapshot's pages cannot be reused
+//! while the response holds it.
 
 use super::missing_row;
 use crate::Error;
@@ -9,9 +10,10 @@ use mvcc::Revision;
 #[derive(Clone, Debug)]
 pub struct ResponseView {
     view: View,
-    /// Each row of the response was current at this revision or a later one.
+    /// The lowest revision that the response reads. A compaction up to this revision removes none of the response's rows.
     oldest_revision: i64,
-    /// True if the response is too long to be encoded inline, even if its rows were cached.
+    /// True if the response is too long to be encoded on the main loop. Its rows are then read in a way that avoids filling
+    /// the cache with their database pages.
     pub(super) is_long: bool,
 }
 
@@ -20,8 +22,8 @@ impl ResponseView {
         ResponseView { view, oldest_revision, is_long }
     }
 
-    /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a compaction may
-    /// have removed rows that are still needed, or if the file was replaced.
+    /// Switches to `view`, a newer snapshot of the database, so that the pages of the old one can be reused. Keeps the old view
+    /// and returns false if a compaction may have removed rows that are still needed, or if the database file was replaced.
     pub fn renew(&mut self, view: View, compact_revision: i64) -> bool {
         let has_all_rows =
             compact_revision <= self.oldest_revision && view.read_tx.has_same_file(&self.view.read_tx);
@@ -43,7 +45,7 @@ impl ResponseView {
         reader
     }
 
-    /// Reads one row, and caches its leaf.
+    /// Reads one row, and keeps the B+tree leaf that holds it in the cache.
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {
         self.view.row(at.into())?.ok_or_else(|| missing_row(at))
     }

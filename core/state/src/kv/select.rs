@@ -1,6 +1,6 @@
 //! Filters, sort orders and limits of ranges. Everything except sorting by value needs only the index.
 
-use mvcc::{Collect, KeyInfo};
+use mvcc::{Collect, Hits, KeyInfo};
 use proto::etcdserverpb::{
     RangeRequest,
     range_request::{SortOrder, SortTarget},
@@ -25,7 +25,7 @@ pub(super) fn is_one_row(request: &RangeRequest) -> bool {
 }
 
 /// Decides what a scan must collect for the request. With a limit, the scan collects one extra key, which shows whether
-/// to set `more`. With sorting or filters, it collects all keys.
+/// to set `more`. With sorting or filters, it collects all keys, and [`prune`] drops most of them between its steps.
 pub(super) fn collect(request: &RangeRequest) -> Collect {
     let filtered = has_filters(request);
     let limit = match usize::try_from(request.limit) {
@@ -42,7 +42,8 @@ pub(super) fn collect(request: &RangeRequest) -> Collect {
     }
 }
 
-/// False when the index has enough data: the request is keys-only and does not sort by value.
+/// True if the request needs the stored rows. A keys-only request that does not sort by value is answered from the key index
+/// alone.
 pub(super) fn needs_rows(request: &RangeRequest) -> bool {
     !request.keys_only || request.sort_target == SortTarget::Value as i32
 }
@@ -64,24 +65,21 @@ pub(super) fn sorts_by_value(request: &RangeRequest) -> bool {
     request.sort_target == SortTarget::Value as i32 && sort_order(request).is_some()
 }
 
-/// Filters, sorts and limits the keys, and returns whether the limit dropped any. If [`sorts_by_value`], it only
-/// filters.
+/// Filters, sorts and limits the keys, and returns whether the limit dropped any. For a sort by value it only filters,
+/// because sorting and limiting must wait until the values are read.
 pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
-    filter(request, found);
+    if has_filters(request) {
+        found.retain(|info| passes_filters(request, info));
+    }
     if sorts_by_value(request) {
         return false;
     }
 
-    if let Some(order) = sort_order(request) {
-        let descending = order == SortOrder::Descend;
-        match SortTarget::try_from(request.sort_target) {
-            // The index yields ascending keys, and only a descending sort by key gets here.
-            Ok(SortTarget::Key) => found.reverse(),
-            Ok(SortTarget::Version) => sort(found, descending, |info| info.version),
-            Ok(SortTarget::Create) => sort(found, descending, |info| info.created.main),
-            Ok(SortTarget::Mod) => sort(found, descending, |info| info.modified.main),
-            Ok(SortTarget::Value) | Err(_) => {}
-        }
+    match rank(request) {
+        Some(rank) => found.sort_by_key(rank),
+        // The index yields ascending keys.
+        None if is_descending_by_key(request) => found.reverse(),
+        None => {}
     }
 
     apply_limit(request, found)
@@ -91,28 +89,60 @@ pub(super) fn is_descending(request: &RangeRequest) -> bool {
     sort_order(request) == Some(SortOrder::Descend)
 }
 
-fn sort(found: &mut [KeyInfo], descending: bool, by: impl Fn(&KeyInfo) -> i64) {
-    if descending {
-        found.sort_by_key(|info| std::cmp::Reverse(by(info)));
-    } else {
-        found.sort_by_key(by);
-    }
+fn is_descending_by_key(request: &RangeRequest) -> bool {
+    is_descending(request) && request.sort_target == SortTarget::Key as i32
 }
 
-fn filter(request: &RangeRequest, found: &mut Vec<KeyInfo>) {
-    if !has_filters(request) {
+/// Drops the keys of an unfinished scan that [`select`] would drop whatever follows. It keeps one more than the limit, which
+/// shows whether to set `more`. It waits until it can drop half of the keys, so that the total cost stays linear.
+pub(super) fn prune(request: &RangeRequest, hits: &mut Hits) {
+    let kept = limit(request).saturating_add(1);
+    if hits.keys.len() / 2 < kept || sorts_by_value(request) {
+        return;
+    }
+    hits.retain(|info| passes_filters(request, info));
+    if hits.keys.len() <= kept {
         return;
     }
 
-    let within =
-        |revision: i64, min: i64, max: i64| (min == 0 || revision >= min) && (max == 0 || revision <= max);
-    found.retain(|info| {
-        within(info.modified.main, request.min_mod_revision, request.max_mod_revision)
-            && within(info.created.main, request.min_create_revision, request.max_create_revision)
+    // Among equal ranks, the lower key comes first in the response.
+    let rank = rank(request);
+    let place = |position: usize, info: &KeyInfo| match &rank {
+        Some(rank) => (rank(info), position),
+        None if is_descending_by_key(request) => (0, !position),
+        None => (0, position),
+    };
+    let mut places =
+        Vec::from_iter(hits.keys.iter().enumerate().map(|(position, info)| place(position, info)));
+    let first_dropped = *places.select_nth_unstable(kept).1;
+
+    let mut position = 0;
+    hits.retain(|info| {
+        position += 1;
+        place(position - 1, info) < first_dropped
     });
 }
 
-/// The most rows of the response.
+/// For a sort by a number of the index, returns the function by whose result the keys ascend.
+fn rank(request: &RangeRequest) -> Option<impl Fn(&KeyInfo) -> i64> {
+    let sign = if sort_order(request)? == SortOrder::Descend { -1 } else { 1 };
+    let number: fn(&KeyInfo) -> i64 = match SortTarget::try_from(request.sort_target) {
+        Ok(SortTarget::Version) => |info| info.version,
+        Ok(SortTarget::Create) => |info| info.created.main,
+        Ok(SortTarget::Mod) => |info| info.modified.main,
+        Ok(SortTarget::Key | SortTarget::Value) | Err(_) => return None,
+    };
+    Some(move |info: &KeyInfo| number(info).saturating_mul(sign))
+}
+
+fn passes_filters(request: &RangeRequest, info: &KeyInfo) -> bool {
+    let within =
+        |revision: i64, min: i64, max: i64| (min == 0 || revision >= min) && (max == 0 || revision <= max);
+    within(info.modified.main, request.min_mod_revision, request.max_mod_revision)
+        && within(info.created.main, request.min_create_revision, request.max_create_revision)
+}
+
+/// The maximum number of KeyValues in the response; `usize::MAX` if the request sets no limit.
 pub(super) fn limit(request: &RangeRequest) -> usize {
     usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
 }

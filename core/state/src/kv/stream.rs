@@ -20,7 +20,7 @@ use proto::etcdserverpb::RangeRequest;
 
 /// Number of keys in the first chunk.
 const FIRST_CHUNK_KEYS: usize = 10;
-/// Maximum number of keys that a stream sorts. They go into a single message.
+/// Maximum number of keys in a RangeStream that is not in key order. The sorted keys are all sent in a single message.
 const SORTED_KEYS_MAX: usize = 10_000;
 
 /// A RangeStream call in progress. After a step returns [`StreamStep::Again`], the stream's revision is pinned against
@@ -30,13 +30,13 @@ pub struct RangeStream {
     request: RangeRequest,
     /// The store's revision when the stream began.
     header_revision: i64,
-    /// Number of keys in the next chunk, unless the request's limit is reached first.
+    /// Number of keys in the stream's next message, unless the request's limit is reached first.
     chunk_keys: usize,
     /// `--max-request-bytes`. Chunks aim for between half and twice this size.
     target_bytes: usize,
     /// Number of keys sent so far.
     sent: i64,
-    /// Collects the keys of the next chunk; `None` until it starts.
+    /// The index scan that collects the keys of the next chunk; `None` between chunks.
     scan: Option<Scan>,
 }
 
@@ -45,7 +45,7 @@ pub struct RangeStream {
 pub enum StreamStep {
     /// No message is ready yet; step again.
     Again,
-    /// A message. Only the last one has a header; encode the others with [`KvReply::encode_body`].
+    /// The next message of the stream. Only the last one has a header; encode the earlier ones with [`KvReply::encode_body`].
     Chunk { reply: KvReply, last: bool },
     /// Like [`StreamStep::Chunk`], but a reader thread must fetch the values first.
     Fetch { fetch: Box<RangeFetch>, last: bool },
@@ -96,7 +96,8 @@ impl KvStore {
         let mut scan = match stream.scan.take() {
             Some(scan) => scan,
             None => {
-                // One extra key shows whether another chunk follows, and where it begins.
+                // Collect one key more than this message holds. That key shows whether another message follows, and where it
+                // begins.
                 let collect = match wanted.saturating_add(1) {
                     _ if request.count_only => Collect::Nothing,
                     keys if sorts || request.keys_only => Collect::Keys(keys),
@@ -107,10 +108,11 @@ impl KvStore {
             }
         };
 
-        // Walk as many keys as a turn allows, even for a small chunk, because many keys in the index may be deleted.
+        // Walk the maximum number of index keys per step even for a small chunk, because many of them may be deleted keys.
         self.scan_for(request, &mut scan, KEYS_PER_TURN_MAX);
         let next_key = scan.limit_key().map(Bytes::copy_from_slice);
-        // `count` includes the keys beyond the limit, so the last chunk waits until they are counted.
+        // The `count` in the stream's last message includes the keys beyond the request's limit. So if this message reaches
+        // the limit, the scan must run to the end of the range first.
         let reaches_limit = !sorts && request.limit > 0 && wanted as i64 == request.limit - stream.sent;
         if !scan.done && (next_key.is_none() || reaches_limit) {
             stream.scan = Some(scan);
@@ -153,7 +155,8 @@ impl RangeStream {
 
     /// Adapts the size of the next chunk to the encoded size of the previous one.
     pub fn sent_bytes(&mut self, bytes: usize) {
-        // `usize::MAX` stands for a single chunk, so the doubling below must not reach it.
+        // A `chunk_keys` of `usize::MAX` means that the whole range is sent in one message, so it is left alone, and the
+        // doubling below must not reach it.
         if self.chunk_keys == usize::MAX {
             return;
         }

@@ -1,4 +1,4 @@
-//! Runs a range or a read-only transaction over several turns, so that a long read does not delay applies.
+//! Runs a range or a read-only transaction over several turns of the main loop, so that a long read does not delay applies.
 //!
 //! A task sees the state as of its start. Filtering, sorting and encoding a large result is left to a reader thread.
 
@@ -15,32 +15,34 @@ use mvcc::{Collect, KeyRange, Revision, Scan};
 use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest, request_op::Request};
 use std::collections::VecDeque;
 
-/// Maximum number of index keys that a read walks in one turn.
+/// Maximum number of index keys that a read walks in one turn of the main loop.
 pub const KEYS_PER_TURN_MAX: usize = 1000;
-/// Maximum number of rows that a transaction's compares read in one turn.
+/// Maximum number of rows that a read-only transaction's compares read in one turn of the main loop.
 const VALUES_PER_TURN_MAX: usize = 100;
 
 /// A read in progress. It pins its revision, so end an abandoned task with [`crate::State::end_range`].
 #[derive(Debug)]
 pub struct RangeTask {
-    /// The original request, for a plain range.
+    /// The original request if the task is a Range; `None` for a transaction.
     request: Option<RangeRequest>,
     /// The store's revision when the task began. The header reports it, and ranges that name no revision read at it.
     revision: i64,
     /// The lowest revision that the task reads, which is pinned against compaction. `None` once the task has ended.
     pinned: Option<i64>,
-    /// Set only for a read-only transaction.
+    /// The compares and branches if the task is a read-only transaction; otherwise `None`.
     txn: Option<Txn>,
     /// The ranges to walk; for a transaction, those of the chosen branch.
     ranges: Vec<PendingRange>,
     scan: Option<Scan>,
-    /// The results of the first ranges.
+    /// The results of the ranges that are finished, in the order of `ranges`.
     found: Vec<Option<Draft>>,
-    /// Number of compares read, for the metrics.
+    /// Number of compares evaluated so far. The metrics count each as a range operation.
     compared: u64,
-    /// The result of a finished scan, which the next step returns.
+    /// If all keys were found in the task's first step but their values need a reader thread, this is the job for that
+    /// thread. The task's next step returns it.
     fetch: Option<Box<RangeFetch>>,
-    /// For deferred ranges: the draft of the write transaction that they belong to.
+    /// Set if this task reads the long ranges of a write transaction after its apply. It is that transaction's response,
+    /// into which the results are inserted.
     written: Option<Draft>,
 }
 
@@ -48,7 +50,7 @@ pub struct RangeTask {
 #[derive(Debug)]
 pub(super) struct PendingRange {
     pub request: RangeRequest,
-    /// For a deferred range, its position in the write transaction: the range sees the state just before this revision.
+    /// For a range in a write transaction that is read after the apply: the range sees the state just before this revision.
     /// With `None`, it sees the state at the task's start. A revision in the request overrides both.
     pub before: Option<Revision>,
 }
@@ -80,7 +82,7 @@ impl RangeTask {
         Ok(RangeTask { request: Some(request), ..RangeTask::new(store, pinned, None, ranges) })
     }
 
-    /// Both branches of `request` must contain only ranges.
+    /// Starts a task for a read-only transaction. Both branches of `request` must contain only ranges.
     pub(super) fn of_txn(store: &mut KvStore, request: TxnRequest) -> Result<RangeTask, Reject> {
         let current = store.mvcc.revision();
         let compacted = store.mvcc.compact_revision();
@@ -90,7 +92,8 @@ impl RangeTask {
             Some(Request::RequestRange(range)) => Some(range.revision),
             _ => None,
         });
-        // Ignore unreadable revisions here; they are rejected only if their branch is chosen.
+        // Pin the lowest readable revision that any range names. Compacted and future revisions are skipped here, because
+        // they are an error only if their branch is chosen.
         let lowest = revisions.filter(|at| (compacted.max(1)..current).contains(at)).min();
         let pinned = store.mvcc.pin(lowest.unwrap_or(current))?;
 
@@ -98,7 +101,7 @@ impl RangeTask {
         Ok(RangeTask::new(store, pinned, Some(txn), Vec::new()))
     }
 
-    /// A task for the deferred ranges of a write transaction.
+    /// Creates the task that reads the long ranges of a write transaction after the transaction has been applied.
     pub(super) fn of_deferred(
         store: &KvStore,
         pinned: i64,
@@ -139,19 +142,21 @@ impl RangeTask {
         found + waiting + self.scan.as_ref().map_or(0, |scan| scan.hits.bytes())
     }
 
-    /// True if all keys are found, and the task has given up its revision.
+    /// True once the task has finished walking the index, or was ended, and has released its pin against compaction.
     pub fn is_walked(&self) -> bool {
         self.pinned.is_none()
     }
 
-    /// Drops the keys found so far. The next steps find the same ones again, since the revision stays pinned.
+    /// Frees the keys found so far, and restarts the scan. The next steps find the same keys again, because the
+    /// revision stays pinned.
     pub fn rewind(&mut self) {
         assert!(!self.is_walked(), "its revision may be compacted");
         self.scan = None;
         self.found.clear();
     }
 
-    /// Queues the ranges of the chosen branch. An unreadable revision in any of them rejects the transaction.
+    /// Records the outcome of a read-only transaction's compares, and queues the ranges of the branch that it selects.
+    /// Rejects the transaction if one of those ranges names a compacted or future revision.
     fn choose(&mut self, succeeded: bool) -> Result<(), Reject> {
         let Some(txn) = &mut self.txn else { return Ok(()) };
         txn.succeeded = Some(succeeded);
@@ -197,8 +202,9 @@ impl KvStore {
         step
     }
 
-    /// Keeps a rewound task from holding a compaction up. A plain range then begins again as if it had just arrived, and fails if
-    /// it has named its revision. Returns false for a transaction, whose revision is decided.
+    /// Keeps a read that waits for memory from blocking a compaction: releases its pinned revision if that has been
+    /// compacted. A Range then restarts at the current revision, or fails if it has asked for the compacted revision. A
+    /// transaction cannot restart, so it is ended and the result is false.
     pub fn renew_range(&mut self, task: &mut RangeTask) -> Result<bool, Reject> {
         if task.pinned.is_none_or(|pinned| pinned >= self.mvcc.compact_revision()) {
             return Ok(true);
@@ -226,7 +232,8 @@ impl KvStore {
             } else if task.found.len() < task.ranges.len() {
                 self.walk(task, left)
             } else {
-                // Deferred ranges were already counted with their transaction.
+                // The ranges of a write transaction were already counted in the metrics when it was applied, so do not count
+                // them again.
                 let ranges = if task.written.is_none() { task.ranges.len() as u64 } else { 0 };
                 self.mvcc.count_read(task.compared + ranges);
                 let draft = task.draft();
@@ -260,9 +267,11 @@ impl KvStore {
             let hits = std::mem::take(&mut scan.hits);
             task.found.push(Some(Draft::range(task.revision, request.clone(), hits)));
             task.scan = None;
+        } else {
+            select::prune(request, &mut scan.hits);
         }
 
-        // An empty range costs one key too, so that a turn takes a bounded number of them.
+        // Add one for the range itself, so that a step handles a bounded number of ranges even if they are empty.
         walked + 1
     }
 

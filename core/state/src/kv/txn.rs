@@ -34,7 +34,8 @@ pub(super) fn ops(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
 impl KvStore {
     pub(crate) fn txn(&mut self, request: TxnRequest, range_keys_max: usize) -> Result<Reply, Failure> {
         let compacted = self.mvcc.compact_revision();
-        // Start above 0, which marks a deferred range below.
+        // `left` is the number of keys that the transaction's ranges may still visit during the apply. It must start above
+        // 0, because 0 means that a range was too long and is read after the apply.
         let mut left = range_keys_max.max(1);
 
         let mut write = self.mvcc.write(&mut self.buffer);
@@ -44,7 +45,8 @@ impl KvStore {
         assert!(!changed || !matches!(done, Err(Failure::Reject(_))), "a refused transaction wrote");
         let draft = done?;
 
-        // `left`, the number of keys that ranges may still visit, is 0 if and only if a range was deferred.
+        // `left` is 0 if and only if the transaction's ranges have used up their limit of keys, so that at least one of them
+        // is still to be read after the apply.
         if left == 0 {
             return Ok(Reply::Deferred(Box::new(self.defer_ranges(draft))));
         }
@@ -71,7 +73,8 @@ fn run(
     Ok(draft)
 }
 
-/// Evaluates the compares and appends each chosen branch to `path`, in pre-order.
+/// Evaluates the compares of a transaction and of the nested transactions in its chosen branch. Appends each outcome to
+/// `path` (true for the success branch), outer transactions first.
 fn decide(write: &Write<'_>, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Error> {
     let succeeded = compare::all(write, &request.compare)?;
     path.push(succeeded);
@@ -116,8 +119,8 @@ impl Checks<'_, '_> {
     }
 }
 
-/// Checks that the revision of a range in a transaction is readable. A negative revision below `compacted` is refused
-/// here, although a range outside a transaction accepts it.
+/// Checks that the revision of a range in a transaction is readable. A negative revision is refused as compacted if it is
+/// below `compacted`, although outside a transaction it means the current revision.
 pub(crate) fn check_revision(request: &pb::RangeRequest, current: i64, compacted: i64) -> Result<(), Reject> {
     if request.revision == 0 {
         Ok(())
@@ -130,7 +133,7 @@ pub(crate) fn check_revision(request: &pb::RangeRequest, current: i64, compacted
     }
 }
 
-/// Runs the chosen branch. Only a fault can stop it.
+/// Runs the operations of the branch that `path` selects. They are already validated, so any error is fatal.
 fn execute(
     write: &mut Write<'_>,
     leases: &mut Leases,
@@ -156,8 +159,8 @@ fn execute(
     Ok(Draft { revision: 0, part: Part::Txn { succeeded, responses } })
 }
 
-/// Reads a range inside a transaction; it sees the earlier operations. Once `keys_left` is used up, ranges over more
-/// than a single key are deferred.
+/// Reads a range inside a transaction; it sees the earlier operations. `keys_left` limits the keys that all ranges of the
+/// transaction visit. Once it is used up, ranges over more than a single key are left to be read after the apply.
 fn range(write: &Write<'_>, request: pb::RangeRequest, keys_left: &mut usize) -> Draft {
     let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
     if !request.range_end.is_empty() {

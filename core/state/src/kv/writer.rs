@@ -33,11 +33,11 @@ impl Bounds {
 
 /// The result of [`Writer::write`].
 pub(super) struct Written {
-    /// The encoded response, without the skipped rows.
+    /// The encoded response without its stored rows, which are left out to be read chunk by chunk.
     pub skeleton: Vec<Bytes>,
-    /// The skipped rows, in the order of the response.
+    /// The stored rows that were left out of `skeleton`, in the order of the response.
     pub sections: Vec<Section>,
-    /// The length of both together.
+    /// The length of the whole response: `skeleton` plus the rows of `sections`.
     pub length: Length,
 }
 
@@ -46,11 +46,11 @@ pub(super) struct Writer<'a> {
     out: Backward,
     bounds: Bounds,
     row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
-    /// The sections of skipped rows, last one first; `None` if rows are written inline.
+    /// The lists of stored rows that were left out to be read chunk by chunk, last one first; `None` if rows are encoded at once.
     skipped_rows: Option<Vec<Section>>,
-    /// The encoded bytes of the lists of stored rows that are still to be skipped.
+    /// The measured length of each list of stored rows that the writer has not reached yet, in the order of the response.
     lengths: &'a [Length],
-    /// The length as JSON of the fields so far, if it is wanted.
+    /// The JSON length of the fields written so far; `None` if only the protobuf length is needed.
     json_len: Option<usize>,
 }
 
@@ -59,7 +59,8 @@ impl<'a> Writer<'a> {
         Writer { out: Backward::default(), bounds, row, skipped_rows: None, lengths: &[], json_len: None }
     }
 
-    /// Makes the writer leave stored rows out. `lengths` has the encoded bytes of each list of [`Draft::stored_rows`].
+    /// Makes the writer leave out the stored rows, which are then read chunk by chunk as the response is sent. `lengths` has
+    /// the encoded length of each list that [`Draft::stored_rows`] returns.
     pub fn skip_rows(self, lengths: &'a [Length], is_json: bool) -> Writer<'a> {
         Writer { skipped_rows: Some(Vec::new()), lengths, json_len: is_json.then_some(0), ..self }
     }
@@ -74,7 +75,8 @@ impl<'a> Writer<'a> {
         Ok(Written { skeleton: self.out.finish(), sections, length })
     }
 
-    /// Completes the count of a piece of JSON. `whole` gets the bytes that were counted since `json_len` was `end`.
+    /// Adds the JSON syntax around the fields just written to `json_len`. `end` is the value that `json_len` had before
+    /// those fields, and `whole` maps their length to the length with the enclosing name, brackets or braces.
     #[inline]
     fn wrap_json(&mut self, end: Option<usize>, whole: impl FnOnce(usize) -> usize) {
         if let (Some(len), Some(end)) = (&mut self.json_len, end) {
@@ -149,7 +151,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Returns the response's `more`, which sorting may change.
+    /// Encodes the fields of a range response. Returns its final `more` flag, because a sort by value applies the limit
+    /// only here.
     fn range(&mut self, rows: &Rows, mut more: bool, count: i64) -> Result<bool, EncodeError> {
         self.out.number(Tag::varint(4), count as u64);
         match rows {
@@ -199,12 +202,14 @@ impl<'a> Writer<'a> {
     }
 
     fn stored(&mut self, tag: Tag, rows: &[Revision]) -> Result<(), EncodeError> {
-        // The response is written backwards, so this list's length is the last one left.
+        // `lengths` has one entry per list of rows, in response order. The response is written backwards, so take the last
+        // entry.
         let length = self.lengths.split_off_last().copied();
         self.rows(tag, rows, length)
     }
 
-    /// `length` is given if the rows are measured already.
+    /// Encodes `rows` as the repeated field `tag`, or only reserves their place if the response is chunked. In that
+    /// case `length` must be their measured length.
     fn rows(&mut self, tag: Tag, rows: &[Revision], length: Option<Length>) -> Result<(), EncodeError> {
         let read = self.row;
         let Some(sections) = &mut self.skipped_rows else {

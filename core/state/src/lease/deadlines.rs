@@ -15,9 +15,9 @@ pub const EXPIRED_MAX: usize = 500;
 const EXAMINED_MAX: usize = 10_000;
 /// Maximum number of leases in one checkpoint entry.
 pub const CHECKPOINTS_PER_ENTRY_MAX: usize = 1000;
-/// With at least this many leases, a new leader spreads their deadlines out.
+/// With at least this many leases, a new leader staggers their deadlines, so that they do not all expire at once.
 const SPREAD_FROM_LEASES: usize = 1000;
-/// Target number of expiries per second when deadlines are spread out.
+/// Target number of lease expiries per second when a new leader staggers the deadlines.
 const SPREAD_PER_S: u64 = 750;
 
 /// The intervals for expiry retries and checkpoints, in milliseconds.
@@ -39,7 +39,7 @@ impl Default for Timing {
 /// The result of a keep-alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
-    /// Renewed for this many seconds.
+    /// The lease was renewed, and expires in `ttl` seconds.
     Renewed {
         ttl: i64,
     },
@@ -52,18 +52,19 @@ pub enum Renewal {
     ClearCheckpoint,
 }
 
-/// Checkpoints to propose: lease and remaining seconds.
+/// Lease checkpoints to propose, as pairs of lease ID and remaining TTL in seconds.
 pub type CheckpointPlan = Vec<(i64, i64)>;
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
-    /// Seconds granted.
+    /// The granted TTL in seconds, to which a keep-alive resets the lease.
     ttl: i64,
-    /// The last millisecond of the lease.
+    /// The last millisecond in which the lease is valid.
     at: Time,
-    /// After this time, `expired` examines the lease: at or before its expiry, then at each retry.
+    /// When the lease is next checked for expiry; this is its key in `Deadlines::by_time`. After a renewal, it can be
+    /// earlier than the real expiry, `at`. Once the lease has expired, it is the time of the next retry of the revocation.
     wake_at: Time,
-    /// When its next checkpoint is due.
+    /// When the lease's next checkpoint is due; `None` if none is scheduled.
     checkpoint_at: Option<Time>,
 }
 
@@ -72,11 +73,12 @@ pub struct Deadlines {
     timing: Timing,
     /// True while this member is the leader, and so tracks expiry.
     primary: bool,
-    /// Clients choose the IDs, so the hasher is randomly keyed. Iterating over this map would break determinism.
+    /// The deadline of each lease. Clients choose the IDs, so the hasher is randomly keyed. Do not iterate over this
+    /// map: its random order would break determinism.
     by_id: HashMap<i64, Deadline>,
-    /// Pairs of `wake_at` and lease ID, earliest first.
+    /// For each lease, the time at which it is next checked for expiry, and its ID. The earliest is first.
     by_time: BTreeSet<(Time, i64)>,
-    /// Pairs of `checkpoint_at` and lease ID, earliest first.
+    /// For each lease with a scheduled checkpoint, the time at which that is due, and the lease's ID. The earliest is first.
     checkpoints: BTreeSet<(Time, i64)>,
 }
 
@@ -143,7 +145,8 @@ impl Deadlines {
         if deadline.at < now {
             return Renewal::Expired;
         }
-        // A new leader would restart the lease from its checkpoint, and so cut this renewal short.
+        // Clear the checkpointed TTL first. Otherwise a new leader would restart the lease from that checkpoint, and
+        // cut this renewal short.
         if self.timing.checkpoint_ms.is_some() && leases.get(id).is_some_and(|lease| lease.remaining_ttl > 0)
         {
             return Renewal::ClearCheckpoint;
@@ -153,17 +156,21 @@ impl Deadlines {
         let at = now.saturating_add(ms(ttl));
         deadline.at = at;
 
-        // Reordering `by_time` is the main cost of a renewal. Skip it while the lease's item is at most half a TTL early.
+        // Moving the lease in the expiry queue `by_time` is the main cost of a renewal. Skip that if its queued time is at
+        // most half a TTL before the new expiry. When that time comes, `expired` sees that the lease is still alive and
+        // requeues it.
         if !(at - ms(ttl) / 2..=at).contains(&deadline.wake_at) {
             self.move_end(id, at);
         }
         Renewal::Renewed { ttl }
     }
 
-    /// Gives a lease at least its full TTL from now, unless it has expired: its revocation may be in the log already.
+    /// Extends a lease to at least its full TTL from `now`. An expired lease is not extended, because its revocation
+    /// may be in the log already.
     pub fn extend(&mut self, id: i64, now: Time) {
         if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at >= now) {
-            // An early item in `by_time` is harmless, because `expired` moves it.
+            // The lease keeps its old time in the expiry queue `by_time`. When that time comes, `expired` sees that the
+            // lease is still alive and requeues it.
             deadline.at = deadline.at.max(now.saturating_add(ms(deadline.ttl)));
         }
     }
@@ -180,7 +187,8 @@ impl Deadlines {
         ids
     }
 
-    /// Up to [`EXPIRED_MAX`] expired leases to revoke. Each is reported again after the retry period.
+    /// Returns up to [`EXPIRED_MAX`] expired leases for the caller to revoke. A lease that still exists after
+    /// [`Timing::retry_ms`] is returned again.
     pub fn expired(&mut self, now: Time) -> Vec<i64> {
         let mut ids = Vec::new();
         for _ in 0..EXAMINED_MAX {
@@ -192,7 +200,7 @@ impl Deadlines {
             self.by_time.pop_first();
             let deadline = self.by_id.get_mut(&id).expect("only known leases are waited for");
             if wake_at < deadline.at {
-                // A renewal has left the item early. Move it to the actual expiry.
+                // The lease was renewed without updating `by_time`, and may not have expired. Requeue it at its actual expiry.
                 deadline.wake_at = deadline.at;
             } else {
                 deadline.wake_at = now.saturating_add(self.timing.retry_ms);

@@ -39,7 +39,8 @@ impl Outcome {
         Outcome { op: None, result: Err(reject), effect: None, lease: None }
     }
 
-    /// Turns a rejection into an outcome, and passes a fault on.
+    /// Converts a command's result. A rejection becomes an outcome that the client receives as an error. A storage
+    /// fault or other fatal error is returned as `Err`.
     fn of(done: Result<Reply, Failure>) -> Result<Outcome, Error> {
         match done {
             Ok(reply) => Ok(Outcome::reply(reply)),
@@ -60,8 +61,9 @@ impl State {
     }
 
     /// Like [`State::apply`], but leaves the entry unapplied if it would be slow: if it compares or deletes `keys_max`
-    /// keys or more, hashes a password, or needs rows that are not in memory.
-    /// See also [`Context::are_checks_in_doubt`].
+    /// keys or more, hashes a password, or needs rows that are not in memory. It also leaves the entry unapplied if its
+    /// result depends on which etcd release's permission checks are used, and it is uncertain which ones the Go members
+    /// use ([`Context::are_checks_in_doubt`]).
     pub fn try_apply(
         &mut self,
         entry: &raftpb::Entry,
@@ -96,6 +98,7 @@ impl State {
         if fresh {
             self.index = index;
             self.term = entry.raft_term();
+            self.limits.observe(&self.store.mvcc);
         }
 
         let Outcome { op, result, effect, lease } = outcome;
@@ -124,7 +127,8 @@ impl State {
         let op = command.op();
 
         let outcome = match command {
-            // The version and the attributes belong to the membership, so a replay that rebuilds it applies them too.
+            // The cluster version and member attributes are part of the membership. They are applied even from a
+            // replayed entry while the membership is rebuilt from the log.
             Command::ClusterVersion(text) => self.set_cluster_version(index, text)?,
             Command::MemberAttributes { member, attributes } => {
                 self.members
@@ -268,7 +272,8 @@ impl State {
                 Outcome::reply(Reply::Done)
             }
             Command::Auth(request) => self.change_auth(index, caller, request, self.checks(context)),
-            // Go members store this text, and this member cannot. Skipping the entry would make it diverge.
+            // This auth request contains a string that is not UTF-8. Go members store it, but this member cannot.
+            // Skipping the entry would make this member's state diverge from theirs, so it stops with a fatal error.
             Command::UndecodableAuth { error, stores_text: true } if self.auth.check_root(caller).is_ok() => {
                 return Err(Error::Entry { index, reason: error.into() });
             }
@@ -301,7 +306,8 @@ impl State {
     #[inline]
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
-            // The reply is dropped, so nobody else would release the revision that it has pinned.
+            // The reply is replaced by an error, so the range reads that a transaction has left for after the apply
+            // never run. Release the revision that they have pinned against compaction.
             if let Ok(Reply::Deferred(deferred)) = &outcome.result {
                 self.discard_deferred(deferred);
             }

@@ -1,7 +1,7 @@
-//! The entries that etcd 3.7 refuses, but that an older Go release applies. `docs/upgrade.md` lists the differences.
+//! Handles entries that etcd 3.7 rejects at apply, but that an older Go release applies. `docs/migrate.md` lists the differences.
 //!
-//! A member proposes no such entry while Go members may be in the cluster. The proposals of Go members are applied with
-//! [`Context::apply_checks`].
+//! While older Go members may be in the cluster, this member proposes no such entry. It applies the proposals of Go
+//! members with the checks of their release, [`Context::apply_checks`].
 
 use crate::{
     ApplyChecks, Context, Reject, State,
@@ -21,7 +21,8 @@ impl State {
         if self.may_have_older_go() { context.apply_checks } else { ApplyChecks::All }
     }
 
-    /// True if the command's result depends on [`Context::apply_checks`].
+    /// True if etcd releases differ on whether the command passes its permission checks, so that its result depends on
+    /// [`Context::apply_checks`].
     pub(super) fn is_disputed(&self, caller: &Caller, command: &Command<'_>) -> bool {
         let auth = &self.auth;
         let leases = &self.store.leases;
@@ -32,20 +33,22 @@ impl State {
             _ => true,
         };
 
-        // Compare the checks of the newest release with those of the oldest.
+        // `All` selects the permission checks of the newest etcd release, and `AnyGrant` those of the oldest.
         self.may_have_older_go() && passes(ApplyChecks::All) != passes(ApplyChecks::AnyGrant)
     }
 
-    /// Predicts a command's rejection before it is proposed. It is asked beside older Go members, and for a caller that
-    /// is no user.
+    /// Predicts whether a command would be rejected at apply, before it is proposed. It is used while older Go members,
+    /// which check less at apply, may be in the cluster. It also keeps the requests of callers that are not a known
+    /// user out of the log.
     pub fn foresee_refusal(&self, caller: &Caller, command: &Command<'_>) -> Option<Reject> {
         self.refusal(caller, command, &Context::default()).or_else(|| match command {
             Command::Auth(request) => self.auth.foresee(caller, request).err().map(Reject::from),
-            // A transaction that holds only empty transactions needs no permission.
+            // Reject an unauthenticated caller explicitly. A transaction that holds only empty transactions touches no
+            // key, so it passes the permission checks.
             Command::Txn(_) if self.auth.check_authenticated(caller).is_err() => {
                 Some(Refusal::UserEmpty.into())
             }
-            // The branch that will run is not known yet.
+            // Check the revisions of the ranges in both branches, because it is not yet known which branch will run.
             Command::Txn(request) => past_reads(request).find_map(|range| {
                 check_revision(range, self.revision(), self.mvcc().compact_revision()).err()
             }),
@@ -54,7 +57,8 @@ impl State {
     }
 }
 
-/// The outermost ranges that name a revision. Before 3.7, only the proposer checks them.
+/// The ranges in either branch of a transaction that ask for a specific revision, excluding nested transactions. Before
+/// etcd 3.7, only the proposing member checks those revisions.
 pub fn past_reads(request: &TxnRequest) -> impl Iterator<Item = &RangeRequest> {
     request.success.iter().chain(&request.failure).filter_map(|op| match &op.request {
         Some(Request::RequestRange(range)) if range.revision != 0 => Some(range),

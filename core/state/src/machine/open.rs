@@ -1,7 +1,8 @@
 //! Restores the state from a database, and adds the few rows that must exist before the first entry.
 
 use crate::{
-    Alarms, Auth, Error, Leases, Membership, State, Unreadable, Version, kv::KvStore, rows, version,
+    Alarms, Auth, Error, Leases, Membership, State, Unreadable, Version, kv::KvStore, limits::Limits, rows,
+    version,
 };
 use backend::{Bucket, Buffer, ReadTx, meta};
 use bytes::Bytes;
@@ -21,16 +22,18 @@ pub struct Options {
     pub spawn_thread: Option<mvcc::SpawnThread>,
     /// `--compaction-batch-limit`: the number of rows that a compaction deletes between pauses. 0 selects the default.
     pub compaction_batch_rows: usize,
-    /// See [`mvcc::HASHED_BYTES_MAX`].
+    /// A compaction hashes the key space only if at most this many bytes of the database are in use; see
+    /// [`mvcc::HASHED_BYTES_MAX`].
     pub compaction_hashed_bytes_max: u64,
     pub row_cache_bytes: usize,
-    /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
+    /// Number of keys that the range reads in a write transaction may visit while the entry is applied. Ranges beyond
+    /// this limit are read afterwards.
     pub txn_keys_max: usize,
     /// The feature gate `LeaseCheckpointPersist`: persists checkpoints even below cluster version 3.6.
     pub checkpoint_persist: bool,
     /// The index of the log's snapshot, or 0 without a snapshot. The replay starts with the following entry.
     pub replay_from: Index,
-    /// The v2 store of that snapshot's `.snap` file. Needed only if [`is_legacy`].
+    /// The v2 store in the `.snap` file of the snapshot at `replay_from`. Needed only if [`is_legacy`] is true for the database.
     pub v2_store: Option<Bytes>,
 }
 
@@ -52,21 +55,21 @@ impl Default for Options {
     }
 }
 
-/// True for a new database or one last written by a release up to 3.5. Its membership comes from the v2 store and the
-/// log, not from its own rows.
+/// True if the database has no `storageVersion` row: it is new, or was last written by etcd 3.5 or older. Its
+/// membership then comes from the v2 store and the log, not from its own rows.
 pub fn is_legacy(read_tx: &ReadTx) -> Result<bool, Error> {
     Ok(read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.is_none())
 }
 
 impl State {
-    /// Restores the state from `read_tx`. Restoring may already write rows into the open batch. Seal
-    /// those rows before, or together with, the first entry's changes.
+    /// Restores the state from `read_tx`. Restoring may already put rows into the write buffer. Commit them (see
+    /// [`State::seal`]) before, or together with, the first entry's changes.
     pub fn open(read_tx: ReadTx, options: Options) -> Result<State, Error> {
         let rows = Indexer::read(&read_tx).map_err(Error::from_mvcc)?;
         State::open_with(read_tx, rows, options)
     }
 
-    /// Like [`State::open`], with the rows of the `key` bucket, which have been read already.
+    /// Like [`State::open`], for a caller that has already passed every row of the `key` bucket to the indexer `rows`.
     pub fn open_with(read_tx: ReadTx, rows: Indexer, options: Options) -> Result<State, Error> {
         let index = Index(meta::number(&read_tx, meta::CONSISTENT_INDEX)?);
         let term = Term(meta::number(&read_tx, meta::TERM)?);
@@ -89,6 +92,7 @@ impl State {
         let mut state = State {
             alarms: Alarms::restore(&read_tx)?,
             auth,
+            limits: Limits::default(),
             store: KvStore { buffer, mvcc, leases, is_memory_short: false },
             members,
             storage_version,
@@ -101,7 +105,7 @@ impl State {
             replay_members,
         };
 
-        // The last run scheduled this compaction, but did not finish it.
+        // Resume a compaction that the database records as scheduled but not finished.
         if let Some(revision) = resume_compaction {
             state
                 .store
@@ -109,6 +113,7 @@ impl State {
                 .compact(&mut state.store.buffer, revision)
                 .map_err(|reject| Error::Inconsistent(format!("scheduled compaction: {reject}")))?;
         }
+        state.limits = Limits::restore(&state.store.mvcc, &state.store.buffer)?;
         Ok(state)
     }
 }

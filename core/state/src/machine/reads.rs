@@ -8,7 +8,7 @@ use crate::{
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 impl State {
-    /// Announces a [`State::range_cached`], so that the key's row can be prefetched.
+    /// Notes that [`State::range_cached`] will soon be called for `key`, so that its row can be prefetched into the CPU cache.
     pub fn expect_read(&mut self, key: &[u8]) {
         self.store.mvcc.expect_read(key);
     }
@@ -18,7 +18,8 @@ impl State {
         self.store.range_cached(request)
     }
 
-    /// Starts a range. It completes at once if it needs only one step and its values are in memory.
+    /// Starts a `Range` request. It completes at once if one bounded step of the index scan finds all its keys, and
+    /// their values are in memory.
     pub fn range(&mut self, request: RangeRequest) -> Result<RangeStart, Failure> {
         self.store.range(request)
     }
@@ -28,22 +29,26 @@ impl State {
         self.store.txn_read(request)
     }
 
-    /// Does one turn's work. Any result other than [`RangeStep::Again`], including an error, ends the task.
+    /// Advances a read by a bounded number of keys. Any result other than [`RangeStep::Again`], including an error,
+    /// ends the task.
     pub fn step_range(&mut self, task: &mut RangeTask) -> Result<RangeStep, Failure> {
         self.store.step_range(task)
     }
 
-    /// Abandons a task and releases its pin. Does nothing if the task has ended.
+    /// Abandons a read, and releases the revision that it has pinned against compaction. Does nothing if the task has ended.
     pub fn end_range(&mut self, task: &mut RangeTask) {
         self.store.end_range(task);
     }
 
-    /// Call this regularly for a task that waits after [`RangeTask::rewind`]. The task has ended unless this returns true.
+    /// Keeps a paused range read (see [`RangeTask::rewind`]) from blocking a compaction; call it regularly. If the
+    /// read's revision has been compacted, the read is either restarted or ended. Any result other than `Ok(true)`
+    /// means that it has ended.
     pub fn renew_range(&mut self, task: &mut RangeTask) -> Result<bool, crate::Reject> {
         self.store.renew_range(task)
     }
 
-    /// Starts a stream for a request that passed [`crate::kv::check::range_stream`].
+    /// Starts a RangeStream for a request that passed [`crate::kv::check::range_stream`]. Its messages aim at
+    /// `target_bytes` each.
     pub fn begin_stream(
         &mut self,
         request: RangeRequest,
@@ -52,27 +57,30 @@ impl State {
         self.store.begin_stream(request, target_bytes)
     }
 
-    /// Does one turn's work towards the next message. Do not call it after the last message.
+    /// Advances a RangeStream by a bounded number of keys towards its next message. Do not call it after the last message.
     pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
         self.store.step_stream(stream)
     }
 
-    /// Releases a stream's pin, and drops the keys that it has found for its next message. A further step begins that message again.
+    /// Releases the revision that a RangeStream has pinned against compaction, and drops the keys found for its next
+    /// message. The stream can still be stepped, and then begins that message again.
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
         self.store.end_stream(stream);
     }
 
-    /// While memory is short, only a small response is encoded at once. Any other becomes a fetch, which can wait.
+    /// Sets whether the member is short of memory. If so, only small responses are encoded at once. Larger ones become
+    /// jobs for a reader thread, which can wait until memory is free.
     pub fn set_memory_short(&mut self, is_short: bool) {
         self.store.is_memory_short = is_short;
     }
 
-    /// Starts reading the deferred ranges of a transaction.
+    /// Starts the long range reads of a write transaction, which were left for after its entry was applied.
     pub fn read_deferred(&mut self, deferred: DeferredRanges) -> Box<RangeTask> {
         self.store.read_deferred(deferred)
     }
 
-    /// Releases the pin of deferred ranges that no client is waiting for.
+    /// Abandons the range reads that a write transaction has left for after the apply, when no client waits for them.
+    /// Releases the revision that they have pinned against compaction.
     pub fn discard_deferred(&mut self, deferred: &DeferredRanges) {
         self.store.discard_deferred(deferred);
     }

@@ -1,7 +1,7 @@
 //! Decodes, validates and applies configuration changes.
 //!
-//! A change is validated again at apply, because another may have been applied since it was proposed. An invalid one
-//! changes nothing: its proposer gets the reason, and raft gets a change of member 0, which it ignores.
+//! A change is validated again at apply, because another may have been applied since it was proposed. An invalid one changes
+//! nothing: its proposer gets the reason, and raft is given a change for member ID 0, which it treats as a no-op.
 
 use super::{Member, Membership, row, save, save_removed};
 use crate::{Reject, Unreadable};
@@ -16,7 +16,7 @@ pub enum Change {
     Add(Member),
     Promote(MemberId),
     Remove(MemberId),
-    /// Only peer URLs change.
+    /// Replaces a member's peer URLs, and changes nothing else.
     Update {
         id: MemberId,
         peer_urls: Vec<String>,
@@ -54,7 +54,7 @@ impl Change {
             return Err(Unreadable::ChangeOfOther { id, context_id: member.id });
         }
 
-        // To raft, a promotion is the addition of a voter. Only the context tells them apart.
+        // To raft, promoting a learner is adding a voter. Only `isPromote` in the context tells a promotion from a new member.
         let promotes = super::json::Object::parse(context).and_then(|object| object.bool("isPromote"))?;
         Ok(match kind {
             ConfChangeType::ConfChangeUpdateNode => Change::Update { id, peer_urls: member.peer_urls },
@@ -71,7 +71,7 @@ impl Change {
 }
 
 impl Membership {
-    /// Whether a change can be applied to the members as they are.
+    /// Checks that a configuration change can be applied to the current membership.
     pub fn validate(&self, change: &Change) -> Result<(), Reject> {
         let (Change::Add(Member { id, .. })
         | Change::Promote(id)

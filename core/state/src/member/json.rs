@@ -65,7 +65,8 @@ impl Object {
         self.get(name, list).map(Option::unwrap_or_default)
     }
 
-    /// `None` if the field is absent, `Err` if it has another type.
+    /// Reads the field `name` and converts it with `read`. Returns `None` if the field is absent, and an error if it
+    /// has the wrong type.
     fn get<T>(&self, name: &'static str, read: impl Fn(&Value) -> Option<T>) -> Result<Option<T>, JsonError> {
         let Some(value) = self.field(name) else { return Ok(None) };
         match read(value) {

@@ -26,7 +26,7 @@ impl Membership {
         quorum(others().count(), others().filter(|m| m.is_started()).count())
     }
 
-    /// Checks that a learner can be promoted; it counts as started.
+    /// Checks that the started voters still form a quorum after a learner is promoted. The learner counts as started.
     pub fn ready_to_promote(&self) -> Result<(), NotEnoughStarted> {
         quorum(self.voters().count() + 1, self.voters().filter(|m| m.is_started()).count() + 1)
     }

@@ -1,5 +1,5 @@
-//! Encodes the membership rows, with JSON that matches Go's byte for byte. Quorate's own attributes appear only
-//! when they are set.
+//! Encodes the membership rows, with JSON that matches Go's byte for byte. The member attributes that Go etcd lacks appear
+//! only when they are set.
 
 use super::{Attributes, Downgrade, Member, json};
 use crate::{Error, JsonError, Unreadable, rows};
@@ -22,7 +22,8 @@ pub(super) fn parse_id(bucket: Bucket, key: &[u8]) -> Result<MemberId, Error> {
 }
 
 impl Member {
-    /// `{"id":…,"peerURLs":[…],"isLearner":true,"name":"…","clientURLs":[…]}`; the last three only if set.
+    /// Encodes the member as `{"id":…,"peerURLs":[…],"isLearner":true,"name":"…","clientURLs":[…]}`. The last three
+    /// fields appear only if set.
     pub(super) fn to_json(&self) -> Bytes {
         self.to_json_with("").into()
     }
@@ -54,7 +55,8 @@ impl Member {
 }
 
 impl Attributes {
-    /// `{"name":"…","clientURLs":[…]}`, as members up to 3.5 publish it and v2 stores hold it.
+    /// Parses `{"name":"…","clientURLs":[…]}`, the form in which members up to etcd 3.5 publish attributes and v2
+    /// stores hold them.
     pub fn from_json(bytes: &[u8]) -> Result<Attributes, JsonError> {
         Attributes::from_object(&json::Object::parse(bytes)?)
     }
@@ -109,7 +111,8 @@ impl Downgrade {
     }
 }
 
-/// `{"voters":[…],"learners":[…],"auto_leave":false}`: empty lists are left out.
+/// Encodes raft's configuration for the `meta` bucket as `{"voters":[…],"learners":[…],"auto_leave":false}`. Empty
+/// lists are left out.
 pub(super) fn conf_state(conf: &ConfState) -> Bytes {
     let mut out = String::from("{");
     for (name, ids) in [

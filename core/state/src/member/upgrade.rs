@@ -13,7 +13,7 @@ pub enum DowngradeRefusal {
     WrongFormat,
     #[error("etcdserver: cluster version not found during downgrade")]
     VersionUnavailable,
-    /// Only one minor version below the cluster's is allowed.
+    /// The target is not exactly one minor version below the cluster version, or the cluster version is 3.4.
     #[error("etcdserver: invalid downgrade target version")]
     InvalidTarget,
     #[error("etcdserver: cluster has a downgrade job in progress")]
@@ -45,7 +45,8 @@ impl Membership {
     /// Checks that the cluster can be downgraded to `target` now.
     pub fn validate_downgrade(&self, target: Version) -> Result<(), DowngradeRefusal> {
         let cluster = self.version().ok_or(DowngradeRefusal::VersionUnavailable)?;
-        // The entry of a downgrade would end every member of etcd 3.4.
+        // A 3.4 cluster is never downgraded: etcd 3.4 does not know the downgrade request, and its log entry would
+        // crash every member.
         if cluster.downgrade_target() != Some(target) || cluster == version::V3_4 {
             return Err(DowngradeRefusal::InvalidTarget);
         }
@@ -79,7 +80,7 @@ impl Membership {
         Ok(Some(target))
     }
 
-    /// True when a downgrade is in progress and every member runs its target: the leader then ends it.
+    /// True when a downgrade is in progress and every member runs the target version. The leader then ends the downgrade.
     pub fn downgrade_finished(&self, servers: &[Option<Version>]) -> bool {
         let Ok(target) = Version::parse(&self.downgrade().target) else { return false };
         self.downgrade().enabled

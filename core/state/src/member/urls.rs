@@ -2,7 +2,7 @@
 
 use notation::Url;
 
-/// etcd uses one message for every kind of invalid URL.
+/// A member's peer URLs are missing or invalid. etcd uses this one message for every kind of invalid URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("etcdserver: given member URLs are invalid")]
 pub struct BadUrls;

@@ -20,7 +20,7 @@ use units::MemberId;
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
 impl Membership {
-    /// The store's JSON, for a snapshot.
+    /// Encodes the membership as the JSON of a v2 store, for a `.snap` file or a snapshot message.
     pub fn to_v2(&self) -> Bytes {
         let mut members = Tree::default();
         for member in self.iter() {
@@ -62,8 +62,8 @@ impl Membership {
             serde_json::from_slice(bytes).map_err(|error| Unreadable::V2Syntax(error.into()))?;
         let root = &store["Root"];
 
-        // `/0` holds the cluster. `/2` holds the v2 API's users and roles, and loses nothing while its directories are
-        // empty.
+        // `/0` holds the cluster's metadata. `/2` holds the v2 API's users and roles, and is accepted if its
+        // subdirectories are empty. Any other non-empty directory is user data.
         for (name, node) in children(root) {
             let expected = name == "0" || (name == "2" && children(node).all(|(_, child)| empty(child)));
             if !expected && !empty(node) {
@@ -144,7 +144,7 @@ impl Tree {
     }
 }
 
-/// A node whose `children` is null is a file.
+/// Builds the JSON of one v2 store node: a file if `children` is null, and otherwise a directory.
 fn node(path: &str, value: &str, children: Value) -> Value {
     json!({
         "Path": path,

@@ -1,35 +1,43 @@
-//! Keeps the views of slow clients from raising the NOSPACE alarm.
+//! Keeps slow clients from raising the NOSPACE alarm by holding old views (read snapshots) of the database.
 //!
-//! The pages that a view reaches are not reused, even after they are freed. The file grows instead, and the quota counts the
-//! file. Go etcd holds such a response in memory. Ours moves on to the newest view, unless a compaction has passed its revision.
-//! That compaction then yields first, since it rewrites pages fastest. The call ends if its client has stopped, or if the room still goes.
+//! The pages of a view are not reused while it is open, even after they are freed. The file grows instead, and the quota
+//! counts the file. Go etcd avoids that by holding each response in memory. Here a response switches to the newest view,
+//! unless a compaction has passed its revision. If it cannot switch and space gets short, the compaction is paused first,
+//! because it rewrites pages fastest. The request itself fails if its client has stopped reading, or if the *room*, the
+//! space left under the quota, keeps shrinking.
 
 use backend::ReadTx;
 
-/// A step of a compaction removes one row for so many bytes of room. Each row can cost a new leaf, and several steps are in
-/// flight before the first one's pages are free.
+/// Limits a compaction step near the quota: it may remove at most (bytes left under the quota) / (this constant) rows. Each
+/// removed row can cost a new B+tree leaf, and several steps are in flight before the pages that the first one freed can be
+/// reused.
 const ROOM_PER_ROW: u64 = 256 << 10;
 const STEP_ROWS_MIN: u64 = 64;
-/// A client that has read nothing for this many milliseconds counts as frozen.
+/// A client that has read nothing of its response for this many milliseconds is treated as having stopped.
 const FROZEN_MS: u64 = 1000;
-/// A client that has kept a view for this many milliseconds may not delay a compaction any longer.
+/// A response that has held a database snapshot for this many milliseconds is failed rather than allowed to delay a
+/// compaction further.
 const VIEW_AGE_MAX_MS: u64 = 60_000;
-/// Views that move on release their pages within a few commits. Room that is still missing after this many ticks has another
-/// holder, such as a snapshot.
+/// If space under the quota stays short for this many ticks although no response holds an outdated read snapshot, responses
+/// and compactions stop being held back for it. Responses release their pages within a few commits, so something else must
+/// hold the space, such as a snapshot transfer.
 const TICKS_WITHOUT_STALE_VIEW_MAX: u32 = 10;
 
-/// How much of the room under the quota has gone since views have been open without a break.
+/// How much of the space left under the quota has been used up while responses have continuously held database snapshots open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PinnedSpace {
     Low,
-    /// A third is gone, and a compaction waits.
+    /// While responses have held read snapshots open, at least a third of the space left under the quota has been used up.
+    /// Compaction pauses, unless another compaction is queued behind it.
     High,
-    /// Three quarters are gone.
+    /// While responses have held read snapshots open, at least three quarters of the space left under the quota have been
+    /// used up. Compaction pauses, and requests that still need an old snapshot fail.
     Critical,
 }
 
 impl PinnedSpace {
-    /// True if a call must fail that waits for its client, and cannot do without its view.
+    /// Whether to fail a request that holds a database snapshot while it waits for its client. `silent_ms` is the time
+    /// since the client last read, and `age_ms` the time for which the request has held the snapshot.
     pub fn ends_call(self, silent_ms: u64, age_ms: u64) -> bool {
         match self {
             PinnedSpace::Low => false,
@@ -39,15 +47,19 @@ impl PinnedSpace {
     }
 }
 
-/// The views that responses hold. Their owners report them at each tick, so none has to report its end.
+/// Tracks how much quota the database snapshots of responses in flight keep from being reused. The holder of a snapshot
+/// reports it at every tick, and a snapshot that is not reported any more counts as closed.
 #[derive(Debug)]
 pub struct Views {
     quota_bytes: u64,
-    /// The most room that a view has begun with, less what new rows have taken since. It is 0 without views. All views share it,
-    /// or each newcomer could take a share of what the others have left.
+    /// The bytes that were left under the quota when the open read snapshots (views) were taken, and against which
+    /// [`PinnedSpace`] is measured. It is the highest such value among the snapshots, lowered as new data fills the quota,
+    /// and 0 if none is open. With a separate baseline for each snapshot, each new one could use up a further share of what
+    /// the others have left.
     first_room: u64,
     is_reported: bool,
-    /// The ticks in a row in which room was missing although all views were current.
+    /// The number of consecutive ticks in which space under the quota was short although all read snapshots held by
+    /// responses were up to date.
     ticks_without_stale_view: u32,
 }
 
@@ -87,7 +99,8 @@ impl Views {
         pinned
     }
 
-    /// The most rows that the next step of a compaction may remove. A file beyond its quota has no room left to protect.
+    /// The maximum number of rows that the next compaction step may remove, so that its rewritten pages do not push the
+    /// file over the quota. There is no limit once the file has reached the quota.
     pub fn compaction_rows_max(&self, current: &ReadTx) -> u64 {
         match current.size() < self.quota_bytes {
             true => (self.room(current) / ROOM_PER_ROW).max(STEP_ROWS_MIN),
@@ -104,7 +117,8 @@ impl Views {
         match (gone * 100).checked_div(self.first_room) {
             Some(75..) => PinnedSpace::Critical,
             Some(33..) => PinnedSpace::High,
-            // Also if the quota was full already. An operator may be listing what to delete.
+            // This arm also covers the case that the quota was already full when the read snapshots were taken (`first_room`
+            // is 0). Reads must still work then, so that an operator can list the keys to delete.
             _ => PinnedSpace::Low,
         }
     }

@@ -72,6 +72,49 @@ fn a_long_range_needs_several_turns_and_a_reader() {
 }
 
 #[test]
+fn a_sorted_or_filtered_range_holds_about_its_limit() {
+    let keys = 6 * KEYS_PER_TURN_MAX;
+    let mut world = filled(keys);
+    (0..keys).for_each(|i| put(&mut world, &format!("k{:05} again", i * i % keys)));
+
+    for (sort_target, sort_order) in (0..4).flat_map(|target| (0..3).map(move |order| (target, order))) {
+        for min_mod_revision in [0, keys as i64, world.state.revision()] {
+            let request =
+                pb::RangeRequest { sort_target, sort_order, min_mod_revision, ..parse::range("k 0 keys") };
+            let (whole, _) = with_peak_bytes(&mut world, request.clone());
+
+            for limit in [1, 7, 700] {
+                let (first, peak_bytes) =
+                    with_peak_bytes(&mut world, pb::RangeRequest { limit, ..request.clone() });
+                let count = whole.kvs.len().min(limit as usize);
+                assert!(first.kvs == whole.kvs[..count], "{limit} of {request:?}");
+                assert_eq!((first.more, first.count), (count < whole.kvs.len(), whole.count));
+                assert!(
+                    limit > 7 || peak_bytes < 200 * KEYS_PER_TURN_MAX,
+                    "{peak_bytes} bytes for {request:?}"
+                );
+            }
+        }
+    }
+}
+
+fn with_peak_bytes(world: &mut World, request: pb::RangeRequest) -> (pb::RangeResponse, usize) {
+    let mut task = match world.state.range(request).unwrap() {
+        RangeStart::Task(task) => task,
+        RangeStart::Reply(reply) => return (reply.message().unwrap(), 0),
+    };
+    let mut peak_bytes = 0;
+    loop {
+        peak_bytes = peak_bytes.max(task.bytes());
+        match world.state.step_range(&mut task).unwrap() {
+            RangeStep::Again => {}
+            RangeStep::Reply(reply) => return (reply.message().unwrap(), peak_bytes),
+            RangeStep::Fetch(fetch) => return (fetched(*fetch).message().unwrap(), peak_bytes),
+        }
+    }
+}
+
+#[test]
 fn a_range_sees_one_state() {
     let mut world = filled(KEYS);
     let revision = world.state.revision();

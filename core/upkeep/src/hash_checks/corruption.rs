@@ -18,7 +18,7 @@ use rounds::{Kind, NOBODY, PeerHashes, Query, Rounds, Step};
 use std::mem;
 use units::{MemberId, Time};
 
-/// Identifies a check's linearizable read and its hash job.
+/// Identifies the corruption check's linearizable read and its hash job among the member's outputs.
 const TOKEN: u64 = InternalRequester::CorruptionCheck.token();
 /// The timeout of a hash request. It is long because the peer reads its whole database.
 const HASH_TIMEOUT_MS: u64 = 30_000;
@@ -59,29 +59,28 @@ impl CorruptionCheck {
         }
     }
 
-    /// Handles the outcome of the check's linearizable read, if the member has reported it. The check continues if the
-    /// read is confirmed, and is abandoned if a leader change aborted the read.
+    /// Handles the outcome of the linearizable read that a periodic corruption check makes, once the member has reported
+    /// it. The check continues if the read has succeeded, and is abandoned if a leader change aborted the read.
     ///
-    /// Call this before the API handles the member's outputs. It removes [`TOKEN`] from them, which belongs to no
-    /// client call.
+    /// Call this before the client API handles the member's outputs. It removes this read from them, because no client
+    /// request is waiting for it.
     pub fn take_read(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
-        let take = |tokens: &mut Vec<u64>| {
-            tokens.iter().position(|token| *token == TOKEN).map(|at| tokens.remove(at)).is_some()
-        };
-
-        if take(&mut cx.jobs.cut_off) {
-            self.rounds.give_up();
-        }
-        if take(&mut cx.jobs.readable) {
-            let step = self.rounds.read();
-            self.advance(step, cx, out);
+        match cx.jobs.take_read(TOKEN) {
+            Some(true) => {
+                let step = self.rounds.read();
+                self.advance(step, cx, out);
+            }
+            Some(false) => self.rounds.give_up(),
+            None => {}
         }
     }
 
     fn fetch(&mut self, ask: Query, cx: &mut Context<'_>, out: &mut Outputs) {
         let mvcc = cx.member.state().mvcc();
         match ask {
-            // Without any key, a member's hash includes the rows that its compaction has yet to delete.
+            // Skip the corruption check if all keys are deleted and the store has been compacted. The hash of such a
+            // store includes the rows that the compaction has yet to delete, so healthy members may have different
+            // hashes.
             Query::OwnHash if mvcc.keys_live() == 0 && mvcc.compact_revision() > 0 => self.rounds.give_up(),
             Query::PeerHashes { revision } => self.ask_peers(revision, cx, out),
             Query::Read => cx.member.read(TOKEN),

@@ -1,4 +1,4 @@
-//! Asks peers for the hash of their keys, with the request that Go etcd answers too.
+//! Asks peers for the hash of their keys with `GET /members/hashkv`, which Go etcd serves too.
 //!
 //! Two hashes are comparable only at equal revision and compact revision.
 
@@ -16,17 +16,17 @@ use units::MemberId;
 /// A peer is assumed to hash at least this many bytes of its database per millisecond, also on a slow and busy disk.
 const HASHED_BYTES_PER_MS_MIN: u64 = 10_000;
 
-/// The time that a peer with a database like this member's may take for a hash.
+/// The timeout of a hash request to a peer whose database is as large as this member's.
 pub fn timeout_ms(member: &Member) -> u64 {
     timeout_for_ms(member.state().read_tx().size(), member)
 }
 
-/// The time that a peer may take for the hash of a database of this size.
+/// The timeout of a hash request to a peer whose database has `database_bytes`.
 pub fn timeout_for_ms(database_bytes: u64, member: &Member) -> u64 {
     member.settings().request_timeout_ms + database_bytes / HASHED_BYTES_PER_MS_MIN
 }
 
-/// How long a request for a hash waits, and whether the peer may pause between the slices of its work.
+/// The timeout of a hash request, and whether the peer may pause while it hashes, to limit the load.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestOptions {
     timeout_ms: u64,
@@ -43,7 +43,7 @@ impl RequestOptions {
     }
 }
 
-/// The longest time that the slices of a hash of this member's database are assumed to take.
+/// The longest time that hashing this member's database is assumed to take, excluding pauses.
 pub fn slowest_hash_ms(member: &Member) -> u64 {
     member.state().read_tx().size() / HASHED_BYTES_PER_MS_MIN
 }
@@ -61,7 +61,8 @@ pub fn ask(
     status::get_with_body(urls, "/members/hashkv", body, timeout_ms, cx, out)
 }
 
-/// Decodes the response to [`ask`] with this revision. etcd before 3.6 does not state the revision that it has hashed.
+/// Decodes a peer's response to a request for its hash at `revision` ([`ask`]). etcd before 3.6 does not state the
+/// revision that it has hashed, so the requested one is assumed.
 pub fn parse(response: &Response, revision: i64) -> Option<HashKv> {
     let HashKvResponse { header, hash, compact_revision, hash_revision } = status::parse(response)?;
     let hash_revision =
@@ -83,7 +84,7 @@ pub struct HashRequests {
 }
 
 impl HashRequests {
-    /// Asks the members with these IDs and peer URLs.
+    /// Sends a request for the hash at `revision` to each peer, given as its ID and its peer URLs.
     pub fn send<'a>(
         peers: impl Iterator<Item = (MemberId, &'a [String])>,
         revision: i64,
@@ -106,20 +107,21 @@ impl HashRequests {
     }
 }
 
-/// The comparable hashes of several peers at one revision.
+/// Collects the key hashes of several peers. It keeps only those taken at this `revision` and `compact_revision`, because
+/// others cannot be compared.
 #[derive(Debug)]
 pub struct HashPoll {
     pub revision: i64,
     pub compact_revision: i64,
     requests: HashRequests,
-    /// The comparable hashes, by member ID.
+    /// The hashes that peers have reported for the expected revision and compact revision, by member ID.
     pub hashes: BTreeMap<MemberId, u32>,
-    /// True if a peer has responded without a comparable hash.
+    /// True if a peer has responded, but with no hash, or with one for another revision or compact revision.
     pub has_gaps: bool,
 }
 
 impl HashPoll {
-    /// Asks the members with these IDs and peer URLs.
+    /// Asks each peer, given as its ID and its peer URLs, for its hash at `revision`.
     pub fn start<'a>(
         peers: impl Iterator<Item = (MemberId, &'a [String])>,
         revision: i64,
@@ -128,14 +130,15 @@ impl HashPoll {
         cx: &Context<'_>,
         out: &mut Outputs,
     ) -> HashPoll {
-        // For the revision of a compaction, a member would return that compaction's own hash, which has the previous
-        // compact revision.
+        // If asked for exactly its compact revision, a member returns the hash that it stored during that compaction.
+        // That hash is based on the previous compact revision, and so cannot be compared. Ask for the current revision
+        // (0) instead.
         let asked_revision = if revision == compact_revision { 0 } else { revision };
         let requests = HashRequests::send(peers, asked_revision, options, cx, out);
         HashPoll { revision, compact_revision, requests, hashes: BTreeMap::new(), has_gaps: false }
     }
 
-    /// The revision that the requests name; 0 stands for the current one.
+    /// The revision that the hash requests ask for; 0 stands for each peer's current revision.
     pub fn asked_revision(&self) -> i64 {
         self.requests.revision
     }
@@ -156,22 +159,22 @@ impl HashPoll {
         self.requests.is_complete()
     }
 
-    /// Changes the hash of a peer that had applied the same entries as `reference`, but with another result. The hashes
-    /// alone do not show that: they cover only keys, only up to the lower revision, and are not comparable at all if
-    /// the compact revisions differ. `hash` is that of `reference`.
+    /// Makes a peer's hash differ if its status proves that its data differs from that of the member `reference`. That is
+    /// the case if both have the same applied index, but another revision, compact revision, lease count or auth state.
+    /// `hash` is the key hash of `reference`.
+    ///
+    /// The key hashes alone would miss such a peer: they cover only keys, only up to the lower revision, and are not
+    /// comparable at all if the compact revisions differ.
     pub fn mix_in(&mut self, statuses: &BTreeMap<MemberId, Status>, reference: &Status, hash: u32) {
         for (id, peer) in
             statuses.iter().filter(|(_, peer)| peer.index == reference.index && !peer.is_repairing)
         {
             let digest = |status: &Status| {
-                let compact_revision = peer.compact_revision.and(status.compact_revision);
-                let facts = (status.revision, compact_revision, status.counts);
+                let facts = (status.revision, status.compact_revision, status.counts);
                 BuildHasherDefault::<DefaultHasher>::new().hash_one(facts) as u32
             };
             let difference = digest(peer) ^ digest(reference);
-
-            // An earlier build does not say whether it is under repair, with an empty scratch database.
-            if difference != 0 && (peer.compact_revision.is_some() || self.hashes.contains_key(id)) {
+            if difference != 0 {
                 *self.hashes.entry(*id).or_insert(hash) ^= difference;
             }
         }

@@ -1,11 +1,11 @@
 //! Compares the hash of this member's keys with its peers' at a regular interval.
 //!
-//! Every member runs its own rounds and judges only itself, so the check also works under a Go leader. A round first asks
-//! the peers for their status, and then for their hashes at a revision that a majority has reached.
+//! Every member runs its own comparisons (*rounds*) and judges only itself, so the check also works under a Go leader.
+//! A round first asks the peers for their status, and then for their hashes at a revision that a majority has reached.
 //!
-//! A mismatch counts when the next round, which follows soon, shows it too. A member is *outvoted* from then on, if a majority
-//! agrees on another hash, and until a majority has its own. That repairs nothing, because the majority can share one mistake.
-//! No alarm is raised, so writes go on.
+//! A mismatch counts only if the next round, which follows soon, shows it too. If a majority agrees on another hash,
+//! the member is *outvoted* until a majority has the same hash as the member. Nothing is repaired automatically,
+//! because the majority may be the one that is wrong. No CORRUPT alarm is raised, so writes continue.
 
 use super::peer_hashes::{self, HashPoll, RequestOptions};
 use crate::{
@@ -25,25 +25,29 @@ use units::{MemberId, Time};
 /// Identifies the reader job that computes this member's hash.
 const TAG: u64 = InternalRequester::SelfCheck.token();
 
-/// Election timeouts before an inconclusive round is repeated. A lagging peer usually catches up in that time.
+/// Election timeouts before this member repeats an inconclusive comparison of its key hash with its peers'. A lagging
+/// peer usually catches up in that time.
 const RETRY_TIMEOUTS: u64 = 2;
-/// Maximum repetitions of a round, because each makes all members read their whole database.
+/// Maximum retries of an inconclusive hash comparison. Each makes all members read their whole database.
 const RETRIES_MAX: u32 = 3;
-/// Rounds per interval while a mismatch lasts, so that the alert ends soon after a repair. A copied database is compared
-/// as soon.
+/// While this member's key hash differs from a peer's, the interval between hash comparisons is divided by this number,
+/// so that the alert ends soon after a repair. After a snapshot is installed, the next comparison is also due within this
+/// shorter interval.
 const ROUNDS_PER_INTERVAL_AFTER_MISMATCH: u64 = 12;
-/// The share of a member's time that the rounds of all members may take. A large database makes the pauses longer.
+/// The maximum share of its time that a member may spend hashing its keys, for its own periodic hash comparisons and for
+/// those of its peers. With a large database, this limit lengthens the interval between comparisons.
 const BUSY_PERCENT_MAX: u64 = 2;
 
 #[derive(Debug)]
 struct Round {
-    /// This member's status at the start of the round.
+    /// This member's status when it began this comparison of its key hash with its peers'.
     own: Status,
     /// The peers whose status is awaited, by the token of the request.
     pending: BTreeMap<u64, MemberId>,
-    /// The members' statuses by ID, this member's included. Go etcd and earlier builds have none.
+    /// The members' statuses by ID, this member's included. Go members serve no status, and are missing.
     statuses: BTreeMap<MemberId, Status>,
-    /// The round says nothing about a database that has arrived since.
+    /// The number of raft snapshots that this member had installed when it began to compare hashes. If it installs
+    /// another meanwhile, the result is discarded, because the database has been replaced.
     snapshots_installed: u64,
     poll: Option<HashPoll>,
     hashing_since: Time,
@@ -77,8 +81,9 @@ impl Round {
         self.statuses.extend(status::parse(response).filter(is_peer).map(|status| (peer, status)));
     }
 
-    /// Chooses a revision that this member and a majority have reached. A peer without a status has had a heartbeat
-    /// interval to reach this member's.
+    /// Chooses the revision at which all members hash their keys: one that this member and a majority have reached. A
+    /// peer that has sent no status is assumed to have reached this member's revision, since it has had a heartbeat
+    /// interval to do so.
     fn revision(&self, member: &Member) -> i64 {
         let state = member.state();
         let reached = |id| self.statuses.get(&id).unwrap_or(&self.own).revision;
@@ -92,8 +97,9 @@ impl Round {
         common.filter(can_hash).unwrap_or(state.revision())
     }
 
-    /// Returns false if this member cannot hash its rows at the chosen revision. As in Go, a compaction at revision 0
-    /// leaves its hash in the place of the current one.
+    /// Starts to hash this member's keys, and asks the peers for their hashes at the same revision. Returns false if this
+    /// member cannot compute a fresh hash at that revision. That includes the case in which the store returns the hash
+    /// that it saved during a compaction, as it does after a compaction at revision 0 (in Go etcd too).
     fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
         let revision = self.revision(cx.member);
         let compact_revision = cx.member.state().mvcc().compact_revision();
@@ -111,8 +117,8 @@ impl Round {
         true
     }
 
-    /// Drops the differing hashes that a running compaction can explain. If no key is left, a hash includes the rows
-    /// that the compaction has yet to delete.
+    /// Drops a peer's hash that differs from `own_hash` if that peer or this member is compacting. The difference may be
+    /// harmless: if all keys are deleted, a hash includes the rows that the compaction has yet to delete.
     fn drop_unsettled(&self, poll: &mut HashPoll, own_hash: u32) {
         let is_compacting =
             |id| self.own.is_compacting || self.statuses.get(&id).is_some_and(|peer| peer.is_compacting);
@@ -129,21 +135,23 @@ pub struct SelfCheck {
     next_round_at: Option<Time>,
     round: Option<Round>,
     retries: u32,
-    /// The time that this member's own hashes have taken since the last long pause, without their rests.
+    /// The time that this member has spent hashing its keys for the current hash comparison and its retries. The pauses
+    /// that a hash job makes to limit its load are not counted.
     busy_ms: u64,
-    /// The peers whose last comparable hash differed from this member's.
+    /// The peers whose key hash differed from this member's the last time that the two could be compared.
     suspects: BTreeSet<MemberId>,
-    /// The suspects whose hash before that differed too.
+    /// The peers whose hash differed from this member's in two consecutive comparisons. A subset of `suspects`.
     differing: BTreeSet<MemberId>,
-    /// True if a majority agreed on another hash than this member's in the last round.
+    /// True if, when key hashes were last compared, a majority of the voters shared a hash that differs from this member's.
     was_minority: bool,
     is_outvoted: bool,
-    /// The snapshots that the member had installed at the last tick.
+    /// The number of snapshots that the member had installed at the last tick.
     snapshots_installed: u64,
 }
 
 impl SelfCheck {
-    /// A member that was outvoted in its last run still is, and compares at once.
+    /// `is_outvoted` is true if this member's data was known to differ from the majority's before this process started.
+    /// The first hash comparison then runs at once.
     pub fn new(interval_ms: u64, is_outvoted: bool) -> SelfCheck {
         SelfCheck {
             interval_ms,
@@ -170,17 +178,18 @@ impl SelfCheck {
         }
     }
 
-    /// Makes the next round begin at this time, unless it is due earlier.
+    /// Schedules the next hash comparison for `at`, unless it is due earlier.
     pub fn compare_by(&mut self, at: Time) {
         self.next_round_at = Some(self.next_round_at.map_or(at, |planned_at| planned_at.min(at)));
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
-        // Members that start together must not hash together.
+        // Randomize the time of the first hash comparison, so that members that start together do not all hash at the same time.
         let first_at = || cx.now + Rng::new(process.number).between(self.interval_ms / 2, self.interval_ms);
         let is_due = cx.now >= *self.next_round_at.get_or_insert_with(first_at);
 
-        // Earlier rounds say nothing about the database that a snapshot has brought.
+        // If a raft snapshot has replaced the database, forget the results of earlier hash comparisons, which were about
+        // the old one.
         let installed = cx.member.snapshots_installed();
         if self.snapshots_installed != installed {
             self.snapshots_installed = installed;
@@ -189,7 +198,8 @@ impl SelfCheck {
             self.compare_by(cx.now + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
         }
 
-        // A cluster's only member compares nothing, but must end the alert about a peer that was removed.
+        // A cluster's only member has no peer to compare hashes with. It still runs a comparison if a mismatch with a
+        // since removed peer is on record, because that clears the alert.
         let has_work = cx.member.state().members().len() > 1 || self.has_mismatch();
         match &mut self.round {
             None if is_due && has_work && cx.member.is_published() => {
@@ -229,7 +239,9 @@ impl SelfCheck {
     pub fn on_own_hash(&mut self, hash: HashKv, cx: &Context<'_>) {
         if let Some(round) = &mut self.round {
             round.own_hash = Some(hash.hash);
-            // Half of the time was rest. The limit keeps a stall of the process from postponing the next round for long.
+            // Count half of the elapsed time as work, because the hash job pauses for the other half. Cap that time: the
+            // next hash comparison is delayed in proportion to it, and a stall of the process must not cause a long
+            // delay.
             self.busy_ms += ((cx.now - round.hashing_since) / 2).min(peer_hashes::slowest_hash_ms(cx.member));
         }
     }
@@ -274,7 +286,7 @@ impl SelfCheck {
                 peers, revision = poll.revision, "compact-revision" = poll.compact_revision, hash = own_hash,
                 action = "every member keeps its data; `quorate doctor --compare` shows which keys differ, and how to keep \
                           either copy of the data",
-                see = "docs/recovery.md"; "this member's keys differ from a peer's"
+                see = "docs/split-brain.md"; "this member's keys differ from a peer's"
             );
         }
     }
@@ -303,7 +315,8 @@ impl SelfCheck {
             false => retry_ms.max(self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH),
         };
 
-        // This member hashes for each member's rounds.
+        // Delay the next hash comparison enough to limit the share of time spent hashing. This member hashes its keys
+        // whenever any member compares hashes, so multiply its own hashing time by the number of members.
         let own_busy_ms = if repeats { 0 } else { std::mem::take(&mut self.busy_ms) };
         let busy_ms = own_busy_ms * cx.member.state().members().len() as u64;
         self.next_round_at =

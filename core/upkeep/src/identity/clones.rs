@@ -1,12 +1,12 @@
 //! Finds out whether this process runs on a copy of another running member's disk.
 //!
-//! Two processes with one member ID vote twice, so two leaders could acknowledge writes. The process that answers at the
-//! member's registered peer URLs is the member. A process yields only if another one answers there for its ID several
-//! times in a row. Silence is no evidence.
+//! Two processes with one member ID vote twice, so two leaders could acknowledge writes. The process that answers at
+//! the member's registered peer URLs is the real member. A process counts as a *clone* only if another one answers
+//! there with its ID several times in a row. No answer is no evidence.
 //!
-//! Go etcd and earlier builds do not describe their process. Two requests identify them instead. A member list that this
-//! process did not serve comes from another process. And among the members of that list, only the member itself does not
-//! know its own ID as a peer's.
+//! Go etcd does not serve a process status, so two other requests identify it. First, `GET /members`: if a member list
+//! arrives that this process did not serve, another process listens there. Second, a request for a raft stream from
+//! this member's ID: of all members, only the one with that ID refuses it with "sender not found".
 //!
 //! This module asks from the member's own host, and [`indirect`] from the hosts of its peers.
 
@@ -27,24 +27,25 @@ use messages::process::Status;
 use notation::hex;
 use units::{MemberId, Time};
 
-/// Election timeouts between two checks that raise no suspicion. Each check opens a connection.
+/// Election timeouts between two checks for another process with this member's ID, as long as none is found. Each check
+/// opens a connection.
 const PAUSE_TIMEOUTS: u64 = 10;
 
-/// Unanswered checks in a row after which a member warns that its registered URLs are stale.
+/// A member warns that its registered peer URLs are stale after this many consecutive requests to them have failed to reach it.
 const STALE_WARNING_CHECKS: u32 = 3;
-/// Unanswered checks between two such warnings.
+/// A member repeats the warning that its registered peer URLs are stale after this many further requests have failed to reach it.
 const STALE_REMINDER_CHECKS: u32 = 600;
 
-/// The request of a check that is in flight.
+/// The kind of request that this member has sent to its own registered peer URLs, to find out which process answers there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Question {
     Process,
     Members,
-    /// A raft stream from this member to itself. No member opens it, and the refusal shows whether the ID is a peer's.
+    /// Asks for a raft stream from this member's own ID. Only the member with that ID refuses it with "sender not found".
     Stream,
 }
 
-/// The process that answered a check.
+/// Which process has answered at this member's registered peer URLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Responder {
     ThisProcess,
@@ -55,7 +56,7 @@ enum Responder {
 }
 
 impl Responder {
-    /// Judges a response that should hold a [`Status`].
+    /// Tells which process has answered, given the response to a [`Status`] request sent to this member's registered peer URLs.
     fn of(response: &Response, process: &Process, member: &Member) -> Responder {
         let own = (member.settings().cluster_id, member.settings().member_id);
         match status::parse::<Status>(response) {
@@ -71,17 +72,21 @@ impl Responder {
 pub struct CloneCheck {
     direct: CheckState,
     indirect: IndirectCheck,
-    /// The registered URLs that the latest check asked.
+    /// This member's registered peer URLs, as of the latest request that it sent there to see which process answers.
     urls: Vec<String>,
-    /// The registered URLs according to the peers, for a member under repair whose state does not list it.
+    /// This member's peer URLs as its peers list them. Used while corrupt files are being repaired, when the local
+    /// membership does not have this member.
     reported_urls: Option<Vec<String>>,
     in_flight: Option<(u64, Question)>,
     next_check_at: Time,
-    /// True if this process has served a member list since the check asked for one.
+    /// True if this process has served `/members` since it last sent a request to its own registered peer URLs. A member
+    /// list in the response may then come from this process, and so does not prove that another process listens there.
     has_served_members: bool,
-    /// Checks in a row that have not found this process, while it advertises other URLs.
+    /// The number of consecutive requests to this member's registered peer URLs that have not reached it, while it
+    /// advertises other URLs.
     misses: u32,
-    /// True if the other process has another cluster token. This one is then a copy, which keeps its data.
+    /// True if the process that answers at this member's registered peer URLs has a different `--initial-cluster-token`
+    /// than this process. If it also has this member's ID, this process exits, but keeps its data.
     has_other_cluster_token: bool,
 }
 
@@ -90,7 +95,8 @@ impl CloneCheck {
         CloneCheck { indirect: IndirectCheck::new(member), ..CloneCheck::default() }
     }
 
-    /// The results of the checks, whether or not the member needs those that are pending.
+    /// What this member and its peers have so far found at this member's registered peer URLs. A check that has not
+    /// finished is reported as pending, even if this member does not need that check.
     #[inline]
     fn facts(&self) -> Facts {
         Facts {
@@ -101,7 +107,9 @@ impl CloneCheck {
         }
     }
 
-    /// This runs in every turn, so it looks at the membership only while a first check is pending.
+    /// Whether this process is the real member or runs on a copy of its disk, as far as is known. The server loop calls
+    /// this in every iteration, so it must be cheap: it reads the membership only until the first checks for a duplicate
+    /// process have ended.
     #[inline]
     pub fn verdict(&self, process: &Process, member: &Member) -> Verdict {
         let mut facts = self.facts();
@@ -118,12 +126,14 @@ impl CloneCheck {
         judge(facts)
     }
 
-    /// Only finished checks can prove a clone, so this needs no membership.
+    /// True once this process is known to run on a copy of another running member's disk. Unlike [`CloneCheck::verdict`],
+    /// this does not read the membership, which matters only for checks that have not finished.
     pub fn is_clone(&self) -> bool {
         judge(self.facts()) == Verdict::Clone
     }
 
-    /// The original's URLs, once this process is known to be a copy with another cluster token.
+    /// Returns the real member's peer URLs, once this process is known to run on a copy of that member's disk, and to
+    /// have a different cluster token than that member.
     pub fn original_of_copy(&self) -> Option<&[String]> {
         (judge(self.facts()) == Verdict::Copy).then_some(&self.urls[..])
     }
@@ -132,8 +142,9 @@ impl CloneCheck {
         self.reported_urls = Some(urls.to_vec());
     }
 
-    /// Returns the URLs to check. A cluster's only member has none without `auto`: a copy of it has no peers to mislead,
-    /// and unrelated members with default flags share their IDs and URLs.
+    /// Returns the peer URLs at which to look for another process with this member's ID. Returns `None` for a
+    /// single-member cluster that is not in `auto` mode. A duplicate there has no peers to mislead, and unrelated members
+    /// with default flags have the same IDs and URLs.
     fn registered_urls<'a>(&'a self, process: &Process, member: &'a Member) -> Option<&'a [String]> {
         let members = member.state().members();
         let Some(own) = members.get(member.settings().member_id) else {
@@ -145,11 +156,13 @@ impl CloneCheck {
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
         self.indirect.tick(cx, out);
 
-        // A cluster's only member checks its URLs only to warn that they are stale.
+        // A cluster's only member need not look for a duplicate of itself. If it advertises new peer URLs, it still
+        // queries the registered ones, so that it can warn that they are stale.
         let own = cx.member.state().members().get(cx.member.settings().member_id);
         let moved_from = own.map(|own| &own.peer_urls[..]).filter(|urls| process.has_moved(urls));
         let Some(urls) = self.registered_urls(process, cx.member).or(moved_from) else {
-            // `--force-new-cluster` may have removed the other members since the check began.
+            // There are no URLs at which to look for a duplicate of this member. Drop any earlier request and findings:
+            // `--force-new-cluster` may have removed the other members since the search began.
             self.in_flight = None;
             self.direct.forget_duplicates();
             return;
@@ -161,7 +174,8 @@ impl CloneCheck {
         }
     }
 
-    /// Call this for every request on the peer port.
+    /// Records whether this process has served `/members`, so that it does not mistake its own response for that of a
+    /// duplicate process. Call this for every request on the peer port.
     pub fn observe(&mut self, request: &HttpRequest) {
         self.has_served_members |= request.path == MEMBERS_PATH;
     }
@@ -188,7 +202,8 @@ impl CloneCheck {
             );
         }
 
-        // A sole voter has skipped the campaign at its start.
+        // A sole voter does not campaign at startup while another process may be running with its ID. So campaign as soon
+        // as that is ruled out.
         let is_only_voter = || cx.member.state().members().voters().map(|voter| voter.id).eq([member_id]);
         if before.suspends_raft() && !after.suspends_raft() && is_only_voter() {
             cx.member.campaign_once_applied();
@@ -262,7 +277,7 @@ impl CloneCheck {
 
         let is_missed = responder == Responder::Unknown && process.has_moved(&self.urls);
         self.misses = if is_missed { self.misses % STALE_REMINDER_CHECKS + 1 } else { 0 };
-        // Under `auto` the member registers its new address itself.
+        // In `auto` mode, a member registers its new peer URLs itself, so the operator needs no warning.
         if self.misses == STALE_WARNING_CHECKS && !process.is_auto {
             warn_of_stale_urls(&self.urls, process, settings.member_id);
         }
@@ -271,7 +286,7 @@ impl CloneCheck {
 
 fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: MemberId) {
     let advertised = process.peer_urls.join(",");
-    // The default of --initial-advertise-peer-urls is no address for peers.
+    // Do not suggest the default of --initial-advertise-peer-urls, which no peer can dial.
     let urls = if advertised == "http://localhost:2380" { "NEW_URL" } else { &advertised };
     log::warn!(
         "registered-peer-urls":serde = registered, "advertise-peer-urls":serde = process.peer_urls,

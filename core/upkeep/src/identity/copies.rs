@@ -1,7 +1,8 @@
-//! Stops a member under `auto` that has both a new address and another cluster token than its cluster, as after volumes were
-//! restored into another namespace. It is no clone, which would give up its data, and it has not merely moved.
+//! Stops a member in `auto` mode that has a new address, and a different cluster token than the cluster that its data
+//! comes from. That happens when volumes are restored into another Kubernetes namespace. Such a member belongs to another
+//! deployment, so it must neither register its new address with that cluster, nor move its data aside and rejoin it.
 //!
-//! The original's transport refuses such a caller, so the answer need not come before raft's first message.
+//! The transport of the original cluster refuses such a member, so raft need not wait for this check.
 
 use crate::{
     Context, Outputs, Response,
@@ -13,9 +14,10 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct CopyCheck {
-    /// The registered peer URLs by the token of their request.
+    /// The peer URLs whose status is awaited, by the token of the request.
     pending: BTreeMap<u64, Vec<String>>,
-    /// The URLs at which the cluster runs with another cluster token.
+    /// The peer URLs of a member that has answered with this member's cluster ID, but a different cluster token. If set,
+    /// the local data is a copy taken from that member's cluster.
     original: Option<Vec<String>>,
 }
 

@@ -1,10 +1,11 @@
-//! Keeps restored data away from a cluster that has gone on without the restore.
+//! Keeps a restored member from joining a cluster with the same IDs that has kept running, and was not restored.
 //!
-//! A restore lists its members without client URLs. So a peer that has some for this member has another past. The member
-//! hears only the peers that have shown a list without them. Go etcd serves that list too.
-//! An earlier run that never published its URLs passes this check; [`crate::Upkeep::check_log`] finds that one.
+//! A restore registers its members without client URLs. So a peer that lists client URLs for this member belongs to a
+//! cluster in which this member ran before the restore. The member accepts raft messages only from peers whose member
+//! list, which Go etcd serves too, has none. An earlier run that never published its URLs passes this check;
+//! [`crate::Upkeep::check_log`] detects that case.
 //!
-//! The operator has chosen the restored data, so no such cluster may overwrite it. Each start checks the peers again.
+//! The operator has chosen the restored data, so the running cluster must not overwrite it. Each start checks the peers again.
 
 use crate::{Context, Outputs, Response, members, status};
 use member::{Fault, Member};
@@ -13,18 +14,21 @@ use units::{MemberId, Time};
 
 #[derive(Debug, Default)]
 pub struct PriorRunCheck {
-    /// The peers by the token of their request.
+    /// The peers whose member list is awaited, by the token of the request.
     pending: BTreeMap<u64, MemberId>,
     next_ask_at: Time,
-    /// The peers in whose cluster this member has never run.
+    /// The peers whose member list has this restored member without client URLs. That shows that it has never run in
+    /// their cluster.
     unused_at: BTreeSet<MemberId>,
-    /// The peers in whose cluster it has run before the restore.
+    /// The peers whose member list has this restored member with client URLs. That shows that it ran in their cluster
+    /// before the restore, so their cluster was not restored.
     used_at: BTreeSet<MemberId>,
 }
 
 impl PriorRunCheck {
-    /// True if raft may get the messages of this peer.
-    /// A member that was added after the restore is known only through the other peers.
+    /// True if this restored member may receive raft messages from peer `id`, because the peer's member list shows that
+    /// this member has never run in the peer's cluster. A peer that was added after the restore is not in the local
+    /// membership and cannot be asked, so it is accepted once any other peer is.
     pub fn accepts_from(&self, id: MemberId, member: &Member) -> bool {
         self.unused_at.contains(&id)
             || !self.unused_at.is_empty() && member.state().members().get(id).is_none()

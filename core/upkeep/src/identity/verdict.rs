@@ -1,27 +1,29 @@
-//! Decides from the results of the clone checks whether this process is the member.
+//! Decides whether this process is the real member or a *clone*, which runs on a copy of the member's disk.
 
-/// Checks in a row that must find another process before this one is a clone. They are one heartbeat interval apart.
+/// This process counts as running on a copied disk once this many consecutive checks have found another process with its
+/// member ID at its registered peer URLs. The checks are one heartbeat interval apart.
 const DUPLICATES_MIN: u32 = 3;
 
 /// The result so far of asking, again and again, which process answers at this member's registered peer URLs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CheckState {
-    /// The first check has not ended.
+    /// The first request to this member's registered peer URLs, to see which process answers there, has not finished.
     #[default]
     Pending,
-    /// The last check has found no other process, or no check is needed.
+    /// The latest request to this member's registered peer URLs has found no other process with its ID, or no request is needed.
     Clear,
     /// This many checks in a row have found another process with this member's ID.
     Duplicate(u32),
 }
 
 impl CheckState {
-    /// Returns the state after one more check.
+    /// Returns the state after one more search for another process with this member's ID.
     pub fn after(self, has_found_duplicate: bool) -> CheckState {
         if has_found_duplicate { CheckState::Duplicate(self.duplicates() + 1) } else { CheckState::Clear }
     }
 
-    /// Drops a suspicion that can no longer be checked. A pending first check stays pending.
+    /// Forgets that another process with this member's ID was found. Used when the search for it cannot be repeated, so
+    /// that the finding could never be confirmed or cleared. `Pending` stays as it is.
     pub fn forget_duplicates(&mut self) {
         if let CheckState::Duplicate(_) = self {
             *self = CheckState::Clear;
@@ -39,29 +41,34 @@ impl CheckState {
 
 #[derive(Clone, Copy, Debug)]
 pub struct Facts {
-    /// The checks from this member's own host.
+    /// Whether this process has found another one with its member ID, by querying its own registered peer URLs.
     pub direct: CheckState,
-    /// The checks that its peers make for it.
+    /// Whether the peers have found another process with this member's ID, by querying this member's registered peer URLs.
     pub indirect: CheckState,
-    /// True if the first direct check is pending, and this process advertises other URLs than the registered ones.
+    /// True if this process advertises other peer URLs than the registered ones, and does not know yet who answers at the latter.
     pub starts_elsewhere: bool,
-    /// True if the process at the registered URLs has another `--initial-cluster-token`.
+    /// True if the process that answers at this member's registered peer URLs has a different `--initial-cluster-token`
+    /// than this process.
     pub has_other_cluster_token: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// No other process was found.
+    /// No other process with this member's ID was found.
     Genuine,
-    /// The member restarts at its registered address, and runs without waiting for the first check. But it must not take
-    /// itself for damaged, or begin a repair, before that check: a clone is always behind its original.
+    /// It is not known yet whether another process has this member's ID. This process runs meanwhile, because it has
+    /// restarted at the member's registered address. Until the answer is known, it must not take missing log entries for
+    /// corruption, or begin a repair: a process on a copied disk always lacks entries.
     Unchecked,
-    /// Another process may be the member. This one stays out of raft, and serves no clients.
+    /// Another process may be the real member, and this process may run on a copy of its disk. This process stays out of
+    /// raft, and serves no clients.
     Suspect,
-    /// Another process is the member. This one exits; under `auto` it sets its data aside and joins again.
+    /// Another process is the real member, and this process runs on a copy of its disk. This process exits; in `auto`
+    /// mode it moves its data aside and joins as a new member.
     Clone,
-    /// Another process is the member, and has another cluster token. This one belongs to another deployment, so it exits
-    /// with its data in place. If it stayed, it would keep taking the original's raft streams.
+    /// This process runs on a copy of the real member's disk, but with a different cluster token, so it belongs to
+    /// another deployment. It exits with its data in place. If it kept running, it would keep taking over the real
+    /// member's raft streams.
     Copy,
 }
 
@@ -81,7 +88,8 @@ pub fn judge(facts: Facts) -> Verdict {
 
     match (facts.direct, facts.indirect) {
         (CheckState::Duplicate(_), _) | (_, CheckState::Duplicate(_)) => Verdict::Suspect,
-        // A clone that acknowledged entries before the first check would make the original seem to have lost them.
+        // Stay out of raft until the peers have checked which process they reach at this member's URLs. If this process
+        // ran on a copied disk and acknowledged entries, the real member would seem to have lost those entries.
         (_, CheckState::Pending) => Verdict::Suspect,
         (CheckState::Pending, CheckState::Clear) if facts.starts_elsewhere => Verdict::Suspect,
         (CheckState::Pending, CheckState::Clear) => Verdict::Unchecked,

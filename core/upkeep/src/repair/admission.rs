@@ -1,19 +1,19 @@
-//! A member with a damaged log waits, silent in raft, until it knows a term from which it may acknowledge entries.
+//! The first task of a WAL repair: the member stays silent in raft until it knows a term from which it may acknowledge entries.
 //!
 //! The member may have voted in a term that it has forgotten. If it acknowledged the entries of an earlier term's leader,
 //! two leaders could commit. Either of two proofs rules that out:
 //!
 //! - The leader has appended a *barrier* after this process started, and committed it without this member. No later
 //!   term had a leader then. A candidate that still holds a forgotten vote lacks the barrier, so it cannot win any more.
-//! - Go etcd and earlier builds append no barrier. Then *every* other voter must report its term, since a majority could
+//! - Go etcd appends no barrier. Then *every* other voter must report its term, since a majority could
 //!   miss that candidate. The leader of the highest term must also outlast its own check of the quorum.
 //!
-//! A voter that has lost its log too reports term 0. It may have been that candidate, and have won with the vote of a member
-//! that had already reported. It can win no more, so the poll starts again, and then finds its voters. Waiting for its
-//! term instead would make two such members wait for each other.
+//! A voter that has lost its log too reports term 0. It may have been the candidate with the forgotten vote, and have won
+//! with the vote of a member that had already reported its term. It cannot win any more, so the poll starts again, and then
+//! sees the terms of those who voted for it. Waiting for its term instead would make two such members wait for each other.
 //!
-//! With five voters, the terms of a mere majority prove nothing. A barrier spares the wait for every voter, and after it
-//! the member's heartbeat responses may count for reads.
+//! With five voters, the terms of a mere majority prove nothing. A barrier has two advantages over the poll: the member
+//! need not wait for every voter, and afterwards its heartbeat responses may count toward linearizable reads.
 //!
 //! `tests/models/barrier.pml` checks these rules.
 
@@ -33,16 +33,16 @@ use units::{Index, MemberId, Term, Time};
 /// A leader without a quorum steps down within this many election timeouts.
 const QUORUM_CHECK_TIMEOUTS: u64 = 2;
 
-/// The names of the voters that have not reported their terms.
+/// The names of the voters that have not told the member under repair their current raft term.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "under a leader that is Go etcd or an earlier build, every voter must answer, and {} did not; start or \
+    "under a leader that is Go etcd, every voter must answer, and {} did not; start or \
      remove it, or run `etcdctl move-leader` to make a member of this build the leader",
     .0.join(" and ")
 )]
 struct SilentVoters(Vec<String>);
 
-/// The heartbeats of the highest term so far.
+/// The first and the last heartbeat received from the leader of the highest term so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Heartbeats {
     leader: MemberId,
@@ -51,7 +51,9 @@ struct Heartbeats {
     last_at: Time,
 }
 
-/// The result of either proof. See [`Admission`] for the fields.
+/// The evidence that a member that has lost its WAL may safely acknowledge entries from `term` on. Either the leader has
+/// committed an entry (at index `barrier`) without this member, or all other voters have reported their terms. The fields
+/// are copied into an [`Admission`].
 struct Proof {
     term: Term,
     barrier: Option<Index>,
@@ -62,12 +64,12 @@ struct Proof {
 pub(super) struct Wait {
     barrier: Option<EntryId>,
     heartbeats: Heartbeats,
-    /// The term that each member has reported since `poll_from`.
+    /// The raft term that each peer has reported to this member under repair. Only requests sent since `poll_from` count.
     terms: BTreeMap<MemberId, Term>,
     poll_from: Time,
-    /// The members that have reported term 0.
+    /// The members that have reported term 0, which means that they have lost their WAL too.
     emptied: BTreeSet<MemberId>,
-    /// 0 until the poll has sent a probe.
+    /// When this member next sends pre-vote requests, whose rejections reveal the voters' terms; 0 until it has sent the first.
     next_probe_at: Time,
 }
 
@@ -92,13 +94,15 @@ impl Wait {
         *known = term.max(*known);
     }
 
-    /// Takes the terms from the contacts' answers, and starts the poll again for each member that has forgotten its own.
+    /// Records the raft term that each peer has reported. When a peer first reports term 0, which means that it has lost
+    /// its WAL too, all recorded terms are discarded and collected again.
     fn note_answers(&mut self, contacts: &Contacts, cx: &Context<'_>) {
         for answer in contacts.answers() {
             if answer.term == Term::ZERO && self.emptied.insert(answer.member_id) {
                 self.terms.clear();
                 self.next_probe_at = Time::ZERO;
-                // A response does not name its probe, so those in flight get time to arrive and be ignored.
+                // Collect terms again only after an election timeout. A pre-vote response does not identify its request,
+                // so responses to earlier requests must have arrived, and been ignored, by then.
                 self.poll_from = cx.now + cx.member.settings().election_ms;
                 self.heartbeats = Heartbeats { first_at: cx.now, last_at: cx.now, ..self.heartbeats };
             }
@@ -117,8 +121,9 @@ impl Wait {
         let member::Settings { member_id, cluster_id, .. } = *cx.member.settings();
         self.note_answers(contacts, cx);
 
-        // The leader of the highest known term would refill the log, so the other members must not contradict its
-        // data.
+        // This member would get its new data from the leader of the highest known term. So wait until the peers' key
+        // hashes have been compared with each other, and keep waiting if that leader's data differs from the other
+        // peers'.
         let leading =
             contacts.answers().filter(|answer| answer.leads()).map(|answer| (answer.term, answer.member_id));
         let (_, leader) = leading.fold((self.heartbeats.term, self.heartbeats.leader), Ord::max);
@@ -127,7 +132,7 @@ impl Wait {
         }
 
         let proof = match contacts.get(self.heartbeats.leader).map(|leader| &leader.reply) {
-            Some(Reply::Legacy(members)) => self.poll_terms(members, cx),
+            Some(Reply::Go(members)) => self.poll_terms(members, cx),
             _ => Err(None),
         };
 
@@ -145,7 +150,8 @@ impl Wait {
         }
     }
 
-    /// Asks the leader for a barrier. Returns the proof once the leader has committed one.
+    /// Asks the leader to append an empty entry (the barrier). Once the leader has committed it without this member,
+    /// which shows that the cluster works without this member's corrupt WAL, returns that evidence.
     fn pass_barrier(&mut self, contacts: &mut Contacts) -> Option<Proof> {
         let leader = contacts.answers().filter(|answer| answer.leads()).max_by_key(|answer| answer.term)?;
 
@@ -168,7 +174,8 @@ impl Wait {
         None
     }
 
-    /// Asks the voters for their terms. Returns the proof once all have answered, and none is ahead of the leader.
+    /// Asks the other voters for their raft terms. Once all have answered, and no term is higher than the leader's,
+    /// returns the evidence that this member may discard its corrupt WAL and follow that leader.
     fn poll_terms(
         &mut self,
         members: &[peer::Member],
@@ -198,7 +205,8 @@ impl Wait {
     }
 }
 
-/// A request for a pre-vote in the first term. Every member refuses it, names its own term, and changes nothing.
+/// Builds a pre-vote request for term 1, as a way to learn a voter's term. The voter rejects it with its own term, and
+/// changes no state.
 fn term_probe(from: MemberId, to: MemberId) -> Message {
     let r#type = Some(MessageType::MsgPreVote as i32);
     Message { r#type, from: Some(from.0), to: Some(to.0), term: Some(1), ..Message::default() }

@@ -1,4 +1,4 @@
-//! A damaged member's view of the other members. It asks each of them a few times per election timeout.
+//! What a member under repair knows about the other members (its *contacts*). It polls each a few times per election timeout.
 
 use super::protocol::{Answer, PATH, Query, Step, Wish};
 use crate::{Context, Event, Outputs, Response, status};
@@ -6,25 +6,26 @@ use call::peer;
 use units::{MemberId, Time};
 
 const POLLS_PER_TIMEOUT: u64 = 4;
-/// Maximum number of contacts. It only bounds what the member lists of others can add.
+/// Maximum number of peers that a member tracks while it repairs its corrupt files. The limit exists only so that the
+/// member lists that peers send cannot add entries without bound.
 const CONTACTS_MAX: usize = 64;
 
-/// A contact's response to the last request.
+/// A peer's response to the latest poll by the member under repair.
 #[derive(Debug, Default)]
 pub(super) enum Reply {
     #[default]
     None,
     Answer(Box<Answer>),
-    /// The contact is Go etcd or an earlier build, which know nothing of repairs. This is its member list, which is
-    /// empty until it has been asked.
-    Legacy(Vec<peer::Member>),
+    /// The peer is Go etcd, which does not know the repair protocol. Holds its member list, which is empty until it has
+    /// been fetched.
+    Go(Vec<peer::Member>),
 }
 
 impl Reply {
     fn members(&self) -> &[peer::Member] {
         match self {
             Reply::Answer(answer) => &answer.members,
-            Reply::Legacy(members) => members,
+            Reply::Go(members) => members,
             Reply::None => &[],
         }
     }
@@ -34,11 +35,11 @@ impl Reply {
 pub(super) struct Contact {
     pub member: peer::Member,
     pub reply: Reply,
-    /// The time of the request that `reply` answers.
+    /// When the request that `reply` answers was sent.
     pub reply_asked_at: Time,
-    /// The wish to send with the next query.
+    /// What the member under repair will ask this peer to do in its next query, such as to send a snapshot.
     pub wish: Option<Wish>,
-    /// The successor to name in the next query.
+    /// The voter to which the next query asks this peer to transfer its leadership.
     pub successor: Option<MemberId>,
     in_flight: Option<u64>,
     asked_at: Time,
@@ -50,16 +51,16 @@ impl Contact {
         if let Reply::Answer(answer) = &self.reply { Some(answer) } else { None }
     }
 
-    pub fn is_legacy(&self) -> bool {
-        matches!(self.reply, Reply::Legacy(_))
+    pub fn is_go(&self) -> bool {
+        matches!(self.reply, Reply::Go(_))
     }
 
-    /// True if the contact has a database that it serves.
+    /// True if a member under repair may copy this peer's database: the peer has reported it as healthy, or is Go etcd.
     pub fn is_intact(&self) -> bool {
-        self.is_legacy() || self.answer().is_some_and(|answer| answer.can_offer)
+        self.is_go() || self.answer().is_some_and(|answer| answer.can_offer)
     }
 
-    /// True if `reply` already shows the effect of every wish.
+    /// True if no request to this peer is queued or in flight, so that `reply` answers the last thing that the peer was asked.
     pub fn is_settled(&self) -> bool {
         self.wish.is_none() && self.in_flight.is_none()
     }
@@ -98,29 +99,28 @@ impl Contacts {
         self.0.iter().filter_map(Contact::answer)
     }
 
-    /// The members, as each contact that has named any lists them.
+    /// The member list of each peer that has sent one.
     pub fn member_lists(&self) -> impl Iterator<Item = &[peer::Member]> {
         self.0.iter().map(|contact| contact.reply.members()).filter(|members| !members.is_empty())
     }
 
-    /// The peer URLs of the member `own`, as a contact lists them.
+    /// The peer URLs of the local member, whose ID is `own`, according to a peer's member list.
     pub fn listed_urls(&self, own: MemberId) -> Option<&[String]> {
         let mut listed = self.member_lists().flatten();
         listed.find(|member| member.id == own).map(|member| &member.peer_urls[..])
     }
 
-    /// Like [`Contacts::learn`], for a list that may be older than what is known.
+    /// Adds the members that are not known yet. Unlike [`Contacts::learn`], it updates none, because `members` may be stale.
     pub fn learn_new(&mut self, mut members: Vec<peer::Member>, own: MemberId, out: &mut Outputs) {
         members.retain(|member| self.get(member.id).is_none());
         self.learn(members, own, out);
     }
 
-    /// Adds or updates contacts, and introduces new ones to the transport.
+    /// Adds or updates the peers in `members`, and tells the transport about the new ones.
     pub fn learn(&mut self, members: Vec<peer::Member>, own: MemberId, out: &mut Outputs) {
         let mut introduced = Vec::new();
         for member in members {
-            // ID 0 stands for a peer of which only the URLs are known. It gives way to a member with one of those
-            // URLs.
+            // ID 0 stands for a peer of which only the URLs are known. A member with a real ID and one of those URLs replaces it.
             let shares_url =
                 |known: &peer::Member| known.peer_urls.iter().any(|url| member.peer_urls.contains(url));
             if member.id == MemberId::NONE && self.0.iter().any(|contact| shares_url(&contact.member)) {
@@ -162,7 +162,7 @@ impl Contacts {
             };
             let urls = &contact.member.peer_urls;
             let timeout_ms = request_timeout_ms / 2;
-            let token = match contact.is_legacy() {
+            let token = match contact.is_go() {
                 true => out.request(urls, "GET", "/members", String::new(), timeout_ms),
                 false => out.request(urls, "POST", PATH, call::http::json_text(&query), timeout_ms),
             };
@@ -182,12 +182,12 @@ impl Contacts {
         let settings = cx.member.settings();
         let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
         let reply = match response {
-            Ok(_) if contact.is_legacy() => {
+            Ok(_) if contact.is_go() => {
                 let is_own_cluster = cluster == Some(&notation::hex(settings.cluster_id));
-                if is_own_cluster { status::parse(response).map(Reply::Legacy) } else { None }
+                if is_own_cluster { status::parse(response).map(Reply::Go) } else { None }
             }
-            Ok(received) if received.status == 404 => Some(Reply::Legacy(Vec::new())),
-            // A successor may have taken over the address of a removed member.
+            Ok(received) if received.status == 404 => Some(Reply::Go(Vec::new())),
+            // Ignore an answer with another member ID: a new member may have taken over the address of a removed one.
             _ => status::parse(response)
                 .filter(|answer: &Answer| [MemberId::NONE, answer.member_id].contains(&contact.member.id))
                 .map(|answer| Reply::Answer(Box::new(answer))),
@@ -201,7 +201,8 @@ impl Contacts {
         self.learn(members, settings.member_id, out);
     }
 
-    /// Explains why no intact majority helps, and names the way out.
+    /// Builds the log message for a repair that finds no healthy majority: the condition of each peer, and what an
+    /// operator can do.
     pub fn describe_lack_of_majority(&self) -> String {
         let describe = |contact: &Contact| {
             let condition = match &contact.reply {
@@ -210,7 +211,7 @@ impl Contacts {
                     "has a damaged database"
                 }
                 Reply::Answer(answer) if answer.step.is_some() => "has a damaged log",
-                Reply::Answer(_) | Reply::Legacy(_) => "answers",
+                Reply::Answer(_) | Reply::Go(_) => "answers",
             };
             format!("{} {condition}", contact.name())
         };

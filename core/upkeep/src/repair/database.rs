@@ -1,6 +1,7 @@
-//! A member with a damaged database asks one other member at a time for a copy.
+//! The repair of a corrupt database: the member asks one peer at a time for a snapshot.
 //!
-//! It may win an election meanwhile, because it may be the only one with the whole log. It then hands over at once.
+//! The member may win an election meanwhile, because it may be the only one with the whole log. It then transfers
+//! leadership at once.
 
 use super::{
     Outcome,
@@ -12,20 +13,23 @@ use crate::Context;
 use call::peer;
 use units::{MemberId, Time};
 
-/// The pause before the next request doubles with each one that brings no database, up to this many election timeouts.
+/// Maximum election timeouts between two requests for a snapshot to replace the corrupt database. The pause doubles with
+/// each request after which no snapshot arrives.
 const PAUSE_TIMEOUTS_MAX: u64 = 16;
-/// Election timeouts for which only members that cannot offer a database must answer, before the log is given up too.
-const LEGACY_TIMEOUTS: u64 = 3;
+/// If only Go members could replace this member's corrupt database, it waits for this many election timeouts and then
+/// discards its WAL too. Go etcd sends a snapshot only to a member that lacks log entries.
+const GO_TIMEOUTS: u64 = 3;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fetch {
-    /// The member that was asked last.
+    /// The peer that was last asked for a snapshot.
     source: MemberId,
     requests: u32,
     next_request_at: Time,
     transfers: usize,
-    /// Since when a majority without this member answers, and none of it can offer a database.
-    only_legacy_since: Option<Time>,
+    /// Since when this member could get a snapshot only from Go etcd: no Quorate peer can send one, and the Go peers that
+    /// answer form a majority.
+    only_go_since: Option<Time>,
 }
 
 impl Fetch {
@@ -48,20 +52,20 @@ impl Fetch {
             sources.retain(|answer| compared.is_confirmed(answer.member_id));
         }
 
-        // The leader is asked first, and each further request goes to the next source.
+        // Ask the leader first, and then each of the other peers in turn.
         sources.sort_by_key(|answer| !answer.leads());
         let Some(source) = sources.get(self.requests as usize % sources.len().max(1)).map(|a| a.member_id)
         else {
             if compared.is_comparing() {
                 return Outcome::Pending(None);
             }
-            if self.has_only_legacy(contacts, cx) {
+            if self.has_only_go(contacts, cx) {
                 return Outcome::NeedsRefill;
             }
             return Outcome::Pending(Some(contacts.describe_lack_of_majority()));
         };
 
-        self.only_legacy_since = None;
+        self.only_go_since = None;
         if cx.now >= self.next_request_at
             && contacts.get(self.source).is_none_or(Contact::is_settled)
             && let Some(contact) = contacts.get_mut(source)
@@ -78,14 +82,14 @@ impl Fetch {
         Outcome::Pending((self.requests > 2).then(|| reason.into()))
     }
 
-    /// Transfers the leadership to the intact voters in turn.
+    /// If this member leads, transfers leadership to a voter that is not under repair. Each attempt tries the next such voter.
     fn hand_over(&mut self, contacts: &Contacts, cx: &mut Context<'_>) {
         if !cx.member.consensus().is_leader() || cx.member.consensus().node().transferee().is_some() {
             return;
         }
 
         let is_intact =
-            |contact: &Contact| contact.is_legacy() || contact.answer().is_some_and(|a| a.step.is_none());
+            |contact: &Contact| contact.is_go() || contact.answer().is_some_and(|a| a.step.is_none());
         let voters = cx.member.state().members().voters().map(|voter| voter.id);
         let intact: Vec<MemberId> = voters.filter(|id| contacts.get(*id).is_some_and(is_intact)).collect();
         if let Some(successor) = intact.get(self.transfers % intact.len().max(1)) {
@@ -94,21 +98,24 @@ impl Fetch {
         }
     }
 
-    /// Go etcd and earlier builds send a database only to a member whose log is behind. Returns true if
-    /// they are all that is left to ask, and can do without this member.
-    fn has_only_legacy(&mut self, contacts: &Contacts, cx: &Context<'_>) -> bool {
-        let has_legacy_majority = |members: &[peer::Member]| {
+    /// True if, for several election timeouts ([`GO_TIMEOUTS`]), the peers that run Go etcd have been a quorum by
+    /// themselves. Go etcd sends a snapshot only to a member whose log is behind, so this member must then discard its
+    /// WAL to get one.
+    fn has_only_go(&mut self, contacts: &Contacts, cx: &Context<'_>) -> bool {
+        let has_go_majority = |members: &[peer::Member]| {
             let voters = || members.iter().filter(|member| !member.is_learner);
-            let legacy = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_legacy));
-            legacy.count() >= units::quorum(voters().count())
+            let go = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_go));
+            go.count() >= units::quorum(voters().count())
         };
 
-        // The list in the scratch database may be old or empty, because the member applies nothing while it hears a leader.
+        // Count the voters in the peers' member lists, not in the local one. This member runs on a temporary database in
+        // place of its corrupt one, and applies no entries to it while it hears from a leader, so its own list may be
+        // stale or empty.
         let is_majority =
-            contacts.member_lists().next().is_some() && contacts.member_lists().all(has_legacy_majority);
+            contacts.member_lists().next().is_some() && contacts.member_lists().all(has_go_majority);
 
-        self.only_legacy_since = is_majority.then(|| self.only_legacy_since.unwrap_or(cx.now));
-        let wait_ms = LEGACY_TIMEOUTS * cx.member.settings().election_ms;
-        self.only_legacy_since.is_some_and(|since| cx.now - since >= wait_ms)
+        self.only_go_since = is_majority.then(|| self.only_go_since.unwrap_or(cx.now));
+        let wait_ms = GO_TIMEOUTS * cx.member.settings().election_ms;
+        self.only_go_since.is_some_and(|since| cx.now - since >= wait_ms)
     }
 }

@@ -1,7 +1,9 @@
-//! The durable side of a repair: the [`DamageMarker`], the note of a failed read, and the times of earlier repairs.
+//! The files that track the repair of a corrupt WAL or database: a marker that a repair is unfinished ([`DamageMarker`]),
+//! the record of a failed read, and the times of earlier repairs.
 //!
-//! A member with a damaged log writes the marker before it does anything else, and keeps it until it may vote again.
-//! The files may stop showing the damage, for example when the database that was ahead of the log is damaged too.
+//! A member with a corrupt WAL writes the marker before it does anything else, and keeps it until it may vote again.
+//! The marker is needed because the files may stop showing the corruption: for example, a database that was ahead of
+//! the WAL, and so revealed lost entries, may become corrupt too.
 //!
 //! A failed read gets no marker, because files that can be read again have lost nothing. Every start reads them anew.
 
@@ -20,15 +22,15 @@ use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
 use units::{Index, MemberId, Term};
 
-/// Repairs count towards their limit for this long.
+/// The period within which repairs count toward `--quorate-repairs-per-hour`.
 const HISTORY_MS: u64 = 3_600_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damage {
     pub part: Part,
-    /// The error that showed the damage, with its file.
+    /// The error that revealed the corruption, with the path of the file.
     pub evidence: String,
-    /// True if the only evidence is a failed read.
+    /// True if a read has failed, but nothing shows that the data itself is corrupt.
     #[serde(skip)]
     pub is_failed_read: bool,
 }
@@ -40,14 +42,15 @@ impl fmt::Display for Damage {
     }
 }
 
-/// The facts with which a member begins a new log.
+/// The evidence that a member may discard its corrupt WAL, and the IDs, term and membership with which it begins a new one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
     pub member_id: MemberId,
     pub cluster_id: u64,
-    /// The member must acknowledge nothing from an earlier term.
+    /// The term in which the new WAL begins. The member must acknowledge no entry from the leader of an earlier term.
     pub term: Term,
-    /// The index of the entry of that term that the leader has committed without the member, if it has appended one.
+    /// The index of an empty entry that the leader of `term` has committed without this member, to show that the cluster
+    /// works without it. `None` if the leader is Go etcd, which cannot be asked to append such an entry.
     #[serde(default)]
     pub barrier: Option<Index>,
     pub members: Vec<peer::Member>,
@@ -58,7 +61,8 @@ impl Admission {
         Ids { member_id: self.member_id, cluster_id: self.cluster_id }
     }
 
-    /// The reason why this does not justify giving up a log with these IDs of its member and cluster, if there is one.
+    /// Validates this permission to discard the corrupt WAL. Returns what is wrong with it, or `None` if it is valid.
+    /// `ids` are the member and cluster IDs found in the corrupt files, if any.
     pub(super) fn flaw(&self, ids: Option<Ids>) -> Option<&'static str> {
         let is_own = |member: &peer::Member| member.id == self.member_id;
         if ids.is_some_and(|ids| ids != self.ids()) {
@@ -73,24 +77,26 @@ impl Admission {
     }
 }
 
-/// The end of a task, which the driver passes to [`Files::advance`].
+/// The result of a finished repair task. The caller persists it with [`Files::advance`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// The server then exits with a request to start again.
+    /// The member may discard its corrupt WAL. The server exits, and the next start creates a new WAL.
     Admitted(Damage, Admission),
-    /// The only evidence is a failed read, and the server exits to let another start read the files again.
-    /// `needs_refill` is true if the others would send a database only to a member without a log.
+    /// Reading the WAL or the database has failed, but nothing shows corruption. The server exits, so that the next start
+    /// reads the files again. `needs_refill` is true if a repair would have to discard the WAL too, because the peers are
+    /// Go etcd and would not send a snapshot otherwise.
     ReadAgain {
         needs_refill: bool,
     },
     Repaired(Part),
 }
 
-/// The work that comes next. Each stage can be repeated after a crash.
+/// The next stage of the repair of corrupt files. It is stored on disk, and each stage can be repeated after a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stage {
-    /// There is no log at all. The marker is void if one appears, because its volume may just have been unmounted.
+    /// The WAL is missing altogether. If it reappears, the repair is cancelled, because the WAL's volume may just have
+    /// been unmounted.
     NoLog,
     Found,
     RemoveOldCopies,
@@ -99,22 +105,26 @@ pub(super) enum Stage {
     Refill,
 }
 
-/// The content of the file that says that a repair is unfinished.
+/// The content of the marker file that records corruption of the WAL or the database. It exists until the repair has finished.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct DamageMarker {
     pub damage: Damage,
     pub stage: Stage,
-    /// The latest admission. Before [`Stage::RemoveOldCopies`] it is out of date, and only tells whom to ask.
+    /// The latest evidence from the peers that this member may discard its WAL. If `stage` is before
+    /// [`Stage::RemoveOldCopies`], it is left over from an earlier repair attempt, and is used only to learn the IDs of
+    /// this member and its peers.
     pub admission: Option<Admission>,
 }
 
-/// The note of a failed read, which lasts until a start has read the files or a repair has replaced them.
+/// The content of the file that records an I/O error in reading the WAL or the database. The file exists until a later
+/// start reads the data successfully, or a repair has replaced the data.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct FailedRead {
     pub evidence: String,
-    /// True if a start has met the error too.
+    /// True if reading the WAL or the database has failed during a startup, and not only while the member was running.
     pub has_failed_start: bool,
-    /// See [`Progress::ReadAgain`].
+    /// True if a repair must discard the WAL too, because the peers are Go etcd and would not send a snapshot otherwise.
+    /// Copied from [`Progress::ReadAgain`].
     pub needs_refill: bool,
 }
 
@@ -125,7 +135,7 @@ pub struct Files {
 }
 
 impl Files {
-    /// Describes the damage that a fault shows, or returns `None` if the fault has another cause.
+    /// Describes the corruption or the failed read behind `fault`. Returns `None` if the fault has another cause.
     pub fn damage(&self, fault: &Fault) -> Option<Damage> {
         let (part, is_failed_read) = match fault.cause() {
             Cause::Damage(part) => (part, false),
@@ -139,8 +149,8 @@ impl Files {
         if part == Part::Log { self.layout.wal_dir.clone() } else { self.layout.backend() }
     }
 
-    /// Records damage that was found while the member ran. Returns false if it was recorded already. Another start would
-    /// then only meet it again.
+    /// Records corruption that was found while the member ran. Returns false if it was recorded already, in which case
+    /// a restart would only hit it again.
     pub fn record(&self, mut damage: Damage) -> io::Result<bool> {
         if damage.is_failed_read {
             self.note_failed_read(&FailedRead { evidence: damage.evidence, ..FailedRead::default() })?;
@@ -149,7 +159,8 @@ impl Files {
 
         let before = self.read_marker()?;
         if let Some(before) = &before {
-            // A member that has not finished a refill is still short of its log, whatever else is damaged.
+            // If an earlier repair of the WAL is unfinished, the member still lacks log entries. So keep the WAL recorded
+            // as the corrupt part, whichever file has failed this time.
             if before.damage.part == Part::Log {
                 damage.part = Part::Log;
             }
@@ -166,14 +177,17 @@ impl Files {
         Ok(true)
     }
 
-    /// Records the loss of the open segment as damage, if other segments or a copy are left. They may look like a whole
-    /// log, although they lack votes and entries. A start notices an empty or a restored directory by itself.
+    /// Records the WAL as corrupt after the segment file being written has vanished, if other segments or a copy of that
+    /// file remain. At the next start those could pass for a complete WAL, although they lack votes and entries. No
+    /// record is needed if the directory is empty or was restored from a backup, because the next start notices that by
+    /// itself.
     pub fn record_lost_segment(&self, lost: &Lost, log: &LogWriter) -> io::Result<()> {
         if !log.may_remain() {
             return Ok(());
         }
 
-        // With `--wal-dir`, the marker's directory may be lost too.
+        // The directory in which corruption is recorded may have vanished too, even if `--wal-dir` keeps the WAL
+        // elsewhere. Create it again if so.
         let dir = disk::ancestors::parent(&self.layout.snap_dir);
         if !self.disk.exists(dir)? {
             self.disk.create_dir_all(dir)?;
@@ -188,7 +202,8 @@ impl Files {
             Progress::ReadAgain { needs_refill } => {
                 self.note_failed_read(&FailedRead { needs_refill, ..self.failed_read().unwrap_or_default() })
             }
-            // The next start takes the log that has appeared.
+            // The repair began because the WAL was missing, but the WAL has reappeared. Discard nothing: the next start
+            // uses that WAL.
             Progress::Admitted(..) if self.is_log_back()? => Ok(()),
             Progress::Admitted(damage, admission) => {
                 self.count_repair(unix_ms)?;
@@ -201,7 +216,8 @@ impl Files {
             Progress::Repaired(Part::Log) => self.end_repair(),
             Progress::Repaired(Part::Database) => {
                 self.count_repair(unix_ms)?;
-                // Damage to the log may have been recorded since the database arrived.
+                // The database is repaired. But if the WAL has meanwhile been found corrupt, keep the marker file that
+                // records it.
                 let is_log_damaged =
                     |marker: DamageMarker| marker.stage == Stage::Found && marker.damage.part == Part::Log;
                 if self.read_marker()?.is_some_and(is_log_damaged) { Ok(()) } else { self.end_repair() }
@@ -209,7 +225,8 @@ impl Files {
         }
     }
 
-    /// Records that files are given up, and with them any that could not be read.
+    /// Adds a repair to the history that limits the repairs per hour. Also clears the record of a failed read, since
+    /// the repair replaces the unreadable files.
     fn count_repair(&self, unix_ms: u64) -> io::Result<()> {
         self.take_failed_read()?;
         let times: Vec<String> =
@@ -222,13 +239,14 @@ impl Files {
         damaged::remove_scratch(&*self.disk, &self.layout)
     }
 
-    /// See [`Stage::NoLog`].
+    /// True if a repair was begun because the WAL was missing ([`Stage::NoLog`]), but a WAL exists again.
     pub(super) fn is_log_back(&self) -> io::Result<bool> {
         let was_missing = self.read_marker()?.is_some_and(|marker| marker.stage == Stage::NoLog);
         Ok(was_missing && wal::Wal::exists(&*self.disk, &self.layout.wal_dir).map_err(io::Error::other)?)
     }
 
-    /// A marker that cannot be parsed counts as damage to the log, which is the worst that it could have said.
+    /// Reads the marker file that records an unfinished repair. If the file cannot be parsed, assumes the worst case, a
+    /// corrupt WAL.
     pub(super) fn read_marker(&self) -> io::Result<Option<DamageMarker>> {
         let path = self.layout.damage_marker();
         let unreadable = |error| DamageMarker {
@@ -257,7 +275,8 @@ impl Files {
         self.layout.snap_dir.with_file_name(markers::FAILED_READ)
     }
 
-    /// A note that cannot be read itself has no details.
+    /// Reads the file that records an earlier I/O error in reading the WAL or the database, if it exists. If that file is
+    /// itself unreadable, returns a record with default fields.
     pub(super) fn failed_read(&self) -> Option<FailedRead> {
         let bytes = small_file::read(&*self.disk, &self.failed_read_path()).unwrap_or(Some(Vec::new()));
         bytes.map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default())
@@ -273,12 +292,13 @@ impl Files {
         Ok(note)
     }
 
-    /// Records [`crate::Event::Outvoted`].
+    /// Persists whether this member's data differs from the majority's, for [`crate::Event::Outvoted`].
     pub fn note_outvoted(&self, is_outvoted: bool) -> io::Result<()> {
         outvoted_note::set(&*self.disk, &self.layout, is_outvoted)
     }
 
-    /// Records [`crate::Event::ChecksChosen`].
+    /// Persists which Go release's permission checks the member makes when it applies entries, for
+    /// [`crate::Event::ChecksChosen`].
     pub fn note_checks(&self, choice: messages::apply_checks::Choice) -> io::Result<()> {
         checks_note::write(&*self.disk, &self.layout, choice)
     }

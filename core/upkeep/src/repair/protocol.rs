@@ -1,4 +1,4 @@
-//! The one request by which a damaged member reports its step and asks for help, as JSON on the peer port.
+//! The JSON request on the peer port by which a member under repair reports its progress, and asks a peer for help.
 
 use call::peer;
 use messages::process::Status;
@@ -47,9 +47,10 @@ impl fmt::Display for Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Wish {
-    /// The leader should forget which entries the sender has acknowledged, and append a barrier.
+    /// Asks the leader to reset its match index for the member under repair, and to append an empty entry (the
+    /// *barrier*). Committing that entry shows that the cluster works without the member under repair.
     Forget,
-    /// The receiver should offer its database.
+    /// Asks the peer to send a snapshot of its database to the member under repair.
     Database,
 }
 
@@ -59,13 +60,12 @@ pub struct Query {
     pub member_id: MemberId,
     pub step: Step,
     pub wish: Option<Wish>,
-    /// The receiver, if it leads, should hand over to this voter, because the other members contradict its data.
-    #[serde(default)]
+    /// Asks the receiver, if it leads, to transfer leadership to this voter. The member under repair sets this when it
+    /// has found that the leader's data differs from the other members'.
     pub successor: Option<MemberId>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Answer {
     pub member_id: MemberId,
     pub term: Term,
@@ -74,16 +74,16 @@ pub struct Answer {
     pub applied: Index,
     pub members: Vec<peer::Member>,
     pub is_sender_removed: bool,
-    /// Set if the answering member is being repaired itself.
+    /// The state of the answering member's own repair, if it is under repair too.
     pub step: Option<Step>,
-    /// True if the answering member serves clients from a database that no majority contradicts.
+    /// True if the answering member's database may be copied: it serves clients, and is not known to differ from the majority's.
     pub can_offer: bool,
-    /// True while a snapshot is on its way to the sender.
+    /// True while the answering member is sending a snapshot to the member under repair.
     pub is_sending: bool,
-    /// The index of the empty entry that the leader has appended for this query.
+    /// The index of the empty entry that the leader has appended at the request of the member under repair
+    /// ([`Wish::Forget`]). Its commit shows that the cluster works without that member.
     pub barrier: Option<Index>,
-    /// `None` in the answer of an earlier build.
-    pub status: Option<Status>,
+    pub status: Status,
 }
 
 impl Answer {

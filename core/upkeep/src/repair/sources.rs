@@ -1,8 +1,8 @@
-//! Compares the hashes of the members that a damaged member could copy, before it takes anything from one.
+//! Compares the hashes of the members whose data a member under repair could copy (its *sources*), before it copies any.
 //!
 //! The sources with the most common hash, if they are at least two, are *confirmed*. One with a rarer hash is
-//! *contradicted*, and stays so until a later comparison confirms it. Two sources cannot outvote each other, so they
-//! are compared only after the repair.
+//! *contradicted*, and stays so until a later comparison confirms it. With only two sources, a mismatch would not show
+//! which is wrong, so the hashes are compared only after the repair.
 
 use super::contacts::{Contact, Contacts};
 use crate::{
@@ -13,27 +13,31 @@ use messages::process::Status;
 use std::collections::{BTreeMap, BTreeSet};
 use units::{MemberId, Time};
 
-/// The fewest sources among which two can outvote another.
+/// Before a member under repair copies a peer's data, it compares the peers' key hashes, but only if it has at least this
+/// many healthy peers. With three, two can agree against the third.
 const SOURCES_MIN: usize = 3;
-/// Comparisons in a row after which the repair goes on, although some hashes were not comparable.
+/// How many times a member under repair tries to get a comparable key hash from every healthy peer. After that, the
+/// repair continues without the missing hashes.
 const ATTEMPTS_MAX: usize = 3;
-/// Election timeouts between two comparisons while a source is contradicted. It may be repaired meanwhile.
+/// Election timeouts after which a member under repair compares its peers' key hashes again, while one peer's hash
+/// differs from the others'. That peer may have been repaired meanwhile.
 const PAUSE_TIMEOUTS: u64 = 30;
 
 #[derive(Debug)]
 struct Comparison {
     poll: HashPoll,
     statuses: BTreeMap<MemberId, Status>,
-    /// The source whose revisions were asked for.
+    /// The status of the peer whose revision and compact revision all peers were asked to hash.
     reference: Status,
     asked: usize,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Sources {
-    /// The sources that have been up so far.
+    /// The peers that have, at any time during this repair, reported that their database is healthy and may be copied.
     seen: BTreeSet<MemberId>,
-    /// Until this time, the contacts that are no source yet may become one. `None` before the first tick.
+    /// Until this time, the member under repair waits for more peers to report that their database is healthy, before it
+    /// compares the key hashes of those peers with each other. `None` before the first tick.
     gathers_until: Option<Time>,
     comparison: Option<Comparison>,
     attempts: usize,
@@ -44,7 +48,8 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    /// True if the member may take data from this one now.
+    /// True if the member under repair may copy the data of peer `id`: the peers' key hashes have been compared with each
+    /// other, and that peer's was not found to differ.
     pub fn allows(&self, id: MemberId) -> bool {
         self.is_decided && !self.contradicted.contains(&id)
     }
@@ -76,7 +81,8 @@ impl Sources {
             return;
         }
 
-        // A source that is up for the first time may change the result, so the comparison starts again.
+        // Collect the peers that report a healthy database. If one of them does so for the first time, compare the peers'
+        // key hashes again, because its hash may change which hash is the most common.
         let up: Vec<&Contact> = contacts
             .0
             .iter()
@@ -102,16 +108,18 @@ impl Sources {
         }
     }
 
-    /// Returns `None` if too few sources are up, or if none tells its revision, as Go etcd does not.
+    /// Asks the healthy peers (`up`) for their key hashes. Returns `None` if they are too few to compare, or if all are
+    /// Go etcd, which does not report the revision that is needed to choose what to hash.
     fn compare(&self, up: &[&Contact], cx: &Context<'_>, out: &mut Outputs) -> Option<Comparison> {
-        let status = |source: &&Contact| Some((source.member.id, source.answer()?.status.clone()?));
+        let status = |source: &&Contact| Some((source.member.id, source.answer()?.status.clone()));
         let statuses: BTreeMap<MemberId, Status> = up.iter().filter_map(status).collect();
         let mut by_revision: Vec<&Status> = statuses.values().collect();
         if up.len() < SOURCES_MIN || by_revision.is_empty() {
             return None;
         }
 
-        // Most sources have reached the middle revision. Its owner may be the odd one, so each attempt takes another.
+        // Hash at the median revision, which most peers have reached. The peer that reported it may be the one with
+        // wrong data, so each attempt takes another peer's revision.
         by_revision.sort_by_key(|status| std::cmp::Reverse(status.revision));
         let reference = by_revision[(by_revision.len() / 2 + self.attempts) % by_revision.len()].clone();
 
@@ -120,7 +128,7 @@ impl Sources {
         let poll = HashPoll::start(
             peers,
             reference.revision,
-            reference.compact_revision?,
+            reference.compact_revision,
             RequestOptions::prompt(timeout_ms),
             cx,
             out,
@@ -128,7 +136,9 @@ impl Sources {
         Some(Comparison { poll, statuses, reference, asked: up.len() })
     }
 
-    /// Returns true if every source has reported a comparable hash.
+    /// Evaluates the peers' key hashes. If at least two peers agree, marks those with the most common hash as safe to
+    /// copy from (`confirmed`), and the rest as unsafe (`contradicted`). Returns true if every peer has reported a
+    /// comparable hash.
     fn conclude(&mut self, comparison: Comparison, contacts: &Contacts) -> bool {
         let Comparison { mut poll, statuses, reference, asked } = comparison;
         if let Some(hash) = poll.hashes.get(&reference.member_id).copied() {
@@ -149,7 +159,7 @@ impl Sources {
             } else if self.contradicted.insert(*id) {
                 self.confirmed.remove(id);
                 log::error!(
-                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = poll.revision, see = "docs/recovery.md";
+                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = poll.revision, see = "docs/split-brain.md";
                     "the other members contradict the data of this peer; not copying it"
                 );
             }
@@ -158,8 +168,8 @@ impl Sources {
         is_conclusive
     }
 
-    /// If the leader is contradicted, asks it to hand over, and returns the reason for waiting. The leader alone can
-    /// bring a log up to date, and may send its database for that.
+    /// If the leader's data differs from the other members', asks it to transfer leadership, and returns the reason for waiting.
+    /// The repair cannot avoid such a leader: only a leader brings a log up to date, and it may send its database to do so.
     pub fn replace_leader(&self, leader: MemberId, contacts: &mut Contacts) -> Option<String> {
         if !self.contradicted.contains(&leader) {
             return None;

@@ -1,4 +1,4 @@
-//! Opens a data directory that may be damaged, or in the middle of a repair.
+//! Opens a data directory that may be corrupt, or in the middle of a repair.
 //!
 //! `tests/models/barrier.pml` checks the term and vote with which a new log begins.
 
@@ -8,6 +8,7 @@ use super::{
     files::{Admission, Damage, DamageMarker, FailedRead, Files, Stage},
     refill::Refill,
 };
+use crate::stale_watches;
 use call::peer;
 use member::{
     Fault, Part,
@@ -26,25 +27,28 @@ pub struct StartOptions {
     pub state: state::Options,
     /// `--force-new-cluster`.
     pub forces_new_cluster: bool,
-    /// The number of repairs that may begin within an hour. With 0, a damaged member exits.
+    /// The number of repairs that may begin within an hour. With 0, a member with corrupt files exits.
     pub repairs_max: usize,
     pub unix_ms: u64,
     /// The peer URLs of the other members according to the flags.
     pub seeds: Vec<Vec<String>>,
 }
 
-/// The facts about the data that a start passes on to [`crate::Upkeep`].
+/// What the startup has found in the data directory, for [`crate::Upkeep`].
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// Set if the data is damaged.
+    /// The repair to run, if the WAL or the database is corrupt.
     pub repair: Option<Plan>,
-    /// See [`outvoted_note`].
+    /// True if this member's data was known to differ from the majority's before this start. [`outvoted_note`] stores that fact.
     pub is_outvoted: bool,
-    /// The time of this start, if it has read the files after an earlier read had failed.
+    /// The Unix time of this start, if it has read the member's files successfully after an earlier read had failed.
     pub read_again_unix_ms: Option<u64>,
-    /// See [`checks_note`].
+    /// The stored choice of which Go release's permission checks the member applies. Stored by [`checks_note`].
     pub apply_checks: Option<messages::apply_checks::Choice>,
-    /// See [`StartOptions::seeds`].
+    /// For this many more milliseconds, the member cancels any watch that starts at a future revision. That is done for a
+    /// while after a snapshot restore, because such a watch probably resumes from a revision of before the restore.
+    pub cancels_watches_ms: u64,
+    /// The peer URLs of the other members according to the flags. Copied from [`StartOptions::seeds`].
     pub seeds: Vec<Vec<String>>,
 }
 
@@ -71,7 +75,8 @@ pub enum Obstacle {
          `quorate member replace`"
     )]
     Unidentified { cluster_id: u64 },
-    /// The driver calls [`open`] again, which also reads the files again.
+    /// This member's ID and cluster ID cannot be read from its corrupt files, and no peer has supplied them yet. The
+    /// caller should retry [`open`], which also reads the files again.
     #[error("Its files do not say which member it is, and no intact member answers")]
     NoAnswer,
 }
@@ -90,10 +95,11 @@ impl From<std::io::Error> for StartError {
     }
 }
 
-/// Like [`restart::open`], but damage gives a plan for the repair, and empty scratch files to run on.
+/// Opens the data directory like [`restart::open`]. If the data is corrupt, returns a plan for the repair, and a member
+/// that runs on empty scratch files.
 ///
-/// `identify` asks the members at these URLs for the IDs of this member and of its cluster. It is called only if the
-/// log has lost them.
+/// `identify` asks the members at the given URLs for the IDs of this member and of its cluster. It is called only if
+/// the IDs cannot be read from the corrupt files.
 pub fn open(
     files: &Files,
     options: &StartOptions,
@@ -119,6 +125,12 @@ pub fn open(
         is_outvoted: outvoted_note::exists(&*files.disk, &files.layout)?,
         read_again_unix_ms: passed.map(|_| options.unix_ms),
         apply_checks: checks_note::read(&*files.disk, &files.layout),
+        cancels_watches_ms: stale_watches::time_left_ms(
+            &*files.disk,
+            &files.layout,
+            &opened,
+            options.unix_ms,
+        )?,
         seeds: options.seeds.clone(),
     };
     Ok((opened, findings))
@@ -145,7 +157,8 @@ fn open_or_plan(
         && !options.forces_new_cluster
         && let Some(DamageMarker { damage, .. }) = marker.clone()
     {
-        // An earlier build may have taken newer data for damage.
+        // A marker file records the data as corrupt. But data that a newer etcd release has written can be mistaken for
+        // corrupt. Such data is intact and must not be replaced, so fail instead of repairing it.
         if let Err(newer @ restart::Error::NewerData(_)) = restart::check_release(&**disk, layout) {
             return Err(Fault::from(newer).into());
         }
@@ -170,7 +183,7 @@ fn open_or_plan(
         opened.map_err(Fault::from)
     };
 
-    // A failed read is not damage, so the files get a second attempt.
+    // A failed read may be transient and is no proof of corruption, so try to open the files a second time.
     let outcome =
         attempt().or_else(|fault| match files.damage(&fault).filter(|damage| damage.is_failed_read) {
             Some(damage) if files.failed_read().is_none() => {
@@ -182,7 +195,8 @@ fn open_or_plan(
 
     outcome.or_else(|fault| {
         let damage = files.damage(&fault).ok_or(fault)?;
-        // A member that has not finished a refill is still short of its log, whatever else is damaged.
+        // If a repair of the WAL is unfinished, the member still lacks log entries. So repair the WAL, whichever file
+        // has failed this time.
         let part =
             marker.map(|marker| marker.damage.part).filter(|part| *part == Part::Log).unwrap_or(damage.part);
         begin(files, options, Damage { part, ..damage }, admission, identify)
@@ -203,7 +217,8 @@ fn has_log(files: &Files) -> Result<bool, Fault> {
     Ok(Wal::exists(&*files.disk, &files.layout.wal_dir)?)
 }
 
-/// Chooses the first task, unless something forbids a repair.
+/// Begins a repair: chooses its first task, and opens the scratch files that it needs. Fails if a repair is impossible
+/// or forbidden.
 fn begin(
     files: &Files,
     options: &StartOptions,
@@ -237,7 +252,8 @@ fn begin(
         let opened = damaged::open_without_database(disk, layout, options.state.clone());
         match opened.and_then(|opened| Ok((damaged::is_sole_voter(&opened)?, opened))).map_err(Fault::from) {
             Ok((true, opened)) => {
-                // NFS and SMB cannot remove the scratch database's directory while that is open.
+                // Close the temporary database before its directory is removed: NFS and SMB cannot remove a directory
+                // with an open file.
                 drop(opened);
                 return refuse(files, damage, Obstacle::Alone);
             }
@@ -248,14 +264,16 @@ fn begin(
             Err(fault) => {
                 let further = files.damage(&fault).ok_or(fault)?;
                 let evidence = format!("{}; {}", damage.evidence, further.evidence);
-                // The log is not needed if the database can be read again.
+                // Both the database and the WAL have failed. If either failure is only a read error, treat the whole as
+                // one, so that a later start tries again. That start needs no repair if the database is readable by then.
                 let is_failed_read = damage.is_failed_read || further.is_failed_read;
                 damage = Damage { part: Part::Log, evidence, is_failed_read };
             }
         }
     }
 
-    // From here on the log counts as damaged. Its files stay untouched until the other members have admitted this one.
+    // From here on the WAL counts as corrupt. Its files stay untouched until the other members have shown that they can
+    // commit without this one.
     let urls: Vec<String> = contacts.iter().flat_map(|contact| contact.peer_urls.clone()).collect();
     let ids = match ids {
         _ if urls.is_empty() => Err(Obstacle::Alone),
@@ -285,7 +303,8 @@ fn plan(files: &Files, damage: Damage, task: Task, contacts: Vec<peer::Member>) 
     Ok(Plan { damage, task, contacts, waits })
 }
 
-/// Writes the marker for a damaged log. A member without any data needs no marker: its next start asks the cluster again.
+/// Writes the marker file that records a corrupt WAL. No marker is written for a mere read error. Nor is one written if
+/// the member has no data at all, because its next start asks the cluster again anyway.
 fn record_log_damage(files: &Files, damage: &Damage) -> Result<(), Fault> {
     if damage.is_failed_read {
         return Ok(());
@@ -299,12 +318,12 @@ fn record_log_damage(files: &Files, damage: &Damage) -> Result<(), Fault> {
     Ok(())
 }
 
-/// The membership, as far as the damaged files, an earlier admission and the flags tell it.
+/// The membership, as far as it is known from the corrupt files, the marker of an earlier repair, and the flags.
 struct KnownMembers {
     /// The IDs of this member and of its cluster.
     ids: Option<Ids>,
     contacts: Vec<peer::Member>,
-    /// True if the stored members show that no other voter exists.
+    /// True if the member lists found on disk show that the cluster has no other voter from which to copy data.
     is_alone: bool,
 }
 
@@ -329,7 +348,8 @@ fn known_members(files: &Files, options: &StartOptions, admission: Option<Admiss
 
 fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, StartError> {
     damaged::remove_scratch(&*files.disk, &files.layout)?;
-    // Nothing would ever remove a sole member's marker. Its next start examines the files anew.
+    // A sole voter has no peer to repair its database from, so no repair would ever remove the marker file that records
+    // the corruption. Remove the marker here, so that the next start checks the files anew.
     if matches!(obstacle, Obstacle::Alone)
         && files.read_marker()?.is_some_and(|marker| marker.damage.part == Part::Database)
     {
@@ -338,7 +358,7 @@ fn refuse<T>(files: &Files, damage: Damage, obstacle: Obstacle) -> Result<T, Sta
     Err(StartError::Unrepaired { damage, obstacle })
 }
 
-/// Finishes the stages after an admission, and opens the new log.
+/// Moves the corrupt files aside and opens a new WAL, once the other members have shown that this is safe. Resumes at `stage`.
 fn open_for_refill(
     files: &Files,
     options: &StartOptions,
@@ -354,7 +374,7 @@ fn open_for_refill(
             .map(|()| stage)
     };
 
-    // The admission comes from a file, so it is checked again before any data is given up.
+    // `admission`, the permission to discard the WAL, was read from a file. So validate it again before any data is moved.
     if stage <= Stage::MoveAside
         && let Some(reason) = admission.flaw(damaged::salvage(&**disk, layout).ids)
     {
@@ -386,7 +406,8 @@ fn open_for_refill(
     let mut opened = restart::open(disk, layout, options.bolt.clone(), options.state.clone(), beginning)?;
 
     if opened.log.hard_state.raft_term() < term {
-        // A vote for itself keeps the member from voting in this term, in which it may have voted before.
+        // Record a vote for itself, so that the member votes for nobody else in this term. It may have voted before it
+        // lost its WAL.
         opened.log.hard_state = HardState::new(term, member_id, opened.log.hard_state.commit_index());
         opened.wal.append_state(&opened.log.hard_state);
         opened.wal.sync()?;

@@ -1,6 +1,7 @@
-//! Answers damaged members, and remembers their steps for the notes and the metrics.
+//! The healthy member's side of a repair. It answers the queries of members under repair, and remembers their progress
+//! for `member list` and the metrics.
 //!
-//! `tests/models/barrier.pml` checks the barrier.
+//! The model `tests/models/barrier.pml` checks the use of the empty entry that a leader commits without the member under repair.
 
 use super::{
     contacts::of_member,
@@ -12,20 +13,22 @@ use messages::process::Status;
 use std::collections::BTreeMap;
 use units::{Index, MemberId, Time};
 
-/// Election timeouts after which a member's last step is forgotten. A damaged member reports several times in one.
+/// A healthy member forgets that a peer is repairing its corrupt files after this many election timeouts without a query
+/// from that peer. A peer under repair sends several queries per timeout.
 const REPORT_TIMEOUTS: u64 = 2;
 
 #[derive(Clone, Copy, Debug)]
 struct Report {
     step: Step,
     at: Time,
-    /// The member's next wish is granted from this time on, so that requests cannot cause unbounded work.
+    /// Until this time, requests for help from the peer under repair (such as for a snapshot) are ignored. This rate
+    /// limit keeps the peer from causing unbounded work.
     next_wish_at: Time,
 }
 
 #[derive(Debug, Default)]
 pub struct Support {
-    /// Only current members are recorded.
+    /// The latest report of each peer under repair. IDs that are not in the membership are not recorded.
     reports: BTreeMap<MemberId, Report>,
 }
 
@@ -39,7 +42,8 @@ impl Support {
         self.reports.retain(|_, report| cx.now - report.at < lifetime_ms);
     }
 
-    /// `own_step` is set if this member is being repaired too. See [`Answer::can_offer`].
+    /// Answers the query of a peer under repair. `own_step` is set if this member is under repair too, and `can_offer`
+    /// is true if its database may be copied ([`Answer::can_offer`]).
     pub fn answer(
         &mut self,
         request: &HttpRequest,
@@ -70,11 +74,13 @@ impl Support {
             can_offer,
             is_sending: member.is_sending_snapshot(query.member_id),
             barrier,
-            status: Some(description),
+            status: description,
         })
     }
 
-    /// Records the sender's step and grants its wish. Returns the index of the barrier, if one was appended.
+    /// Records the progress of the peer under repair that sent `query`, and does what it asks: send a snapshot, transfer
+    /// leadership, or reset its match index and append an empty entry ([`Wish::Forget`]). Returns the index of that
+    /// entry, if one was appended.
     fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<Index> {
         let Query { member_id: id, step, .. } = *query;
         let at = cx.now;

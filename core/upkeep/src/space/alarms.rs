@@ -1,10 +1,10 @@
-//! Ends NOSPACE alarms whose cause is gone, and reports those that nobody will end.
+//! Disarms NOSPACE alarms whose cause is gone, and reports those that no member will disarm.
 //!
-//! Only a member knows the size of its own file, so it disarms only its own alarm. The leader disarms the alarms of
-//! members that the cluster does not have. A disarming that comes too early or too late does no harm: the next write
-//! over the quota raises the alarm again. CORRUPT alarms are left to the operator.
+//! Only a member knows the size of its own database, so it disarms only its own alarm. The leader disarms the alarms of
+//! IDs that are not in the membership. Disarming too early or too late does no harm: the next write over the quota
+//! raises the alarm again. CORRUPT alarms are left to the operator.
 //!
-//! A disarming is an ordinary log entry. A learner raises no NOSPACE alarm, because its quota must not stop the voters.
+//! An alarm is disarmed by an ordinary log entry. A learner raises no NOSPACE alarm, because its quota must not stop the voters.
 
 use super::{SpaceNotice, notify};
 use crate::{Context, Outputs, Response, status};
@@ -13,14 +13,16 @@ use proto::etcdserverpb::AlarmType;
 use std::collections::BTreeMap;
 use units::{MemberId, Time};
 
-/// The longest wait before the alarm of a non-member is disarmed. Tools that test alarms raise and list such alarms.
+/// The longest wait before the leader disarms a NOSPACE alarm whose member ID is not in the cluster. It does not disarm
+/// at once, because tools that test alarms raise one for a made-up ID, and then expect to see it in the alarm list.
 const NON_MEMBER_MS: u64 = 10_000;
-/// The time from the first sight of an alarm to the first check whether it will end. Operators often act before that.
+/// The time from first seeing a NOSPACE alarm until this member checks whether the alarm will be disarmed automatically,
+/// and warns if not. Operators often disarm it themselves before that.
 const FIRST_CHECK_MS: u64 = 10_000;
-/// The time between two such checks, each of which may log a line.
+/// The time between two checks whether a NOSPACE alarm will be disarmed automatically. Each check may log a warning.
 const CHECK_INTERVAL_MS: u64 = 600_000;
 
-/// The reason why an alarm does not end by itself.
+/// The reason why a NOSPACE alarm will not be disarmed automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     GoMember,
@@ -31,8 +33,8 @@ pub enum Obstacle {
 impl Obstacle {
     pub(super) fn reason(self) -> &'static str {
         match self {
-            Obstacle::GoMember => "its member is Go etcd or an older Quorate",
-            Obstacle::SwitchedOff => "--quorate-disarm=false is set, or its member is an older Quorate",
+            Obstacle::GoMember => "its member is Go etcd",
+            Obstacle::SwitchedOff => "--quorate-disarm=false is set",
             Obstacle::Unreachable => "its member does not answer",
         }
     }
@@ -50,10 +52,11 @@ impl Obstacle {
 
 #[derive(Debug)]
 struct Alarm {
-    /// When this member proposes to disarm the alarm. `None` while it has no reason or no right to.
+    /// When this member will propose to disarm the alarm. `None` while this member's database is nearly full, or if
+    /// another member is responsible for disarming this alarm.
     disarm_at: Option<Time>,
     check_at: Time,
-    /// The token of the request that asks the alarm's member whether it disarms.
+    /// The token of the request that asks the member that raised the alarm whether it disarms its alarms automatically.
     question: Option<u64>,
 }
 
@@ -114,7 +117,7 @@ impl Alarm {
         if self.disarm_at.is_some_and(|due_at| cx.now >= due_at)
             && cx.member.consensus().status().leader != MemberId::NONE
         {
-            // The proposal may be lost.
+            // The proposal to disarm the alarm may be lost, so repeat it after a request timeout if the alarm is still active.
             self.disarm_at = Some(cx.now + settings.request_timeout_ms);
             cx.member.disarm_no_space(id);
             notify(SpaceNotice::Disarming { id, is_member }, out);

@@ -1,7 +1,7 @@
 //! Watches the free space on the disks of the log and the database.
 //!
-//! The driver measures it off the main loop, because a hung file system would block the call. At most one measurement
-//! is in flight.
+//! The free space is measured outside the server loop, because a hung file system would block the system call. At most
+//! one measurement is in flight.
 
 use super::{SpaceNotice, notify};
 use crate::{Event, Outputs};
@@ -9,17 +9,18 @@ use disk::{Disk, Space};
 use member::restart::Layout;
 use units::Time;
 
-/// The time between two measurements.
+/// The time between two measurements of the free disk space.
 const INTERVAL_MS: u64 = 1000;
-/// The percentages of free space at which a line is logged, ascending.
+/// The percentages of free disk space at which a warning is logged, ascending.
 const THRESHOLDS: [u64; 2] = [5, 10];
-/// A line is logged again only after the free space was this many percentage points above its threshold.
+/// Once a low-disk warning has been logged for a threshold, it is logged again only if the free space has meanwhile risen
+/// this many percentage points above that threshold.
 const RECOVERY_PERCENT: u64 = 2;
-/// A disk is about to fill below this many free bytes, if that is at most 10 % of it. They suffice for the log's next
-/// segment and for a second or two of the fastest writes.
+/// A disk counts as about to fill if it has fewer free bytes than this, and at most 10 % of it is free. This many bytes
+/// suffice for the next WAL segment and for a second or two of writes at full speed.
 const ABOUT_TO_FILL_BYTES: u64 = 256 << 20;
 
-/// The disk that holds a part of the member's data. Both parts may be on one disk.
+/// The disk that holds the WAL, or the one that holds the database. They may be the same disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Volume {
     Log,
@@ -37,7 +38,7 @@ impl Volume {
     }
 }
 
-/// One measurement of both disks. `None` stands for a disk whose size is unknown.
+/// The size and the free space of the WAL's disk and of the database's disk. `None` where they are unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskSpace {
     pub log: Option<Space>,
@@ -45,7 +46,7 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Does the work that [`Event::MeasureDisks`] asks for.
+    /// Measures both disks, as [`Event::MeasureDisks`] requests. It may block on a hung file system.
     pub fn measure(disk: &dyn Disk, layout: &Layout) -> DiskSpace {
         DiskSpace { log: disk.space(&layout.wal_dir), database: disk.space(&layout.snap_dir) }
     }
@@ -54,7 +55,8 @@ impl DiskSpace {
 #[derive(Debug, Default)]
 pub struct Disks {
     latest: DiskSpace,
-    /// The lowest threshold that was logged for each volume.
+    /// For the WAL's disk and the database's disk, the lowest threshold of free space, in percent, for which a warning
+    /// was logged.
     reported: [Option<u64>; 2],
     is_measuring: bool,
     due_at: Time,
@@ -78,7 +80,8 @@ impl Disks {
             let reached =
                 |margin| THRESHOLDS.into_iter().find(|percent| has_at_most(space, percent + margin));
 
-            // A threshold that the free space has left by the margin is forgotten, so that it can be logged again.
+            // Once the free space has risen `RECOVERY_PERCENT` points above a warning threshold, forget that the warning
+            // was logged, so that it is logged again if the free space drops again.
             let reported = &mut self.reported[volume as usize];
             *reported = reported.zip(reached(RECOVERY_PERCENT)).map(|(logged, near)| logged.max(near));
 
@@ -98,7 +101,7 @@ impl Disks {
         }
     }
 
-    /// True if a write to the log or to the database may soon fail, which would end the member.
+    /// True if a write to the WAL or to the database may soon fail for lack of space, which would make the member exit.
     pub fn is_about_to_fill(&self) -> bool {
         let mut spaces = Volume::ALL.into_iter().filter_map(|volume| self.space(volume));
         spaces.any(|space| space.free_bytes < ABOUT_TO_FILL_BYTES && has_at_most(space, THRESHOLDS[1]))

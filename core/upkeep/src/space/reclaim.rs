@@ -1,9 +1,10 @@
-//! `--quorate-reclaim`: the leader compacts old history while its database nears the quota or a NOSPACE alarm is active.
+//! `--quorate-reclaim`: the leader compacts old history while its database nears the quota, a NOSPACE alarm is active, or a
+//! key prefix nears its limit.
 //!
-//! Revisions carry no time, so every member notes when it has seen which revision. A member sees a revision only after
-//! it was written, so lag and restarts can only make history look younger. The compaction is the leader's decision and
-//! ends with its term. No key is written: a client that records its own compactions, as kube-apiserver does, at worst
-//! finds that its next one is done already.
+//! Revisions carry no timestamp, so every member records when it first saw them, to tell their age. A member sees a
+//! revision only after it was written, so lag and restarts can only make history look younger. A proposed compaction is
+//! dropped if the leader loses its leadership first. This module writes no key to record a compaction. A client that
+//! keeps such a key, as kube-apiserver does, at worst finds that the revision it wants to compact is already compacted.
 
 use super::{SpaceNotice, WARNING_PERCENT, has_alarm, notify};
 use crate::{Context, Outputs};
@@ -11,17 +12,22 @@ use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::VecDeque;
 use units::Time;
 
-/// Maximum number of samples. They are a second apart unless the retention is too long or too short for that.
+/// Maximum number of (time, revision) samples that are kept to tell the age of revisions. Samples are taken a second
+/// apart, unless the retention period is very long or very short.
 const SAMPLES_MAX: u64 = 10_000;
-/// A compaction walks the whole index, so the next one waits until the database has grown by this percentage of the
-/// quota, or until a pause has passed.
+/// If the database has grown by this percentage of the quota since the last compaction, the next one may start without
+/// the usual five-minute pause ([`PAUSE_MS`]). Compactions are spaced out because each walks the whole key index.
 const GROWTH_PERCENT: u64 = 2;
-/// That pause, which is kube-apiserver's interval between compactions.
+/// The pause between two compactions, unless the database grows quickly. It equals kube-apiserver's compaction interval.
 const PAUSE_MS: u64 = 300_000;
-/// That pause while writes are refused.
+/// The pause between two compactions while a NOSPACE alarm is active. It is short because writes are refused meanwhile.
 const ALARM_PAUSE_MS: u64 = 5000;
+/// How many compactions a key prefix that nears its storage limit may trigger within one history retention period.
+const PREFIX_COMPACTIONS: u64 = 5;
+/// The time between two checks for a key prefix that nears its storage limit. Each check visits every prefix that has a limit.
+const PREFIX_CHECK_MS: u64 = 1000;
 
-/// The revision that was current at a time.
+/// A record that the store had reached `revision` at the time `at`.
 #[derive(Debug)]
 struct Sample {
     at: Time,
@@ -30,23 +36,25 @@ struct Sample {
 
 #[derive(Debug)]
 struct LastCompaction {
-    /// When it was proposed, or last seen running.
+    /// When the compaction was proposed, or last seen running.
     at: Time,
-    /// The fewest bytes that have been in use since.
+    /// The database's lowest size in use since this compaction. Growth above this size can trigger the next compaction early.
     lowest_bytes: u64,
 }
 
 #[derive(Debug)]
 pub(super) struct Reclaim {
     retention_ms: u64,
-    /// Only the first sample can be older than the retention.
+    /// The sampled revisions, oldest first. Only the first sample can be older than `retention_ms`.
     samples: VecDeque<Sample>,
     last: Option<LastCompaction>,
+    /// The earliest time at which to check again whether a key prefix nears its storage limit.
+    prefix_check_at: Time,
 }
 
 impl Reclaim {
     pub fn new(retention_ms: u64) -> Reclaim {
-        Reclaim { retention_ms, samples: VecDeque::new(), last: None }
+        Reclaim { retention_ms, samples: VecDeque::new(), last: None, prefix_check_at: Time::ZERO }
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
@@ -64,29 +72,41 @@ impl Reclaim {
             last.lowest_bytes = used.min(last.lowest_bytes);
         }
 
-        let has_alarm = has_alarm(cx.member);
-        let pause_ms = if has_alarm { ALARM_PAUSE_MS } else { PAUSE_MS };
-        let is_due = self.last.as_ref().is_none_or(|last| {
-            cx.now >= last.at + pause_ms || reaches(used - last.lowest_bytes, GROWTH_PERCENT, quota)
-        });
-        let needs_room =
-            has_alarm || reaches(used, WARNING_PERCENT, quota) || reaches(size, NEARLY_FULL_PERCENT, quota);
-        if !needs_room || !is_due || !cx.member.is_settled_leader() {
+        let is_new = |revision: &i64| *revision > state.mvcc().compact_revision().max(1);
+        let Some(revision) = old_revision.filter(is_new) else { return };
+        if !cx.member.is_settled_leader() {
             return;
         }
 
-        let is_new = |revision: &i64| *revision > state.mvcc().compact_revision().max(1);
-        let Some(revision) = old_revision.filter(is_new) else { return };
+        let has_alarm = has_alarm(cx.member);
+        let has_paused = |pause_ms| self.last.as_ref().is_none_or(|last| cx.now >= last.at + pause_ms);
+        let has_grown =
+            self.last.as_ref().is_some_and(|last| reaches(used - last.lowest_bytes, GROWTH_PERCENT, quota));
+        let is_for_quota = (has_paused(if has_alarm { ALARM_PAUSE_MS } else { PAUSE_MS }) || has_grown)
+            && (has_alarm
+                || reaches(used, WARNING_PERCENT, quota)
+                || reaches(size, NEARLY_FULL_PERCENT, quota));
+
+        // Compaction cannot shrink a prefix that is full of live keys. So a prefix that nears its storage limit may
+        // trigger only a few compactions per retention period.
+        let prefix_pause_ms = (self.retention_ms / PREFIX_COMPACTIONS).clamp(ALARM_PAUSE_MS, PAUSE_MS);
+        let is_prefix_check_due = has_paused(prefix_pause_ms) && cx.now >= self.prefix_check_at;
+        if is_prefix_check_due {
+            self.prefix_check_at = cx.now + PREFIX_CHECK_MS;
+        }
+        if !(is_for_quota || is_prefix_check_due && state.limits().has_nearly_full_prefix()) {
+            return;
+        }
 
         let is_old = |sample: &Sample| sample.revision >= revision && sample.at + self.retention_ms <= cx.now;
         assert!(self.samples.iter().any(is_old), "revision {revision} is younger than the retention");
         if cx.member.compact_as_leader(revision) {
             self.last = Some(LastCompaction { at: cx.now, lowest_bytes: used });
-            notify(SpaceNotice::Reclaiming { revision }, out);
+            notify(SpaceNotice::Reclaiming { revision, is_for_quota }, out);
         }
     }
 
-    /// Notes the current revision. Returns the newest revision that was current a whole retention ago.
+    /// Samples the current revision. Returns the newest sampled revision that is at least `retention_ms` old.
     fn sample(&mut self, revision: i64, now: Time) -> Option<i64> {
         let step_ms = (self.retention_ms / 10).min(1000).max(self.retention_ms / SAMPLES_MAX);
         if self.samples.back().is_none_or(|last| last.revision != revision && now >= last.at + step_ms) {

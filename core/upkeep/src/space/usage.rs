@@ -1,37 +1,43 @@
 //! Tells the operator what fills a database that nears its quota, and how long the room will last.
 //!
-//! Telling data from history takes a [`Census`], which reads the whole database. So it runs only from 80 % of the quota
-//! on: before each log line, one slice at a time.
+//! Telling current data from history takes a [`UsageWalk`], which reads the whole database one slice at a time. So the
+//! walk runs only once the file has reached 80 % of the quota, before each warning.
 
 use super::{SpaceConfig, SpaceNotice, WARNING_PERCENT, has_alarm, notify};
 use crate::{Context, Outputs};
-use member::{Member, reader::ReadJob};
-use mvcc::Census;
+use member::{InternalRequester, Member};
+use mvcc::{Largest, Tally, UsageWalk};
 use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::VecDeque;
 use units::Time;
 
-/// Bytes that a census reads per heartbeat interval.
-const SLICE_BYTES: u64 = 16 << 20;
-/// The number of prefixes that a line names.
+/// The number of path segments by which keys are grouped into prefixes, as in `/registry/pods/`.
+const PREFIX_DEPTH: usize = 2;
+/// The memory limit for adding up the database's bytes per key prefix. It suffices for a few thousand prefixes.
+const TALLY_BYTES: usize = 1 << 20;
+/// The approximate overhead that the database stores with each version of a key, beyond the key and the value.
+const VERSION_BYTES: u64 = 32;
+/// The warning that the database nears its quota names this many of the largest key prefixes.
 const PREFIXES_NAMED: usize = 3;
-/// The time after which the census and the line are repeated.
+/// The interval at which a database that nears its quota is scanned again, and the warning about it is logged again.
 const REPEAT_MS: u64 = 600_000;
-/// On average, repeated censuses read no more than this. A database above 6 GB therefore has fewer.
+/// The maximum average read rate for repeatedly scanning a database that nears its quota. For a database above 6 GB, this
+/// limit makes the interval between scans longer than the usual ten minutes ([`REPEAT_MS`]).
 const REPEAT_BYTES_PER_MS: u64 = 10_000;
-/// The time between two samples of the bytes in use.
+/// The time between two samples of the database's size in use.
 const SAMPLE_MS: u64 = 1000;
-/// The number of samples from which the growth is computed: five minutes.
+/// The number of size samples from which the database's growth rate is computed. They cover five minutes.
 const SAMPLES_MAX: usize = 300;
 
-/// The parts of the database file. Their sum is its size, if it has reached 80 % of the quota.
+/// A breakdown of the database file's size. Once the file has reached 80 % of the quota, `data_bytes`, `history_bytes`
+/// and `free_bytes` add up to that size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// 0 if there is no quota.
+    /// `--quota-backend-bytes`; 0 if there is no quota.
     pub quota_bytes: u64,
-    /// The current versions of the keys. 0 below 80 % of the quota, where it is not measured.
+    /// The bytes of the keys' current versions. 0 below 80 % of the quota, where this is not measured.
     pub data_bytes: u64,
-    /// Earlier versions and deleted keys. 0 below 80 % of the quota.
+    /// The bytes of earlier versions and of deleted keys. 0 below 80 % of the quota, where this is not measured.
     pub history_bytes: u64,
     /// Free pages, which writes reuse and a defragmentation removes.
     pub free_bytes: u64,
@@ -44,10 +50,10 @@ enum Step {
     #[default]
     Idle,
     Reading,
-    Read(Box<Census>),
+    Read(Largest),
 }
 
-/// The bytes that were in use at a time.
+/// The database's size in use at the time `at`.
 #[derive(Debug)]
 struct Sample {
     at: Time,
@@ -58,17 +64,21 @@ struct Sample {
 pub(super) struct UsageMonitor {
     samples: VecDeque<Sample>,
     step: Step,
-    /// The result of the last census, while the file is above the first threshold.
+    /// The bytes of the keys' current versions, from the last scan. `None` while the file is below 80 % of the quota.
     data_bytes: Option<u64>,
-    /// The percentage in the last log line.
+    /// How full the database was, in percent of its quota, according to the last warning that was logged about it.
     reported_percent: u64,
-    /// Until this time, only a higher percentage is logged.
+    /// When the warning that the database nears its quota is next repeated. It is logged sooner only if the file reaches
+    /// a higher warning threshold.
     next_report_at: Time,
 }
 
 impl UsageMonitor {
-    pub fn on_census(&mut self, census: Box<Census>) {
-        self.step = Step::Read(census);
+    pub fn on_slice(&mut self, mut walk: Box<UsageWalk>, cx: &mut Context<'_>) {
+        match walk.take_result() {
+            Some(largest) => self.step = Step::Read(largest),
+            None => cx.jobs.reads.push(cx.member.continue_walk(InternalRequester::Usage.token(), walk)),
+        }
     }
 
     pub fn tick(&mut self, config: SpaceConfig, cx: &mut Context<'_>, out: &mut Outputs) {
@@ -89,27 +99,23 @@ impl UsageMonitor {
         };
 
         let is_news = percent > self.reported_percent || cx.now >= self.next_report_at;
-        let census = match step {
-            Step::Read(census) => census,
-            _ if is_news || self.data_bytes.is_none() => Box::new(Census::new(state.mvcc().index_len())),
-            _ => return,
-        };
-        let Some(share) = census.data_share() else {
-            cx.jobs.reads.push(ReadJob::Census {
-                read_tx: state.read_tx().clone(),
-                census,
-                bytes: SLICE_BYTES,
-            });
-            self.step = Step::Reading;
+        let Step::Read(Largest { groups, total, .. }) = step else {
+            if is_news || self.data_bytes.is_none() {
+                let tally = Tally::new(b"", PREFIX_DEPTH, TALLY_BYTES);
+                self.step = Step::Reading;
+                self.on_slice(Box::new(UsageWalk::new(state.revision(), tally, PREFIXES_NAMED)), cx);
+            }
             return;
         };
 
-        self.data_bytes = Some((used as f64 * share) as u64);
+        let data = total.live_bytes + total.keys * VERSION_BYTES;
+        let history = total.history_bytes + total.history_versions * VERSION_BYTES;
+        self.data_bytes = Some((used as f64 * data as f64 / (data + history).max(1) as f64) as u64);
         if is_news {
             self.reported_percent = percent;
             self.next_report_at = cx.now + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS);
             let usage = self.usage(cx.member, cx.now);
-            let largest = census.into_largest(PREFIXES_NAMED);
+            let largest = groups.into_iter().map(|(prefix, sums)| (prefix, sums.bytes())).collect();
             let action = action(&usage, config, cx.member);
             notify(SpaceNotice::Filling { percent, usage, largest, action }, out);
         }
@@ -122,7 +128,8 @@ impl UsageMonitor {
         let used = read_tx.size_in_use();
         let data_bytes = self.data_bytes.map(|bytes| bytes.min(used));
 
-        // Growth counts from the lowest point, so that a compaction does not hide it.
+        // Measure the database's growth from the smallest recent size sample, not the oldest, so that a recent compaction
+        // does not hide the growth.
         let lowest = self.samples.iter().rev().min_by_key(|sample| sample.bytes);
         let full_in_ms = quota.and_then(|quota| {
             if threshold(member) == Some(100) {
@@ -143,13 +150,13 @@ impl UsageMonitor {
     }
 }
 
-/// The highest percentage of the quota that the file has reached, of those that are reported.
+/// The highest warning threshold (80, 90 or 100 % of the quota) that the database file has reached.
 fn threshold(member: &Member) -> Option<u64> {
     let size = member.state().read_tx().size();
     let quota = member.settings().quota_bytes;
     let reached =
         [100, NEARLY_FULL_PERCENT, WARNING_PERCENT].into_iter().find(|at| reaches(size, *at, quota))?;
-    // The write that raises the alarm is refused before it fills the file.
+    // Report a NOSPACE alarm as 100 %. The file stays below the quota, because the write that would exceed it is refused.
     Some(if reached == NEARLY_FULL_PERCENT && has_alarm(member) { 100 } else { reached })
 }
 
@@ -161,7 +168,7 @@ fn action(usage: &Usage, config: SpaceConfig, member: &Member) -> String {
 
     let advice = if is_much(usage.data_bytes) {
         "delete keys and compact, or raise --quota-backend-bytes on every member; \
-         if Go etcd or Quorate up to 0.3.0 wrote the file, `etcdctl defrag` may be enough"
+         if Go etcd wrote the file, `etcdctl defrag` may be enough"
             .into()
     } else if !is_much(usage.data_bytes + usage.history_bytes) && usage.free_bytes >= usage.history_bytes {
         if !defragments {

@@ -27,8 +27,8 @@ impl Wal {
         Ok(!segment_names(disk, dir)?.is_empty())
     }
 
-    /// Creates a log atomically, and `dir` if it is missing. The first records are CRC 0, the metadata and an empty
-    /// snapshot.
+    /// Creates a log atomically, and `dir` if it is missing. The first records are a CRC record with the value 0, the
+    /// metadata and an empty snapshot.
     ///
     /// # Errors
     /// `AlreadyExists` when `dir` holds a log, [`crate::Error::Locked`], or any I/O error.
@@ -68,6 +68,7 @@ impl Wal {
             last_index: Index::ZERO,
             encoder,
             zeroing: Zeroing::new(&*first.file, offset)?,
+            unnoted_bytes: Some(first.file.len()?),
             segments: vec![first],
             offset,
             synced_offset: offset,
@@ -98,13 +99,14 @@ fn write_first(disk: &dyn Disk, dir: &Path, records: &[u8], segment_bytes: u64) 
         first.file.write_at(records, 0)?;
         first.file.sync_data()?;
 
-        // Another process may have created a log since the first check, and the rename would replace it.
+        // Check again that the directory holds no log. Another process may have created one meanwhile, and the rename would
+        // replace its first segment.
         refuse_existing(disk, dir)?;
         remove_spares(disk, dir)?;
         Ok(disk.rename(&temporary, &dir.join(FIRST.to_string()))?)
     };
     publish().inspect_err(|_| {
-        // Free the space, but report the first error.
+        // Delete the temporary file to free its space. If that fails too, still report the original error.
         _ = disk.remove_file(&temporary);
     })?;
 

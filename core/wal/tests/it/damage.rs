@@ -2,7 +2,7 @@
 
 use super::*;
 use disk::sim::SimDisk;
-use std::{io, sync::Mutex};
+use std::sync::Mutex;
 use units::{Index, MemberId, Term};
 use wal::{Error, Wal};
 
@@ -200,11 +200,10 @@ fn a_log_without_metadata_is_refused() {
 }
 
 #[test]
-fn a_gap_between_entries_is_refused() {
+fn a_gap_before_an_entry_is_refused() {
     let temporary = scratch();
     let dir = temporary.path().join("wal");
     let mut wal = Wal::create_sized(real(), &dir, &metadata(), SEGMENT).unwrap();
-    wal.append_entry(&entry(1, 1, vec![]));
     wal.append_entry(&entry(1, 3, vec![]));
     wal.sync().unwrap();
     drop(wal);
@@ -302,35 +301,12 @@ fn a_damaged_first_record_is_not_blamed_on_the_complete_segment_before_it() {
 }
 
 /// A disk for reading, on which a file has the next of these contents each time that it is opened.
-#[derive(Debug)]
-struct Changing(SimDisk, Mutex<std::vec::IntoIter<Vec<u8>>>);
-
-impl Disk for Changing {
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn disk::File>> {
-        write(&self.0, path, &self.1.lock().unwrap().next().expect("no further read is needed"));
-        self.0.open(path, mode)
-    }
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.0.list(dir)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.0.exists(path)
-    }
-    fn create_dir_all(&self, _: &Path) -> io::Result<()> {
-        unreachable!()
-    }
-    fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
-        unreachable!()
-    }
-    fn remove_file(&self, _: &Path) -> io::Result<()> {
-        unreachable!()
-    }
-    fn remove_dir_all(&self, _: &Path) -> io::Result<()> {
-        unreachable!()
-    }
-    fn sync_dir(&self, _: &Path) -> io::Result<()> {
-        unreachable!()
-    }
+fn changing(disk: &SimDisk, contents: Vec<Vec<u8>>) -> impl Disk + use<> {
+    let contents = Mutex::new(contents.into_iter());
+    disk.opening_with(move |disk, path, mode| {
+        write(disk, path, &contents.lock().unwrap().next().expect("no further read is needed"));
+        disk.open(path, mode)
+    })
 }
 
 #[test]
@@ -343,9 +319,7 @@ fn a_reader_beside_a_writer_reports_only_a_hole_that_stays_in_its_place() {
         bytes[sector * SECTOR..][..SECTOR].fill(0);
         bytes
     };
-    let read = |contents: Vec<Vec<u8>>| {
-        Wal::read(&Changing(disk.clone(), contents.into_iter().into()), dir, &snapshot(0, 0))
-    };
+    let read = |contents: Vec<Vec<u8>>| Wal::read(&changing(&disk, contents), dir, &snapshot(0, 0));
     assert_eq!(read(vec![holed(1), holed(2), whole.clone()]).unwrap().entries.len(), 12);
     assert!(matches!(damage(read(vec![holed(1), holed(1)])).0, Error::Corrupt(_)));
 }

@@ -1,11 +1,8 @@
 //! Directories that also hold other people's files, or that are links.
 
 use crate::*;
-use disk::{
-    File,
-    sim::{Crash, Fault, FaultOn, SimDisk},
-};
-use std::io::{self, ErrorKind};
+use disk::sim::{Crash, Fault, FaultOn, SimDisk};
+use std::io::ErrorKind;
 use wal::{Wal, move_segments, purge, segment_names, snap};
 
 const SEGMENT_BYTES: u64 = 4096;
@@ -26,35 +23,11 @@ fn disk_with(names: &[String]) -> SimDisk {
 }
 
 /// A disk on which some files belong to root: they cannot be opened, but they can be removed.
-#[derive(Debug)]
-struct RootOwns(SimDisk, Vec<String>);
-
-impl Disk for RootOwns {
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let is_denied = self.1.iter().any(|name| path.ends_with(name));
-        if is_denied { Err(ErrorKind::PermissionDenied.into()) } else { self.0.open(path, mode) }
-    }
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.0.create_dir_all(path)
-    }
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.0.list(dir)
-    }
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.0.exists(path)
-    }
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.0.rename(from, to)
-    }
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.0.remove_file(path)
-    }
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.0.remove_dir_all(path)
-    }
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.0.sync_dir(dir)
-    }
+fn root_owns(disk: SimDisk, names: Vec<String>) -> impl Disk {
+    disk.opening_with(move |disk, path, mode| {
+        let is_denied = names.iter().any(|name| path.ends_with(name));
+        if is_denied { Err(ErrorKind::PermissionDenied.into()) } else { disk.open(path, mode) }
+    })
 }
 
 #[test]
@@ -101,7 +74,7 @@ fn an_interrupted_move_leaves_the_end_of_the_log_and_can_be_completed() {
 #[test]
 fn snapshots_of_root_are_purged_and_other_entries_stay() {
     let names = [name(1, "snap"), name(2, "snap"), name(3, "snap"), "0-backup.snap".into(), "zsnap".into()];
-    let disk = RootOwns(disk_with(&names), vec![name(1, "snap")]);
+    let disk = root_owns(disk_with(&names), vec![name(1, "snap")]);
     let dir = Path::new("d");
     disk.create_dir_all(&dir.join(name(0, "snap"))).unwrap();
     assert_eq!(purge(&disk, dir, "snap", 1).unwrap(), names[..2]);
@@ -110,7 +83,7 @@ fn snapshots_of_root_are_purged_and_other_entries_stay() {
 #[test]
 fn a_segment_of_root_is_purged_once_a_later_one_is_released() {
     let names = [0, 1, 2].map(|number| name(number, "wal"));
-    let disk = RootOwns(disk_with(&names), vec![name(0, "wal")]);
+    let disk = root_owns(disk_with(&names), vec![name(0, "wal")]);
     let dir = Path::new("d");
     let in_use = disk.open(&dir.join(&names[1]), OpenMode::ReadWrite).unwrap();
     assert!(in_use.try_lock(disk::LockKind::OpenFileDescription).unwrap());
@@ -129,7 +102,7 @@ fn a_segment_that_cannot_be_removed_ends_the_purge_without_a_gap() {
 #[test]
 fn a_snapshot_that_cannot_be_opened_is_not_taken_for_a_broken_one() {
     let names = [name(1, "snap"), "backup.snap".into()];
-    let disk = RootOwns(disk_with(&names), vec![name(1, "snap")]);
+    let disk = root_owns(disk_with(&names), vec![name(1, "snap")]);
     let dir = Path::new("d");
     assert_eq!(snap::load_newest(&disk, dir, &[snapshot(2, 2)]).unwrap(), None);
     assert!(matches!(snap::load_newest(&disk, dir, &[snapshot(1, 1)]), Err(wal::Error::Io(_))));

@@ -364,7 +364,7 @@ async fn a_ticket_whose_key_was_deleted_or_recreated_is_not_the_head() {
 async fn a_ticket_waits_until_every_older_key_is_deleted() {
     let server = queue(1, Some(7)).await;
     let ticket = Ticket::enqueue(&client(&server).await, b"l", 10, b"").await.unwrap();
-    assert_eq!((ticket.key.as_slice(), ticket.revision), (&b"l/a"[..], 7));
+    assert_eq!((&ticket.key[..], ticket.revision), (&b"l/a"[..], 7));
     assert_eq!(ticket.wait_for_head().await.unwrap().unwrap().revision, 9);
     let paths = server.calls();
     let names: Vec<&str> = paths.iter().map(|path| path.rsplit('/').next().unwrap()).collect();

@@ -47,7 +47,7 @@ async fn a_write_is_sent_again_only_after_a_reset_that_refuses_it() {
 }
 
 /// Relays to `server`, except for the first connection. That one reads a whole request, and ends with a GOAWAY.
-async fn going_away(server: &FakeServer, last_stream: u8) -> String {
+async fn going_away(server: &FakeServer, last_stream: u8, reason: Reason) -> String {
     const DATA: u8 = 0;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -61,9 +61,10 @@ async fn going_away(server: &FakeServer, last_stream: u8) -> String {
         let mut head = [1; 9];
         while head[3] != DATA {
             first.read_exact(&mut head).await.unwrap();
-            first.read_exact(&mut vec![0; head[2].into()]).await.unwrap();
+            first.read_exact(&mut vec![0; u16::from_be_bytes([head[1], head[2]]).into()]).await.unwrap();
         }
-        first.write_all(&[0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, last_stream, 0, 0, 0, 0]).await.unwrap();
+        first.write_all(&[0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, last_stream]).await.unwrap();
+        first.write_u32(reason.into()).await.unwrap();
         first.shutdown().await.unwrap();
 
         let mut second = listener.accept().await.unwrap().0;
@@ -77,10 +78,55 @@ async fn going_away(server: &FakeServer, last_stream: u8) -> String {
 async fn a_write_is_sent_again_only_if_it_lies_beyond_a_goaways_last_stream() {
     for (last_stream, is_repeated) in [(0, true), (1, false)] {
         let server = FakeServer::start(|_| Reply::message(&())).await;
-        let address = going_away(&server, last_stream).await;
+        let address = going_away(&server, last_stream, Reason::NO_ERROR).await;
         let client = Client::connect(Config { disable_retries: true, ..config(&[&address]) }).await.unwrap();
         let result = client.call(&method::PUT, with_timeout(), put()).await;
         assert_eq!((result.is_ok(), server.calls().len()), (is_repeated, is_repeated.into()), "{result:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_call_that_may_have_caused_a_goaway_is_not_sent_again() {
+    for (token_bytes, expected) in [(1000, (None, 1)), (10_000, (Some(Code::ResourceExhausted), 0))] {
+        let server = FakeServer::start(|_| Reply::message(&())).await;
+        let address = going_away(&server, 0, Reason::ENHANCE_YOUR_CALM).await;
+        let login = Login::Token("t".repeat(token_bytes));
+        let client = Client::connect(Config { login, ..config(&[&address]) }).await.unwrap();
+        let error = client.call(&method::RANGE, with_timeout(), range()).await.err();
+        assert_eq!((error.and_then(|error| error.code()), server.calls().len()), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_token_that_grows_beyond_a_members_limit_is_not_sent() {
+    let server = FakeServer::start(|_| Reply::message(&())).await;
+    // HPACK's code for a backslash has 19 bits.
+    let login = Login::Token("\\".repeat(120_000));
+    let client = Client::connect(Config { login, ..config(&[&server.address]) }).await.unwrap();
+    let error = client.call(&method::RANGE, with_timeout(), range()).await.unwrap_err();
+    assert_eq!((error.code(), server.connections()), (Some(Code::ResourceExhausted), 0));
+}
+
+#[tokio::test]
+async fn a_watch_that_is_too_large_fails_alone() {
+    // The first size exceeds only the server's limit, and the second one the client's too.
+    for (key_bytes, streams) in [(1000, 2), (3 << 20, 1)] {
+        let server = FakeServer::start(|call| match start_revision(call) {
+            5 => Reply::messages_and_wait(&[created(0, 9), event(0, 5)]),
+            _ => Reply::Fail(Status::resource_exhausted(
+                "grpc: received message larger than max (1003 vs. 999)",
+            )),
+        })
+        .await;
+        let mut watcher = Watcher::new(&client(&server).await);
+        let large =
+            watcher.create(pb::WatchCreateRequest { key: vec![1; key_bytes].into(), ..Default::default() });
+        let small = watcher.create(pb::WatchCreateRequest { start_revision: 5, ..Default::default() });
+
+        let (number, refusal) = watcher.next().await.unwrap();
+        assert_eq!((number, refusal.is_refused), (large, true));
+        let (number, notification) = watcher.next().await.unwrap();
+        assert_eq!((number, notification.events.len(), server.calls().len()), (small, 1, streams));
     }
 }
 

@@ -6,6 +6,7 @@ use super::{
     wire::{OpenMessage, Writer},
 };
 use crate::schema::{FieldDescriptor, Kind, MessageDescriptor};
+use std::borrow::Cow;
 
 /// Encodes the JSON as a message of the given type, ignoring unknown fields. Error messages match Go's.
 pub(crate) fn parse(text: &[u8], message: &MessageDescriptor) -> Result<Vec<u8>, String> {
@@ -155,11 +156,16 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn string(&mut self) -> Result<String, String> {
+    fn string(&mut self) -> Result<Cow<'a, str>, String> {
         let start = self.at;
         let mut end = start + 1;
-        while self.text[end] != b'"' {
-            end += if self.text[end] == b'\\' { 2 } else { 1 };
+        loop {
+            end += memchr::memchr2(b'"', b'\\', &self.text[end..])
+                .expect("the scanner has seen the string's end");
+            if self.text[end] == b'"' {
+                break;
+            }
+            end += 2;
         }
         self.at = end + 1;
 

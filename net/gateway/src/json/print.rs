@@ -1,9 +1,9 @@
 //! Translates an encoded message to JSON, with fields in declaration order. Unset and zero fields are omitted.
 
-use super::wire::{Value, next};
 use crate::schema::{FieldDescriptor, Kind, MessageDescriptor};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use notation::json::{Escape, put_text};
+use proto::fields::{Value, next_head};
 use std::io::Write;
 
 /// Appends a complete message as JSON.
@@ -106,7 +106,7 @@ impl Printer {
     fn field<'a>(&mut self, bytes: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
         let open = self.open.last_mut()?;
         let mut rest = bytes;
-        let (number, value) = next(&mut rest)?;
+        let (number, value) = next_head(&mut rest)?;
         let field = open.message.field_by_number(number);
 
         if let (Some(Kind::Message(message)), Value::Bytes(length)) = (field.map(|f| f.kind), value) {
@@ -128,7 +128,7 @@ impl Printer {
         open.left = open.left.checked_sub(bytes.len() - rest.len())?;
 
         let Some(field) = field else { return Some(rest) };
-        let zero = matches!(value, Value::Varint(0) | Value::Bytes(0));
+        let zero = matches!(value, Value::Number(0) | Value::Bytes(0));
         if zero && !field.is_list && field.oneof.is_none() {
             return Some(rest);
         }
@@ -137,7 +137,9 @@ impl Printer {
         match (field.kind, value) {
             (Kind::String, Value::Bytes(_)) => put_text(&String::from_utf8_lossy(content), self.escape, out),
             (_, Value::Bytes(_)) => out.extend_from_slice(b"\"\""),
-            (kind, Value::Varint(number)) => put_number(&kind, number, out),
+            (kind, Value::Number(number)) => put_number(&kind, number, out),
+            // No message of etcd has a field of fixed width.
+            (_, Value::Fixed64(_) | Value::Fixed32(_)) => return None,
         }
         Some(rest)
     }

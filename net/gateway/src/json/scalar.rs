@@ -6,7 +6,9 @@ use base64::{
     alphabet::{STANDARD, URL_SAFE},
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
+use memchr::{memchr, memchr2};
 use notation::quote;
+use std::borrow::Cow;
 
 /// Decimal digits of `u64::MAX`.
 const DIGITS_MAX: usize = 20;
@@ -21,7 +23,7 @@ const BARE: GeneralPurposeConfig = lenient(DecodePaddingMode::RequireNone);
 
 pub(super) enum Token<'a> {
     /// The unescaped contents of a string.
-    Text(String),
+    Text(Cow<'a, str>),
     /// Any unquoted token.
     Bare(&'a str),
 }
@@ -54,7 +56,7 @@ pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
         (Kind::Uint32, _) => Scalar::Number(u32::try_from(number()?).ok()?.into()),
         (Kind::Uint64, _) => Scalar::Number(u64::try_from(number()?).ok()?),
         (Kind::String, _) => match token {
-            Token::Text(text) => Scalar::Bytes(text.into_bytes()),
+            Token::Text(text) => Scalar::Bytes(text.into_owned().into_bytes()),
             Token::Bare(_) => return None,
         },
         _ => return None,
@@ -63,10 +65,10 @@ pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
 
 /// Decodes standard or URL-safe base64, padded or not, ignoring line breaks.
 pub(super) fn bytes(text: &str) -> Option<Vec<u8>> {
-    let alphabet = if text.contains(['-', '_']) { &URL_SAFE } else { &STANDARD };
+    let alphabet = if memchr2(b'-', b'_', text.as_bytes()).is_some() { &URL_SAFE } else { &STANDARD };
     let config = if text.len().is_multiple_of(4) { PADDED } else { BARE };
     let engine = GeneralPurpose::new(alphabet, config);
-    if text.contains(['\r', '\n']) {
+    if memchr2(b'\r', b'\n', text.as_bytes()).is_some() {
         return engine.decode(text.replace(['\r', '\n'], "")).ok();
     }
     engine.decode(text).ok()
@@ -134,16 +136,16 @@ fn shift(whole: &str, fraction: &str, exponent: i32) -> Option<String> {
 }
 
 /// Unescapes the contents of a string. `rest` is the input that follows, which Go's error messages may quote.
-pub(super) fn unescape(inner: &[u8], rest: &[u8]) -> Result<String, String> {
+pub(super) fn unescape<'a>(inner: &'a [u8], rest: &[u8]) -> Result<Cow<'a, str>, String> {
     let text = std::str::from_utf8(inner).map_err(|_| "invalid UTF-8 in string".to_owned());
-    if !inner.contains(&b'\\') {
-        return text.map(str::to_owned);
+    if memchr(b'\\', inner).is_none() {
+        return text.map(Cow::Borrowed);
     }
 
     let mut out = String::with_capacity(inner.len());
     let mut at = 0;
     while at < inner.len() {
-        let length = inner[at..].iter().position(|&byte| byte == b'\\').unwrap_or(inner.len() - at);
+        let length = memchr(b'\\', &inner[at..]).unwrap_or(inner.len() - at);
         let plain = std::str::from_utf8(&inner[at..at + length]);
         out.push_str(plain.map_err(|_| "invalid UTF-8 in string".to_owned())?);
         at += length;
@@ -164,7 +166,7 @@ pub(super) fn unescape(inner: &[u8], rest: &[u8]) -> Result<String, String> {
             other => char::from(other),
         });
     }
-    Ok(out)
+    Ok(out.into())
 }
 
 /// Decodes a `\uXXXX` escape or a surrogate pair. Returns the character and the bytes consumed.

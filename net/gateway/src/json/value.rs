@@ -66,7 +66,12 @@ impl Default for Scanner {
 impl Scanner {
     /// Scans more input. If the value ends in it, returns how many of these bytes belong to the value.
     pub(crate) fn advance(&mut self, text: &[u8]) -> Result<Option<usize>, String> {
-        for (at, &byte) in text.iter().enumerate() {
+        let mut at = 0;
+        loop {
+            if self.state == State::String {
+                at += plain_len(&text[at..]);
+            }
+            let Some(&byte) = text.get(at) else { return Ok(None) };
             if self.step(byte)? {
                 return Ok(Some(at + 1));
             }
@@ -74,8 +79,8 @@ impl Scanner {
                 // The end of a number is detected only at the byte after it.
                 return Ok(Some(at));
             }
+            at += 1;
         }
-        Ok(None)
     }
 
     /// Handles the end of the input. Returns true if it completes a value, which happens only for a number.
@@ -218,6 +223,16 @@ impl Scanner {
 
         self.state = State::Number(next);
         Ok(false)
+    }
+}
+
+/// The number of bytes at the start of a string's remainder that are neither a quote, a backslash nor a control character.
+fn plain_len(text: &[u8]) -> usize {
+    let run = &text[..memchr::memchr2(b'"', b'\\', text).unwrap_or(text.len())];
+    // Unlike a search, a minimum is computed many bytes at a time.
+    match run.iter().copied().min() {
+        Some(0..0x20) => run.iter().take_while(|byte| **byte >= 0x20).count(),
+        _ => run.len(),
     }
 }
 

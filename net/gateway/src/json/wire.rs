@@ -1,30 +1,10 @@
-//! The protobuf wire format: a field reader that needs no schema, and a single-pass writer for nested messages.
+//! Writes nested protobuf messages in a single pass.
 
 use bytes::BufMut;
-use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint};
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 
-/// The beginning of a field's value.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Value {
-    Varint(u64),
-    /// A string, bytes or a message, whose content of this length follows.
-    Bytes(usize),
-}
-
-/// Reads the next field's number and value. Returns `None` if the input is incomplete or has a wire type that etcd's
-/// API does not use.
-pub(super) fn next(message: &mut &[u8]) -> Option<(u32, Value)> {
-    let (number, wire_type) = decode_key(message).ok()?;
-    let value = decode_varint(message).ok()?;
-    match wire_type {
-        WireType::Varint => Some((number, Value::Varint(value))),
-        WireType::LengthDelimited => Some((number, Value::Bytes(usize::try_from(value).ok()?))),
-        _ => None,
-    }
-}
-
-/// Encodes a message. The length of a nested message is unknown at its start, so `finish` inserts all length prefixes
-/// afterwards.
+/// Encodes a message. The length of a nested message is unknown at its start, so its prefix is inserted
+/// afterwards: by `end` if it takes one byte, and otherwise by `finish`. So a list of tiny messages needs no records.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     bytes: Vec<u8>,
@@ -63,7 +43,13 @@ impl Writer {
     pub(super) fn end(&mut self, begun: &OpenMessage) {
         let (start, length) = &mut self.lengths[begun.length];
         *length = self.bytes.len() - *start + (self.added - begun.added);
-        self.added += encoded_len_varint(*length as u64);
+        if *length < 0x80 {
+            // The messages inside it are shorter still, so its entry is the last.
+            self.bytes.insert(*start, *length as u8);
+            self.lengths.pop();
+        } else {
+            self.added += encoded_len_varint(*length as u64);
+        }
     }
 
     pub(super) fn finish(self) -> Vec<u8> {

@@ -11,7 +11,7 @@ use bytes::BytesMut;
 use link::http1::{ParseError, response_head};
 use proto::raftpb::MessageType;
 use std::{collections::HashMap, time::Duration};
-use tls::secret::Standing;
+use tls::Standing;
 
 /// Limit on idle connections for one URL.
 const IDLE_MAX: usize = 64;
@@ -27,7 +27,7 @@ pub(super) struct HttpClient {
 impl HttpClient {
     pub(super) fn start(&mut self, cx: &mut Context, exchange: Exchange) {
         while let Some(key) = self.idle.get_mut(exchange.endpoint.url.as_str()).and_then(Vec::pop) {
-            // A connection from before a change of the secrets may lose its trust during the request.
+            // A connection from before a change of the CA may lose its trust during the request.
             if cx.connections[key].socket.standing(cx.now) == Standing::Current {
                 send(cx, exchange, key, true);
                 return;

@@ -57,9 +57,14 @@ pub(super) fn refused_by_other_cluster(cx: &mut Context, id: MemberId, cluster_i
 
 /// Handles a request from another cluster. A member that has bootstrapped its own cluster by mistake has no peers
 /// to dial, so incoming requests are its only sign of the mistake.
-pub(super) fn called_by_other_cluster(cx: &Context, cluster_id: u64) {
+pub(super) fn called_by_other_cluster(cx: &mut Context, head: &RequestHead, cluster_id: u64) {
     if cx.peers.is_empty() {
         cx.counts.foreign_call();
+        if let Some((id, urls)) =
+            head.header("X-Server-From").and_then(parse_member_id).zip(head.header("X-PeerURLs"))
+        {
+            cx.outbox.unknown_caller(id, urls, true, cx.now);
+        }
         advise(cx, WrongSide::Unknown, "the member that connects to it", cluster_id);
     }
 }

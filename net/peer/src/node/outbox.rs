@@ -76,13 +76,14 @@ impl Outbox {
     }
 
     /// `urls` is the caller's header `X-PeerURLs`. Only its first URL is reported.
-    pub(super) fn unknown_caller(&mut self, id: MemberId, urls: &str, now: Instant) {
+    pub(super) fn unknown_caller(&mut self, id: MemberId, urls: &str, is_foreign: bool, now: Instant) {
         self.unknown_callers.take_if(|window| now >= window.start + Duration::from_secs(1));
         let window = self.unknown_callers.get_or_insert(RateWindow { start: now, count: 0 });
         if window.count < UNKNOWN_CALLERS_PER_SECOND {
             window.count += 1;
             self.push(Event::UnknownCaller {
                 id,
+                is_foreign,
                 urls: urls.split(',').take(1).map(str::to_owned).collect(),
             });
         }

@@ -4,7 +4,6 @@
 use super::{
     context::{Context, Task},
     outgoing::{Exchange, ExchangeError, Post, Purpose},
-    term_tags,
 };
 use crate::{Event, ReceivedResponse, endpoint::Endpoint, post_error::PostError};
 use bytes::BytesMut;
@@ -83,7 +82,7 @@ impl Pipelines {
         let result = match result {
             // The peer would ignore the tag, so it must not get this proposal. It has responded, so it is not
             // deactivated.
-            Ok(response) if post.is_tagged && term_tags::is_unserved(response.status) => {
+            Ok(response) if post.is_tagged && response.status == 404 => {
                 cx.outbox.push(Event::TermTags { id: to, honored: false });
                 cx.outbox.message_dropped(to, post.kind);
                 return;

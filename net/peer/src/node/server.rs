@@ -243,6 +243,11 @@ fn takes_messages(path: &str) -> bool {
 
 /// Routes a request by its head.
 fn on_head(cx: &mut Context, key: usize, head: RequestHead) -> ControlFlow<Handover, Serving> {
+    // No page can remove both headers. A page could otherwise post raft messages to a member on `localhost`, or read its streams.
+    if head.header("origin").or(head.header("accept-language")).is_some() {
+        let response = text_error(403, "the peer port refuses requests from web pages");
+        return Continue(queue_response(cx, key, &response, head.response_mode.with_close()));
+    }
     if cx.config.mode == Mode::Newcomer && (head.path == MESSAGES || head.path.starts_with("/raft/")) {
         // Without the version, a peer would conclude that streams are unsupported, and not that the member is down.
         let version = vec![("X-Server-Version", cx.identity.version.clone())];
@@ -312,7 +317,7 @@ fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<MemberId, HttpRe
 
 /// Returns a 412 response if the request comes from another cluster, a copy of this one, or an incompatible version.
 fn reject_incompatible(
-    cx: &Context,
+    cx: &mut Context,
     head: &RequestHead,
     headers: Vec<(&'static str, String)>,
 ) -> Option<HttpResponse> {
@@ -322,7 +327,7 @@ fn reject_incompatible(
     if incompatible == Incompatible::ClusterId
         && let Some(cluster_id) = head.header(CLUSTER_ID).and_then(parse_id)
     {
-        mismatch::called_by_other_cluster(cx, cluster_id);
+        mismatch::called_by_other_cluster(cx, head, cluster_id);
     }
     Some(with_headers(text_error(412, &incompatible.to_string()), [headers, cluster_header(cx)].concat()))
 }
@@ -402,7 +407,7 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(MemberId, Strea
         if let Some(urls) = head.header("X-PeerURLs")
             && !cx.peers.contains(from)
         {
-            cx.outbox.unknown_caller(from, urls, cx.now);
+            cx.outbox.unknown_caller(from, urls, false, cx.now);
         }
         throttled!(
             cx.identity.throttle,

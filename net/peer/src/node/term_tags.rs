@@ -1,7 +1,7 @@
 //! Keeps a proposal with a term tag away from every process that would ignore the tag.
 //!
 //! The sender of such a proposal may propose its entries again, so a receiver that ignored the tag could make a write
-//! happen twice. A member can restart as Go etcd or as an earlier build while a message to it is queued.
+//! happen twice. A member can restart as Go etcd while a message to it is queued.
 //! [`crate::Event::TermTags`] is therefore only a hint, and each route has its own guarantee:
 //!
 //! - A stream carries tagged proposals only if its request had [`HEADER`]. Its queue ends with its connection.
@@ -12,9 +12,3 @@ pub(super) const HEADER: &str = "X-Quorate-Term-Tags";
 
 /// The path that takes a posted message like `/raft`, on a member that honors term tags.
 pub(super) const PATH: &str = "/raft/tagged";
-
-/// True for the statuses with which a process refuses a path that it does not serve. An earlier build checks the size of
-/// the body first.
-pub(super) fn is_unserved(status: u16) -> bool {
-    matches!(status, 404 | 413)
-}

@@ -189,3 +189,14 @@ fn damaged_posts_do_no_harm() {
     }
     assert_eq!(exchange(&member, &get("/raft/probing", "")).0, 200);
 }
+
+#[test]
+fn a_web_page_cannot_post_a_message() {
+    let member = Member::start(1);
+    member.add_peer(&Member::start(2));
+    let vote = message(MessageType::MsgVote, 2, 1).encode_to_vec();
+    let status = |headers: &str| exchange(&member, &post("/raft", headers, &vote)).0;
+    assert_eq!(status(&format!("{MEMBER_HEADERS}Origin: http://page.example:2380\r\n")), 403);
+    assert_eq!(status(&format!("{MEMBER_HEADERS}Accept-Language: en\r\n")), 403);
+    assert_eq!(status(MEMBER_HEADERS), 204);
+}

@@ -59,6 +59,47 @@ pub fn image(bytes: u64) -> Image {
     Image { bytes, reader: Box::new(PausingReader { at: 0, length: bytes, half_way: None }) }
 }
 
+/// An endless image that takes no CPU time to speak of.
+struct Trickle;
+
+impl Read for Trickle {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        std::thread::sleep(std::time::Duration::from_millis(10));
+        Ok(buffer.len().min(4096))
+    }
+}
+
+#[test]
+fn a_transfer_ends_when_the_receivers_ca_is_removed() {
+    let directory = tempfile::tempdir().unwrap();
+    let [own, other] = ["own", "other"]
+        .map(|name| tls::self_signed(&directory.path().join(name), &["127.0.0.1".into()], 1).unwrap());
+    let ca_file = directory.path().join("trusted");
+    let trust = |settings: &tls::Settings| {
+        fs::copy(&settings.certificate.as_ref().unwrap().certificate, &ca_file).unwrap()
+    };
+    trust(&own);
+
+    let verifying = tls::Settings { ca_file: Some(ca_file.clone()), ..tls::Settings::default() };
+    let connector = std::sync::Arc::new(tls::Connector::new(verifying, &[]).unwrap());
+    let address = link::Address::Tcp("127.0.0.1:0".parse().unwrap());
+    let leader = Member::start_with(1, &address, Some(own.clone()), |config| {
+        config.dialer.connector = connector.clone()
+    });
+    let follower = Member::start_with(2, &address, Some(own), |_| ());
+    leader.add_peer(&follower);
+    follower.add_peer(&leader);
+    leader.wait_active(2);
+
+    leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: 1 << 30, reader: Box::new(Trickle) });
+    admit(&follower, 204);
+    trust(&other);
+    for seconds in 0..2 {
+        connector.refresh(Instant::now() + std::time::Duration::from_secs(seconds));
+    }
+    assert!(!sent(&leader));
+}
+
 fn pair() -> (Member, Member) {
     let leader = Member::start(1);
     let follower = Member::start(2);

@@ -19,7 +19,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// Accepts and forwards connections until the process ends.
 pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
     loop {
-        let stream = crate::serve::accept(&listener, Profile::Go).await;
+        let stream = link::tcp::accept(&listener, Profile::Go).await;
         crate::task::spawn(forward(stream, Arc::clone(&remotes)));
     }
 }

@@ -3,7 +3,6 @@
 //! Only the reachable members with the lowest SRV priority number are candidates. Members with an SRV weight are picked
 //! at random in proportion to their weights; members with weight 0 are picked round-robin.
 
-use crate::random::random_below;
 use client::{dial, srv::Target};
 use link::tcp::Profile;
 use notation::{GoDuration, os_error};
@@ -99,7 +98,7 @@ impl Remotes {
     /// every active member has been tried.
     pub async fn connect(&self) -> Option<TcpStream> {
         let mut tried = Vec::new();
-        while let Some(remote) = self.pick(&tried, random_below) {
+        while let Some(remote) = self.pick(&tried, |bound| fastrand::usize(..bound)) {
             let address = remote.address.as_str();
             match remote.connect().await {
                 Ok(stream) => return Some(stream),

@@ -20,7 +20,7 @@ impl Cluster {
     pub fn members(&self) -> MemberListResponse {
         let mut members = self.registry.as_ref().map_or_else(Vec::new, |registry| registry.members());
         if members.is_empty() {
-            members.push(member(host_name(), self.advertised.clone()));
+            members.push(member(platform::host_name(), self.advertised.clone()));
         }
         MemberListResponse { members, ..MemberListResponse::default() }
     }
@@ -28,10 +28,4 @@ impl Cluster {
 
 fn member(name: String, url: String) -> Member {
     Member { name, client_ur_ls: vec![url], ..Member::default() }
-}
-
-/// Returns the host name, or an empty string if it cannot be read.
-fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    name.trim_end().to_owned()
 }

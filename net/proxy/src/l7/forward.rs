@@ -31,7 +31,7 @@ pub async fn handle(upstream: &Arc<Upstream>, rpc: Rpc, request: Request) -> Res
         let work = move |caller, requests, responses| async move {
             forward_stream(&upstream, &ServerStreaming::of(rpc), caller, requests, responses).await
         };
-        return grpc::streaming(request, rpc.kind().label(), work).await;
+        return grpc::streaming(request, work).await;
     }
 
     let to_status: fn(&Error) -> Status = match rpc {

@@ -2,19 +2,22 @@
 
 mod cache;
 
-use super::{keys::Keys, leasing::Leasing, store::Store};
+use super::{keys::written_by, leasing::Leasing, store::Store};
 use crate::{
     metrics,
     serve::grpc::{Caller, clientv3_status},
 };
-use cache::{Cache, Lookup, Query, Read};
-use client::{EtcdError, Raw};
+use bytes::Bytes;
+use cache::{Cache, Query, Read};
+use client::Raw;
 use prost::Message;
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
+use proto::keys::KeyRange;
 use std::sync::Arc;
+use tokio::time::Instant;
 use tonic::{Status, metadata::AsciiMetadataValue};
 
 #[derive(Debug)]
@@ -33,33 +36,27 @@ impl Kv {
     pub async fn range(&self, caller: Caller, request: RangeRequest) -> Result<Raw, Status> {
         let query = query(&caller, &request);
         if request.serializable {
-            match self.cache.get(&query) {
-                Lookup::Miss => metrics::CACHE_MISSES.add(1),
-                Lookup::Hit(cached) => {
-                    metrics::CACHE_HITS.add(1);
-                    return Ok(Raw(cached));
-                }
-                Lookup::Compacted => {
-                    metrics::CACHE_HITS.add(1);
-                    return Err(Status::out_of_range(EtcdError::Compacted.message()));
-                }
+            if let Some(cached) = self.cache.get(&query) {
+                metrics::CACHE_HITS.add(1);
+                return Ok(Raw(cached));
             }
+            metrics::CACHE_MISSES.add(1);
         }
 
         let read = self.cache.begin_read(query);
         let response = match &self.leasing {
-            Some(leasing) => leasing.range(&caller, request).await,
-            None => self.store.range(&caller, request).await,
+            Some(leasing) => leasing.range(&caller, request).await.map(|response| response.encode_to_vec()),
+            None => self.store.range_encoded(&caller, request).await,
         };
         let response = response.map_err(|error| clientv3_status(&error))?;
 
-        let cached = read.finish(response.encode_to_vec());
+        let cached = read.finish(response);
         self.update_metric();
         Ok(Raw(cached))
     }
 
     pub async fn put(&self, caller: Caller, request: PutRequest) -> Result<PutResponse, Status> {
-        let _written = self.begin_write(vec![Keys::one(&request.key)]);
+        let _written = self.begin_write(vec![KeyRange::one(request.key.clone())]);
         let response = match &self.leasing {
             Some(leasing) => leasing.put(&caller, request).await,
             None => self.store.put(&caller, request).await,
@@ -72,7 +69,7 @@ impl Kv {
         caller: Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Status> {
-        let _written = self.begin_write(vec![Keys::of(&request.key, &request.range_end)]);
+        let _written = self.begin_write(vec![KeyRange::new(request.key.clone(), request.range_end.clone())]);
         let response = match &self.leasing {
             Some(leasing) => leasing.delete(&caller, request).await,
             None => self.store.delete(&caller, request).await,
@@ -83,10 +80,10 @@ impl Kv {
     pub async fn txn(&self, caller: Caller, request: TxnRequest) -> Result<TxnResponse, Status> {
         // Invalidate the compared keys, so that the client's next read is at least as fresh as the comparison.
         for compare in &request.compare {
-            self.cache.invalidate(&Keys::of(&compare.key, &compare.range_end));
+            self.cache.invalidate(&KeyRange::new(compare.key.clone(), compare.range_end.clone()));
         }
 
-        let _written = self.begin_write(Keys::written_by(&request));
+        let _written = self.begin_write(written_by(&request));
         let reads = self.begin_reads(&caller, &request);
         let response = match &self.leasing {
             Some(leasing) => leasing.txn(&caller, request).await,
@@ -103,9 +100,9 @@ impl Kv {
         caller: Caller,
         request: CompactionRequest,
     ) -> Result<CompactionResponse, Status> {
-        let response = self.store.compact(&caller, request).await.map_err(|error| clientv3_status(&error))?;
-        self.cache.compact(request.revision);
-        Ok(response)
+        // A cached response for any key may be of a revision that is compacted.
+        let _written = self.begin_write(vec![KeyRange::new(Bytes::new(), Bytes::from_static(b"\0"))]);
+        self.store.compact(&caller, request).await.map_err(|error| clientv3_status(&error))
     }
 
     fn begin_reads<'a>(&'a self, caller: &'a Caller, txn: &TxnRequest) -> TxnReads<'a> {
@@ -123,7 +120,7 @@ impl Kv {
     }
 
     /// Invalidates `keys` now and again when the guard is dropped, since reads during the write may cache old values.
-    fn begin_write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
+    fn begin_write(&self, keys: Vec<KeyRange>) -> WriteGuard<'_> {
         for range in &keys {
             self.cache.invalidate(range);
         }
@@ -131,14 +128,14 @@ impl Kv {
     }
 
     fn update_metric(&self) {
-        metrics::CACHE_KEYS.set(self.cache.len());
+        metrics::CACHE_KEYS.set(self.cache.len() as i64);
     }
 }
 
 /// Invalidates its keys when the write completes or its client cancels it.
 struct WriteGuard<'a> {
     kv: &'a Kv,
-    keys: Vec<Keys>,
+    keys: Vec<KeyRange>,
 }
 
 impl Drop for WriteGuard<'_> {
@@ -179,5 +176,5 @@ impl TxnReads<'_> {
 }
 
 fn query<'a>(caller: &'a Caller, request: &RangeRequest) -> Query<'a> {
-    Query::new(request, caller.token.as_ref().map(AsciiMetadataValue::as_bytes))
+    Query::new(request, caller.token.as_ref().map(AsciiMetadataValue::as_bytes), Instant::now())
 }

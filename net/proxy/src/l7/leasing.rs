@@ -11,11 +11,12 @@
 mod owned;
 mod session;
 
-use super::{keys::Keys, namespace::Namespace, store::Store};
+use super::{keys::written_by, namespace::Namespace, store::Store};
 use crate::serve::grpc::Caller;
 use bytes::Bytes;
 use client::{Code, Error, watch::Watcher};
 use owned::{Owned, Read};
+use proto::keys::KeyRange;
 use proto::{
     etcdserverpb::{
         Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
@@ -27,7 +28,7 @@ use proto::{
     mvccpb::{KeyValue, event::EventType},
 };
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 /// A proxy writes this value to an ownership key to ask the owner to release its claim.
 const REVOKE: &[u8] = b"REVOKE";
@@ -58,7 +59,7 @@ impl Leasing {
             _ => return self.store.range(caller, request).await,
         };
 
-        let fill = match self.owned.read(&request.key, &caller.token) {
+        let fill = match self.owned.read(&request.key, &caller.token, Instant::now()) {
             Read::Cached(response) => return Ok(select(response, &request)),
             Read::Fill(fill) if !request.serializable && !request.key.is_empty() => fill,
             _ => return self.store.range(caller, request).await,
@@ -85,8 +86,8 @@ impl Leasing {
         let look = RangeRequest { key: own.clone(), ..RangeRequest::default() };
         let request = TxnRequest {
             compare: vec![
-                compare(Keys::one(&own), CompareResult::Equal, TargetUnion::CreateRevision(0)),
-                compare(Keys::one(key), CompareResult::Equal, TargetUnion::Lease(0)),
+                compare(KeyRange::one(own.clone()), CompareResult::Equal, TargetUnion::CreateRevision(0)),
+                compare(KeyRange::one(key.clone()), CompareResult::Equal, TargetUnion::Lease(0)),
             ],
             success: vec![op(read.clone()), op(Request::RequestPut(claim))],
             failure: vec![op(read), op(Request::RequestRange(look))],
@@ -122,7 +123,7 @@ impl Leasing {
     }
 
     pub async fn put(&self, caller: &Caller, request: PutRequest) -> Result<PutResponse, Error> {
-        let keys = vec![Keys::one(&request.key)];
+        let keys = vec![KeyRange::one(request.key.clone())];
         match self.write(caller, keys, Request::RequestPut(request)).await? {
             (header, Response::ResponsePut(response)) => Ok(PutResponse { header, ..response }),
             _ => Err(Error::UnexpectedEof),
@@ -134,7 +135,7 @@ impl Leasing {
         caller: &Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
-        let keys = vec![Keys::of(&request.key, &request.range_end)];
+        let keys = vec![KeyRange::new(request.key.clone(), request.range_end.clone())];
         match self.write(caller, keys, Request::RequestDeleteRange(request)).await? {
             (header, Response::ResponseDeleteRange(response)) => {
                 Ok(DeleteRangeResponse { header, ..response })
@@ -144,7 +145,7 @@ impl Leasing {
     }
 
     pub async fn txn(&self, caller: &Caller, request: TxnRequest) -> Result<TxnResponse, Error> {
-        let keys = Keys::written_by(&request);
+        let keys = written_by(&request);
         if keys.is_empty() {
             return self.store.txn(caller, request).await;
         }
@@ -159,7 +160,7 @@ impl Leasing {
     async fn write(
         &self,
         caller: &Caller,
-        keys: Vec<Keys>,
+        keys: Vec<KeyRange>,
         request: Request,
     ) -> Result<(Option<ResponseHeader>, Response), Error> {
         let mut writing = self.owned.write(keys.clone());
@@ -167,7 +168,7 @@ impl Leasing {
             // The write succeeds only if no ownership key is newer than this proxy's own claims.
             let mut txn = TxnRequest { success: vec![op(request.clone())], ..TxnRequest::default() };
             for keys in &keys {
-                let newest = match keys.end.is_empty() {
+                let newest = match keys.range_end().is_empty() {
                     true => self.owned.revision(&keys.key),
                     false => self.revoke_range(caller, keys).await?,
                 };
@@ -200,7 +201,7 @@ impl Leasing {
 
     /// Revokes other proxies' ownership within a range. Returns the highest create revision among this proxy's
     /// ownership keys in the range, or 0.
-    async fn revoke_range(&self, caller: &Caller, keys: &Keys) -> Result<i64, Error> {
+    async fn revoke_range(&self, caller: &Caller, keys: &KeyRange) -> Result<i64, Error> {
         let owners = self.store.range(caller, all(&self.owners(keys))).await?.kvs;
         self.revoke(caller, owners).await
     }
@@ -231,7 +232,7 @@ impl Leasing {
         };
         let still = TargetUnion::CreateRevision(owner.create_revision);
         let request = TxnRequest {
-            compare: vec![compare(Keys::one(&owner.key), CompareResult::Equal, still)],
+            compare: vec![compare(KeyRange::one(owner.key.clone()), CompareResult::Equal, still)],
             success: vec![op(Request::RequestPut(revoke))],
             failure: vec![],
         };
@@ -268,14 +269,15 @@ impl Leasing {
 
     /// Returns the key that records the owner of `key`.
     fn ownership_key(&self, key: &Bytes) -> Bytes {
-        self.owners(&Keys::one(key)).key
+        self.owners(&KeyRange::one(key.clone())).key
     }
 
     /// Returns the range of the ownership keys for `keys`.
-    fn owners(&self, keys: &Keys) -> Keys {
-        let mut keys = keys.clone();
-        self.prefix.add_prefix(&mut keys.key, &mut keys.end);
-        keys
+    fn owners(&self, keys: &KeyRange) -> KeyRange {
+        let mut key = keys.key.clone();
+        let mut range_end = keys.range_end().to_vec().into();
+        self.prefix.add_prefix(&mut key, &mut range_end);
+        KeyRange::new(key, range_end)
     }
 }
 
@@ -297,8 +299,12 @@ fn select(mut response: RangeResponse, request: &RangeRequest) -> RangeResponse 
 }
 
 /// Builds a request that reads every key in `keys`.
-fn all(keys: &Keys) -> RangeRequest {
-    RangeRequest { key: keys.key.clone(), range_end: keys.end.clone(), ..RangeRequest::default() }
+fn all(keys: &KeyRange) -> RangeRequest {
+    RangeRequest {
+        key: keys.key.clone(),
+        range_end: keys.range_end().to_vec().into(),
+        ..RangeRequest::default()
+    }
 }
 
 fn op(request: Request) -> RequestOp {
@@ -318,7 +324,7 @@ fn is_refusal(error: &Error) -> bool {
     )
 }
 
-fn compare(keys: Keys, result: CompareResult, with: TargetUnion) -> Compare {
+fn compare(keys: KeyRange, result: CompareResult, with: TargetUnion) -> Compare {
     let target = match with {
         TargetUnion::Version(_) => CompareTarget::Version,
         TargetUnion::CreateRevision(_) => CompareTarget::Create,
@@ -330,8 +336,8 @@ fn compare(keys: Keys, result: CompareResult, with: TargetUnion) -> Compare {
     Compare {
         result: result as i32,
         target: target as i32,
+        range_end: keys.range_end().to_vec().into(),
         key: keys.key,
-        range_end: keys.end,
         target_union: Some(with),
     }
 }

@@ -1,6 +1,8 @@
 //! Dispatches each request to its service, and rejects unknown methods.
 
-use super::{cluster::Cluster, forward, kv::Kv, lease::Leases, upstream::Upstream, watch::Watches, web::Web};
+use super::{
+    cluster::Cluster, forward, kv::Kv, lease::Leases, txn, upstream::Upstream, watch::Watches, web::Web,
+};
 use crate::serve::{
     Request, Response,
     grpc::{self, Caller},
@@ -53,7 +55,13 @@ impl Services {
             Rpc::DeleteRange => {
                 grpc::unary(request, |caller, delete| services.kv.delete(caller, delete)).await
             }
-            Rpc::Txn => grpc::unary(request, |caller, txn| services.kv.txn(caller, txn)).await,
+            Rpc::Txn => {
+                let handle = |caller: Caller, body| async move {
+                    let txn = txn::decode(&services.upstream, &caller, body).await?;
+                    services.kv.txn(caller, txn).await
+                };
+                grpc::unary(request, handle).await
+            }
             Rpc::Compact => {
                 grpc::unary(request, |caller, compaction| services.kv.compact(caller, compaction)).await
             }
@@ -65,7 +73,7 @@ impl Services {
                 let work = move |caller, requests, outbox| async move {
                     own.watches.stream(caller, requests, outbox).await
                 };
-                grpc::streaming(request, rpc.kind().label(), work).await
+                grpc::streaming(request, work).await
             }
             Rpc::LeaseTimeToLive => {
                 grpc::unary(request, |caller, lease| services.leases.time_to_live(caller, lease)).await
@@ -75,7 +83,7 @@ impl Services {
                 let work = move |caller, requests, outbox| async move {
                     own.leases.keep_alive(caller, requests, outbox).await
                 };
-                grpc::streaming(request, rpc.kind().label(), work).await
+                grpc::streaming(request, work).await
             }
             // Go's proxy does not implement this method either; clients must call a member directly.
             Rpc::MemberPromote => Status::unknown("not implemented").into_http(),

@@ -11,8 +11,6 @@ use std::{
 use tls::{KeyPairFiles, Subject, Versions};
 
 /// The values of the command-line flags, which have the same meaning as in etcd.
-///
-/// Many fields: one for each flag.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub listen_addr: String,
@@ -99,7 +97,30 @@ impl Settings {
         if self.auto_tls && self.self_signed_cert_validity == 0 {
             return Err(Failure::error("selfSignedCertValidity is invalid,it should be greater than 0"));
         }
-        self.check_versions().map_err(Failure::error)
+        self.check_versions().and_then(|()| self.check_protections()).map_err(Failure::error)
+    }
+
+    /// Refuses a CA or a revocation list that would not apply to the clients.
+    fn check_protections(&self) -> Result<(), String> {
+        let Files { authorities, certificate, .. } = &self.clients;
+        if !authorities.is_empty() && certificate.is_empty() {
+            return Err(
+                "a protection would not be enforced: --trusted-ca-file cannot apply without a certificate \
+                        file; either add --cert-file and --key-file, or remove --trusted-ca-file"
+                    .into(),
+            );
+        }
+
+        // etcd's own tests give a revocation list to every proxy, and those listen on loopback.
+        let is_local =
+            notation::split_host_port(&self.listen_addr).is_some_and(|(host, _)| notation::is_loopback(host));
+        if !self.client_crl_file.is_empty() && authorities.is_empty() && !is_local {
+            return Err("a protection would not be enforced: the proxy asks for no certificate, so --client-crl-file \
+                        cannot apply; either give --trusted-ca-file, --cert-file and --key-file, or remove \
+                        --client-crl-file"
+                .into());
+        }
+        Ok(())
     }
 
     fn check_versions(&self) -> Result<(), String> {

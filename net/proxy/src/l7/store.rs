@@ -5,15 +5,26 @@ use crate::{
     l7::{namespace::Namespace, upstream::Upstream},
     serve::grpc::Caller,
 };
-use client::{Error, EtcdError, method};
+use client::{
+    Code, Error, EtcdError, Raw,
+    method::{self, Rpc, Unary},
+};
+use prost::Message as _;
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
-use std::sync::{
-    Arc,
-    atomic::{AtomicI64, Ordering::Relaxed},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering::Relaxed},
+    },
+    time::Duration,
 };
+
+/// How long a cache may serve a response, counted from the start of its read. The proxy is not told of a changed permission, or
+/// of a write that bypasses it.
+pub const AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Limit on a read's attempts per endpoint with `--experimental-serializable-ordering`. A read is repeated while its
 /// revision is below `Store::newest`. Attempts rotate over the members, so after this many rounds probably no member
@@ -41,7 +52,8 @@ impl Store {
 
         let client = self.upstream.client_of(caller);
         let seen = newest.load(Relaxed);
-        for _ in 0..ROUNDS_MAX * client.current_endpoints().len() {
+        let attempts = if request.serializable { ROUNDS_MAX * client.current_endpoints().len() } else { 0 };
+        for _ in 0..attempts {
             let response = client.call(&method::RANGE, caller.call, request.clone()).await?;
             let revision = response.header.map_or(0, |header| header.revision);
             if revision >= seen {
@@ -49,7 +61,27 @@ impl Store {
                 return Ok(self.namespace.strip_range(response));
             }
         }
-        Err(Error::Plain(NO_HIGHER_REVISION.into()))
+
+        // A linearizable read is never stale. If its revision is lower, the cluster was restored.
+        let is_fallback = std::mem::take(&mut request.serializable);
+        let response = client.call(&method::RANGE, caller.call, request).await;
+        let response = response
+            .map_err(|error| if is_fallback { Error::Plain(NO_HIGHER_REVISION.into()) } else { error })?;
+        match response.header.map_or(0, |header| header.revision) {
+            revision if revision < seen => newest.store(revision, Relaxed),
+            revision => _ = newest.fetch_max(revision, Relaxed),
+        }
+        Ok(self.namespace.strip_range(response))
+    }
+
+    /// Like [`Store::range`], but returns the encoded response, and decodes it only if it must be checked or rewritten.
+    pub async fn range_encoded(&self, caller: &Caller, request: RangeRequest) -> Result<Vec<u8>, Error> {
+        if self.newest.is_some() || !self.namespace.is_empty() {
+            return Ok(self.range(caller, request).await?.encode_to_vec());
+        }
+        let Raw(body) =
+            self.upstream.call(caller, &Unary::<RangeRequest, Raw>::of(Rpc::Range), request).await?;
+        Ok(body.into())
     }
 
     pub async fn put(&self, caller: &Caller, mut request: PutRequest) -> Result<PutResponse, Error> {
@@ -74,7 +106,13 @@ impl Store {
 
     pub async fn txn(&self, caller: &Caller, mut request: TxnRequest) -> Result<TxnResponse, Error> {
         self.namespace.prefix_txn(&mut request);
-        let mut response = self.upstream.call(caller, &method::TXN, request).await?;
+        let encoded = Raw::of(&request);
+        drop(request);
+
+        // prost alone would fail on the response to a deep transaction, which has been applied by then.
+        let Raw(body) = self.upstream.call(caller, &Unary::<Raw, Raw>::of(Rpc::Txn), encoded).await?;
+        let mut response = proto::txn::decode_response(body)
+            .map_err(|error| Error::Status { code: Code::Internal, message: error.to_string() })?;
         self.namespace.strip_txn(&mut response);
         Ok(response)
     }

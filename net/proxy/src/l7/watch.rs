@@ -1,4 +1,4 @@
-//! The Watch service. Client watchers ([`watcher`]) of the same key range share an upstream watch ([`broadcast`]) when
+//! The Watch service. Client watchers ([`watcher`]) of the same key range and token share an upstream watch ([`broadcast`]) when
 //! their revisions allow it. Upstream watches with the same token share a stream ([`feed`]). The watchers of a slow
 //! client pause, and [`catch_up`] by themselves.
 //!

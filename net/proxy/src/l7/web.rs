@@ -3,7 +3,6 @@
 use super::upstream::Upstream;
 use crate::{
     metrics,
-    random::random_below,
     serve::{
         Response,
         http::{TEXT, error, respond},
@@ -12,7 +11,7 @@ use crate::{
 use client::{CallOptions, Client, EtcdError, method, watch::Watcher};
 use http::{
     HeaderMap, HeaderValue, Method, StatusCode,
-    header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING},
+    header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, ORIGIN},
 };
 use link::http1::gzip;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
@@ -40,10 +39,15 @@ pub struct Web {
 
 impl Web {
     pub fn new(upstream: Arc<Upstream>, own: Option<Client>) -> Web {
-        Web { upstream, own, draw: random_below(usize::MAX) }
+        Web { upstream, own, draw: fastrand::usize(..) }
     }
 
     pub async fn handle(&self, method: &Method, path: &str, headers: &HeaderMap) -> Response {
+        // The proxy has no `--cors`. A page cannot make gRPC calls either, since they need a preflight that nothing grants.
+        if headers.contains_key(ORIGIN) {
+            return error(StatusCode::FORBIDDEN, "the gRPC proxy refuses requests from web pages");
+        }
+
         match path {
             "/health" => health(method, self.members_health()).await,
             "/proxy/health" => health(method, self.own_health()).await,

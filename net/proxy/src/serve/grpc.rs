@@ -91,7 +91,7 @@ async fn unary_encoded<'a>(
 ) -> Response {
     let path = request.uri().path().to_owned();
     let service = service_fn(|request: tonic::Request<Raw>| {
-        let counted = metrics::Call::begin(&path, "unary");
+        let counted = metrics::Call::begin(&path);
         counted.received();
         let caller = Caller::of(request.metadata());
         let response = handler(caller, request.into_inner());
@@ -117,14 +117,13 @@ async fn unary_encoded<'a>(
 /// its deadline.
 pub async fn streaming<Req, F>(
     request: Request,
-    kind: &'static str,
     work: impl FnOnce(Caller, Requests<Req>, Outbox) -> F + Send + 'static,
 ) -> Response
 where
     Req: Message + Default + 'static,
     F: Future<Output = Result<(), Status>> + Send + 'static,
 {
-    let call = Arc::new(metrics::Call::begin(request.uri().path(), kind));
+    let call = Arc::new(metrics::Call::begin(request.uri().path()));
     let (outbox, body) = Outbox::new(&TOTAL, Arc::clone(&call), is_compressed(&request));
     let mut work = Some(work);
     let service = service_fn(move |request: tonic::Request<Streaming<Req>>| {

@@ -294,7 +294,7 @@ mod tests {
     }
 
     fn outbox(total: &'static Total) -> (Outbox, Body) {
-        Outbox::new(total, Arc::new(metrics::Call::begin("/a.A/B", "bidi_stream")), false)
+        Outbox::new(total, Arc::new(metrics::Call::begin("/a.A/B")), false)
     }
 
     fn put(revision: i64, bytes: usize) -> WatchResponse {

@@ -5,6 +5,7 @@ use super::{
     start,
 };
 use client::{CallOptions, Client, Code, Config, Error, lease::keep_alive_once, method};
+use frames::{DATA, END_STREAM, GOAWAY, PREFACE, RST_STREAM, SETTINGS, frame};
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use std::{net::SocketAddr, time::Duration};
 use tokio::{
@@ -12,15 +13,6 @@ use tokio::{
     net::TcpStream,
 };
 use tonic::Status;
-
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const GOAWAY: u8 = 7;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
 
 async fn proxy(handler: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> (FakeServer, SocketAddr, Client) {
     let member = FakeServer::start(handler).await;
@@ -124,21 +116,8 @@ async fn a_long_token_is_forwarded() {
     assert_eq!(client.call(&method::HASH, call(), pb::HashRequest {}).await.unwrap().hash, 100_000);
 }
 
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-}
-
 fn headers(stream: u32) -> Vec<u8> {
-    let fields = [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", method::HASH.path),
-        ("content-type", "application/grpc"),
-    ];
-    let literal = |(name, value): (&str, &str)| {
-        [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
-    };
-    frame(HEADERS, END_HEADERS, stream, &fields.map(literal).concat())
+    frames::request(stream, method::HASH.path)
 }
 
 /// Sends `frames` on a new connection, and then a call. Returns false if the connection ends before that call's response.

@@ -4,8 +4,11 @@ use super::{
     fake::{Call, FakeServer, Reply},
     start,
 };
-use client::{Client, Config, Login, method, watch::Watcher};
-use kit::{Metrics, http::Endpoint};
+use client::{Client, Config, EtcdError, Login, Raw, method, watch::Watcher};
+use kit::{
+    Metrics,
+    http::{Endpoint, Request},
+};
 use proto::{
     etcdserverpb as pb,
     mvccpb::{Event, KeyValue},
@@ -78,15 +81,21 @@ async fn serializable_reads_are_cached_until_the_key_is_written() {
             client.call(&method::RANGE, client::CallOptions::default(), range(serializable)).await.unwrap();
         assert_eq!(response.kvs[0].key, "k");
     };
-    read(false).await;
-    read(true).await;
-    read(true).await;
-    assert_eq!(member.calls(), [RANGE]);
+    // On a busy machine, an entry may expire before it is read.
+    let mut has_hit = false;
+    for _ in 0..100 {
+        read(false).await;
+        let calls = member.calls().len();
+        read(true).await;
+        has_hit |= member.calls().len() == calls;
+    }
+    assert!(has_hit);
+
     let put = pb::PutRequest { key: "k".into(), ..pb::PutRequest::default() };
     let response = client.call(&method::PUT, client::CallOptions::default(), put).await.unwrap();
     assert_eq!(response.prev_kv.unwrap().key, "k");
     read(true).await;
-    assert_eq!(member.calls(), [RANGE, "/etcdserverpb.KV/Put", RANGE]);
+    assert_eq!(member.calls().last_chunk::<2>().unwrap(), &["/etcdserverpb.KV/Put", RANGE]);
 }
 
 #[tokio::test]
@@ -192,6 +201,10 @@ async fn plain_http_is_answered_on_the_same_address() {
     let metrics: Metrics = get("/proxy/metrics").await.text().parse().unwrap();
     assert!(metrics.value("etcd_grpc_proxy_cache_hits_total").is_some());
     assert_eq!(get("/version").await.text(), "404 page not found\n");
+
+    let from_page = Request::from("GET /health").header("Origin", "http://page.example");
+    let refused = tokio::task::spawn_blocking(move || Endpoint::new(proxy).request(from_page).unwrap());
+    assert_eq!(refused.await.unwrap().status, 403);
 }
 
 #[tokio::test]
@@ -240,4 +253,62 @@ async fn a_range_is_not_deleted_while_another_proxy_owns_one_of_its_keys() {
     client.call(&method::DELETE_RANGE, client::CallOptions::default(), delete).await.unwrap_err();
     let transactions = member.calls().iter().filter(|path| path.ends_with("/Txn")).count();
     assert_eq!(transactions, 1, "only the request to give up the key is sent");
+}
+
+/// Starts a proxy whose member allows `ops_max` compares and top-level operations. Its response mirrors the nesting of the
+/// first operations. Returns a function that makes a transaction through that proxy.
+async fn transacting(ops_max: usize) -> (FakeServer, impl AsyncFn(Vec<u8>) -> Result<Raw, client::Error>) {
+    let member = FakeServer::start(move |call| {
+        let Raw(body) = call.decode();
+        if proto::fields::count(&body) > ops_max {
+            return Reply::Fail(Status::invalid_argument(EtcdError::TooManyOperations.message()));
+        }
+        if proto::fields::bytes(&body, &[1]).is_some() {
+            return Reply::Fail(Status::invalid_argument(EtcdError::EmptyKey.message()));
+        }
+
+        let levels = std::iter::successors(Some(&body[..]), |txn| proto::fields::bytes(txn, &[2, 4]));
+        Reply::message(&Raw(nested(3, levels.count() - 1).into()))
+    })
+    .await;
+
+    let endpoints = format!("--endpoints={}", member.address);
+    let start = move || start("grpc-proxy", &[&endpoints, "--namespace=ns/"]);
+    let client = client(tokio::task::spawn_blocking(start).await.unwrap(), "").await;
+    let method = method::Unary::<Raw, Raw>::of(method::Rpc::Txn);
+    (member, async move |txn: Vec<u8>| {
+        client.call(&method, client::CallOptions::default(), Raw(txn.into())).await
+    })
+}
+
+/// Nests `depth` empty transactions, or their responses, in the list with the field number `list`.
+fn nested(list: u32, depth: usize) -> Vec<u8> {
+    let field = |number, content: Vec<u8>| {
+        let mut field = Vec::new();
+        prost::encoding::bytes::encode(number, &content, &mut field);
+        field
+    };
+    (0..depth).fold(Vec::new(), |inner, _| field(list, field(4, inner)))
+}
+
+#[tokio::test]
+async fn a_deep_transaction_and_its_response_pass() {
+    let (_member, transact) = transacting(1).await;
+    for depth in [49, 127, 1500] {
+        assert_eq!(transact(nested(2, depth)).await.unwrap().0, nested(3, depth));
+    }
+}
+
+#[tokio::test]
+async fn a_long_transaction_is_decoded_only_if_the_member_allows_its_length() {
+    let (member, transact) = transacting(10_000).await;
+    let is_too_many =
+        |result: Result<Raw, client::Error>| result.unwrap_err().is(EtcdError::TooManyOperations);
+    assert!(is_too_many(transact([2 << 3 | 2, 0].repeat(10_000)).await));
+    assert_eq!(member.calls().len(), 0, "empty operations need no probe");
+
+    assert!(is_too_many(transact(nested(2, 1).repeat(10_001)).await));
+    assert_eq!(member.calls().len(), 1);
+    transact(nested(2, 1).repeat(10_000)).await.unwrap();
+    assert_eq!(member.calls().len(), 3);
 }

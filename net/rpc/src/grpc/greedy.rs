@@ -128,3 +128,110 @@ fn an_exhausted_budget_limits_incomplete_messages() {
     let _others = budget.charge(1000);
     assert_eq!(rejections(b"", 5), 1);
 }
+
+/// A session whose client opens streams and never ends them.
+struct Leaker {
+    session: Session,
+    limits: Limits,
+    counts: Arc<Counts>,
+    next_stream: u32,
+}
+
+impl Leaker {
+    fn new(budget: &Budget) -> Leaker {
+        let limits = limits(budget.clone());
+        let counts = Arc::new(Counts::new(1));
+        let session = Session::new(
+            &limits,
+            counts.clone(),
+            PlainHttp::ByContentType,
+            Instant::now(),
+            &mut BytesMut::new(),
+        );
+        let mut leaker = Leaker { session, limits, counts, next_stream: 1 };
+        leaker.send(b"\0\0\0\x04\0\0\0\0\0");
+        leaker
+    }
+
+    /// Returns the output.
+    fn send(&mut self, frames: &[u8]) -> BytesMut {
+        let methods = Methods::new(vec![Method { path: "/a.A/One", client_stream: true }]);
+        let Leaker { session, limits, counts, .. } = self;
+        let events = &mut Vec::new();
+        let mut cx = Context {
+            methods: &methods,
+            counts,
+            limits,
+            connection: 1,
+            peer: None,
+            now: Instant::now(),
+            events,
+        };
+
+        let mut out = BytesMut::new();
+        session
+            .receive(&mut Input::new(frames.to_vec().into()), &mut cx, &mut out)
+            .expect("the connection stays");
+        out
+    }
+
+    /// Opens a stream with these further header fields, and sends these DATA frames on it. Returns the output.
+    fn open(&mut self, fields: &[u8], data: &[&[u8]]) -> BytesMut {
+        let block = [b"\x83\x86\x04\x08/a.A/One", fields].concat();
+        let mut frames = BytesMut::new();
+        for (kind_and_flags, payload) in
+            [([1, 4], &block[..])].into_iter().chain(data.iter().map(|data| ([0, 0], *data)))
+        {
+            frames.put_uint(payload.len() as u64, 3);
+            frames.put_slice(&kind_and_flags);
+            frames.put_u32(self.next_stream);
+            frames.put_slice(payload);
+        }
+
+        self.next_stream += 2;
+        self.send(&frames)
+    }
+}
+
+const GRPC: &[u8] = b"\x0f\x10\x10application/grpc";
+
+#[test]
+fn a_client_that_leaks_streams_is_refused_alone() {
+    let long_header = [GRPC, b"\0\x01a\x7f\x81\x3f", &[b'v'; 8192][..]].concat();
+    for (fields, admitted, refusal) in [
+        (GRPC, 4000..6200, "too many open streams"),
+        (&long_header, 600..700, "too many open streams"),
+        (b"", 1500..2100, "429"),
+    ] {
+        let budget = Budget::new(8 << 20);
+        let mut leaker = Leaker::new(&budget);
+        let refused =
+            (0..CALLS).map(|_| leaker.open(fields, &[])).find(|out| !out.is_empty()).expect("a refusal");
+        assert!(String::from_utf8_lossy(&refused).contains(refusal), "{refused:?}");
+        assert!(admitted.contains(&leaker.session.calls()), "{}", leaker.session.calls());
+        assert!((5 << 20..budget.limit()).contains(&budget.used()));
+
+        let mut healthy = Leaker::new(&budget);
+        assert!((0..50).all(|_| healthy.open(GRPC, &[]).is_empty()));
+
+        leaker.session.abandon(1, &mut Vec::new());
+        drop(healthy);
+        assert_eq!(budget.used(), 0);
+    }
+}
+
+/// The connection may be a proxy's, which many clients share.
+#[test]
+fn refused_calls_are_no_flood() {
+    let mut leaker = Leaker::new(&Budget::new(0));
+    let too_large = [&[0, 0x7f, 0, 0, 0][..], &[0; 1024]].concat();
+    for _ in 0..400 {
+        assert!(!leaker.open(GRPC, &[&too_large[..]; 64]).is_empty());
+    }
+    assert_eq!(leaker.session.calls(), 0);
+
+    for _ in 0..4 * CALLS {
+        leaker.open(GRPC, &[&[0; 5]]);
+    }
+    assert!(leaker.session.calls() < CALLS as usize);
+}

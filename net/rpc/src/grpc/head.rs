@@ -11,9 +11,9 @@ use super::{
     web::PlainHttp,
 };
 use crate::http2::Fields;
-use crate::{HttpRequest, Status};
+use crate::{HttpRequest, HttpResponse, Status};
 use bytes::Bytes;
-use call::{Header, Headers, code};
+use call::{GRPC_STREAM_BYTES, Header, Headers, code};
 use notation::quote;
 use std::{sync::Arc, time::Duration};
 
@@ -24,6 +24,18 @@ pub(super) enum Head {
     Web(Box<HttpRequest>),
     /// The header block of a trailers-only error response.
     Refusal(Vec<u8>),
+}
+
+impl Head {
+    /// The memory that a stream with this head takes while it is open.
+    #[inline]
+    pub(super) fn stream_bytes(&self) -> usize {
+        match self {
+            Head::Call(head) => head.stream_bytes,
+            Head::Web(request) => web::stream_bytes(request),
+            Head::Refusal(_) => 0,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +49,8 @@ pub(super) struct CallHead {
     /// The unparsed value of `grpc-timeout`. A `CallHead` is cached and reused for later calls, which may send a
     /// different timeout. [`timeout_of`] therefore parses the timeout separately for each call.
     pub(super) timeout: Option<Vec<u8>>,
+    /// The memory of an open call with this head.
+    pub(super) stream_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -153,11 +167,14 @@ fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<
         let block = status::response_headers(subtype, encoding == Encoding::Gzip);
         Arc::new(ResponseHeaders { block, subtype: subtype.to_vec() })
     });
+    let headers = Headers::from(raw.headers.clone());
     Ok(CallHead {
+        // `response_headers` has the subtype twice.
+        stream_bytes: GRPC_STREAM_BYTES + headers.bytes() + 2 * subtype.len(),
         method,
         encoding,
         response_headers,
-        headers: raw.headers.clone().into(),
+        headers,
         timeout: raw.timeout.map(<[u8]>::to_vec),
     })
 }
@@ -176,6 +193,20 @@ pub(super) fn timeout_of(
         Ok(Duration::ZERO) => refuse(200, code::DEADLINE_EXCEEDED, "context deadline exceeded".into()),
         Ok(timeout) => Ok(timeout),
         Err(why) => refuse(400, code::INTERNAL, format!("malformed grpc-timeout: {why}")),
+    }
+}
+
+/// The header block that refuses a stream for lack of memory.
+#[cold]
+pub(super) fn too_many_streams(head: &Head) -> Vec<u8> {
+    match head {
+        Head::Call(CallHead { response_headers, .. }) => {
+            let subtype =
+                response_headers.as_ref().map_or(&[][..], |response_headers| &response_headers.subtype);
+            status::trailers_only(200, subtype, &Status::too_many_streams())
+        }
+        Head::Web(_) => status::web(&HttpResponse { status: 429, headers: Vec::new(), body: Bytes::new() }),
+        Head::Refusal(block) => block.clone(),
     }
 }
 

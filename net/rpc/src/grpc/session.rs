@@ -174,7 +174,7 @@ impl Session {
         };
 
         Session {
-            http2: Connection::new(&settings, now, out),
+            http2: Connection::new(&settings, &limits.budget, now, out),
             plain_http,
             origin: Origin::default(),
             heads: Default::default(),
@@ -220,12 +220,17 @@ impl Session {
             }
         };
 
+        let bytes = head.stream_bytes();
+        if !cx.limits.budget.admits_stream(self.http2.stream_bytes() + bytes) {
+            return self.http2.refuse(stream, &head::too_many_streams(head), !end, out);
+        }
+
         let head = match head {
             Head::Refusal(block) => return self.http2.refuse(stream, block, !end, out),
             Head::Call(head) => head,
             Head::Web(request) => {
                 let exchange = Box::new(Exchange::new(request));
-                let key = self.http2.open(stream, end, Stream::Web(exchange));
+                let key = self.http2.open(stream, end, Stream::Web(exchange), bytes);
                 self.begin_web(key, end, cx);
                 return;
             }
@@ -249,7 +254,7 @@ impl Session {
             cx.events.push(Event::Open { id: cx.id(stream), method: call.method, metadata });
         }
 
-        let key = self.http2.open(stream, end, Stream::Call(call));
+        let key = self.http2.open(stream, end, Stream::Call(call), bytes);
         if end {
             self.on_half_close(key, cx, out);
         }

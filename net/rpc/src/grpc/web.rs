@@ -57,6 +57,16 @@ impl Exchange {
     }
 }
 
+/// The memory of an exchange while it is open. Any of them may be a stream of the JSON gateway.
+pub(super) fn stream_bytes(request: &HttpRequest) -> usize {
+    let headers = request.headers.iter().map(|header| size_of_val(header) + header.0.len() + header.1.len());
+    call::JSON_STREAM_BYTES
+        + request.method.len()
+        + request.path.len()
+        + request.query.len()
+        + headers.sum::<usize>()
+}
+
 /// Builds a request with an empty body from the header fields.
 pub(super) fn request(fields: &Fields) -> HttpRequest {
     let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();

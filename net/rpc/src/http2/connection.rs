@@ -14,6 +14,7 @@ use super::{
     streams::{Key, Streams},
 };
 use bytes::{Bytes, BytesMut};
+use call::Budget;
 use std::{
     collections::{BTreeSet, VecDeque},
     time::{Duration, Instant},
@@ -186,7 +187,12 @@ pub(crate) struct Connection<T> {
 
 impl<T> Connection<T> {
     /// Starts after the client's preface, and writes the server's initial SETTINGS.
-    pub(crate) fn new(settings: &Settings, now: Instant, out: &mut BytesMut) -> Connection<T> {
+    pub(crate) fn new(
+        settings: &Settings,
+        budget: &Budget,
+        now: Instant,
+        out: &mut BytesMut,
+    ) -> Connection<T> {
         let mut announced_settings = vec![
             (setting::MAX_FRAME_SIZE, PAYLOAD_BYTES_MAX as u32),
             (setting::INITIAL_WINDOW_SIZE, STREAM_WINDOW),
@@ -201,7 +207,7 @@ impl<T> Connection<T> {
 
         Connection {
             decoder: Decoder::new(),
-            streams: Streams::new(),
+            streams: Streams::new(budget),
             streams_max: settings.streams_max.min(STREAMS_MAX) as usize,
             inbound: Inbound::new(CONNECTION_WINDOW),
             outbound: Outbound::default(),
@@ -296,6 +302,12 @@ impl<T> Connection<T> {
     /// The number of open streams.
     pub(crate) fn streams(&self) -> usize {
         self.streams.len()
+    }
+
+    /// The memory of the open streams, without their queues.
+    #[inline]
+    pub(crate) fn stream_bytes(&self) -> usize {
+        self.streams.bytes()
     }
 
     /// The payload that waits in the streams' queues.

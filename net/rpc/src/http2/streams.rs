@@ -1,10 +1,11 @@
-//! The table of a connection's open streams.
+//! The table of a connection's open streams, which charges them to the memory budget.
 
 use super::{
     flow::{Inbound, Outbound},
     queue::{Queue, Size},
     stream_index::StreamIndex,
 };
+use call::{Budget, CHARGE_STEP_BYTES, Charge, Purpose};
 use slab::Slab;
 use std::time::Instant;
 
@@ -15,6 +16,8 @@ pub(crate) struct Key(usize);
 #[derive(Debug)]
 pub(super) struct Stream<T> {
     pub(super) id: u32,
+    /// The memory that the stream takes here and in the application.
+    pub(super) bytes: u32,
     /// The application's state. `None` once the application has finished the stream, though payload may still be
     /// queued.
     pub(super) state: Option<T>,
@@ -63,6 +66,9 @@ pub(super) struct Streams<T> {
     index: StreamIndex,
     /// The last lookup. Consecutive frames often belong to one stream.
     recent: Lookup,
+    /// The sum of the streams' `bytes`.
+    bytes: usize,
+    charge: Charge,
 }
 
 #[derive(Debug)]
@@ -77,8 +83,21 @@ impl Lookup {
 }
 
 impl<T> Streams<T> {
-    pub(super) fn new() -> Streams<T> {
-        Streams { slots: Slab::new(), index: StreamIndex::default(), recent: Lookup::NONE }
+    pub(super) fn new(budget: &Budget) -> Streams<T> {
+        let charge = budget.charge_for(Purpose::Streams, 0);
+        Streams { slots: Slab::new(), index: StreamIndex::default(), recent: Lookup::NONE, bytes: 0, charge }
+    }
+
+    /// The memory of all streams. A table that has grown counts too, because it does not shrink while a stream is open.
+    #[inline]
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes + self.slots.capacity().saturating_sub(SLOTS_KEPT) * size_of::<Stream<T>>()
+    }
+
+    #[inline]
+    fn update_charge(&mut self) {
+        let bytes = self.bytes();
+        self.charge.set(bytes - bytes % CHARGE_STEP_BYTES);
     }
 
     pub(super) fn len(&self) -> usize {
@@ -102,7 +121,10 @@ impl<T> Streams<T> {
 
     pub(super) fn insert(&mut self, stream: Stream<T>) -> Key {
         let id = stream.id;
+        self.bytes += stream.bytes as usize;
         let slot = self.slots.insert(stream);
+        self.update_charge();
+
         self.index.push(id, slot);
         self.recent = Lookup { id, slot };
         Key(slot)
@@ -117,13 +139,18 @@ impl<T> Streams<T> {
             self.slots = Slab::new();
             self.index = StreamIndex::default();
         }
+
+        self.bytes -= stream.bytes as usize;
+        self.update_charge();
         stream
     }
 
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = Stream<T>> + '_ {
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = Stream<T>> + use<T> {
         self.index = StreamIndex::default();
         self.recent = Lookup::NONE;
-        self.slots.drain()
+        self.bytes = 0;
+        self.charge.set(0);
+        std::mem::take(&mut self.slots).into_iter().map(|(_, stream)| stream)
     }
 }
 

@@ -38,7 +38,7 @@ impl Peer {
         };
         let now = Instant::now();
         let mut out = BytesMut::new();
-        let connection = Connection::new(&settings, now, &mut out);
+        let connection = Connection::new(&settings, &call::Budget::new(0), now, &mut out);
         let mut peer = Peer { connection, now, out, next: 1 };
         peer.feed(|out| frame::put_settings(out, &[])).unwrap();
         peer
@@ -58,7 +58,7 @@ impl Peer {
             frame::put(out, kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, stream, REQUEST)
         })
         .unwrap();
-        self.connection.open(stream, true, ())
+        self.connection.open(stream, true, (), 0)
     }
 
     fn send(&mut self, key: Key, length: usize) {

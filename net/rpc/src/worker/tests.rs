@@ -51,6 +51,7 @@ impl Harness {
         self.worker.service.opened();
         self.worker.service.assign();
         self.worker.add(Accepted { stream: server.into(), peer: None, protocols, listener_tag: 0 }, now);
+        assert!(matches!(self.worker.events.pop(), Some(Event::Connected { .. })));
         self.worker.read(slot, now);
     }
 

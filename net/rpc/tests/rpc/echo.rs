@@ -229,7 +229,10 @@ impl Service {
                     self.outbox.push(id, ResponsePart::HttpFinish);
                 }
             }
-            Event::Congestion { .. } | Event::Woken => {}
+            Event::Congestion { .. }
+            | Event::Connected { .. }
+            | Event::Disconnected { .. }
+            | Event::Woken => {}
         }
     }
 

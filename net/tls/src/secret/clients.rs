@@ -15,7 +15,7 @@ pub struct Clients(Arc<Mutex<BTreeMap<Key, usize>>>);
 
 /// Counts one connection until it is dropped.
 #[derive(Debug)]
-pub(super) struct Counted {
+pub(crate) struct Counted {
     clients: Clients,
     key: Key,
 }

@@ -5,6 +5,7 @@
 
 use super::{
     authority::{BACKDATING, Port, Request, Usage, fingerprint_in},
+    clients::Counted,
     keyring::{Entry, Keyring},
 };
 use crate::{
@@ -54,7 +55,7 @@ pub fn member_clock(chain: &Summary) -> Option<RangeInclusive<i64>> {
 #[derive(Debug)]
 pub struct Identity {
     pub keyring: Arc<Keyring>,
-    pub(super) port: Port,
+    port: Port,
     usage: Usage,
     admits_anonymous: AtomicBool,
 }
@@ -80,6 +81,16 @@ impl Identity {
 
     pub(crate) fn admits_anonymous(&self) -> bool {
         self.admits_anonymous.load(Relaxed)
+    }
+
+    /// Counts a connection of the client port under the secret whose CA has the common name `issuer`.
+    pub(crate) fn count_client(&self, issuer: &str, validity: Validity, user: String) -> Option<Counted> {
+        let (Port::Client, fingerprint) = fingerprint_in(issuer)? else { return None };
+        Some(self.keyring.secrets().find(fingerprint)?.clients.count(Some((validity, user))))
+    }
+
+    pub(crate) fn count_uncertified(&self) -> Counted {
+        self.keyring.uncertified.count(None)
     }
 
     /// Reads the secret file again, and returns the current edition.

@@ -1,6 +1,5 @@
 //! The text of a secret, and the keys that follow from it. The prefix and the checksum keep passwords and typing errors out.
 
-use crate::x509::der::hex;
 use aws_lc_rs::{digest, hkdf, rand};
 
 const PREFIX: &str = "quorate1-";
@@ -28,7 +27,7 @@ pub fn generate() -> Result<String, String> {
 /// Call this before a path or another argument is logged.
 ///
 /// # Errors
-/// The argument contains a secret.
+/// The argument contains a secret, or the content of a key file: PEM, or PEM in base64 as Kubernetes stores it.
 pub fn refuse_as_argument(argument: &str) -> Result<(), String> {
     let is_secret = |rest: &str| rest.bytes().take_while(u8::is_ascii_hexdigit).count() >= SECRET_BYTES;
     if argument.split(PREFIX).skip(1).any(is_secret) {
@@ -37,15 +36,23 @@ pub fn refuse_as_argument(argument: &str) -> Result<(), String> {
                 .into(),
         );
     }
+
+    // The second mark is `-----BEGIN` in base64. A search pattern may have a mark too, but no key after it.
+    let has_key = |mark| argument.split_once(mark).is_some_and(|(_, rest)| rest.len() >= SECRET_BYTES);
+    if ["PRIVATE KEY-----", "LS0tLS1CRUdJT"].into_iter().any(has_key) {
+        return Err(
+            "a setting contains a key itself; put the key into a file, and give that file's path".into()
+        );
+    }
     Ok(())
 }
 
 /// Parses a secret file. The result has at least one secret, and none twice.
 pub(super) fn parse_file(file: &[u8]) -> Result<Vec<Secret>, String> {
+    let text = notation::text::decode_ascii(file).map_err(|error| error.to_string())?;
     let mut secrets = Vec::new();
-    for (number, line) in (1..).zip(String::from_utf8_lossy(file).lines()) {
-        // Joined files may each begin with a byte order mark.
-        let line = line.trim_start_matches('\u{feff}').trim();
+    for (number, line) in (1..).zip(text.lines()) {
+        let line = line.trim();
         if !line.is_empty() {
             let secret = Secret::parse(line).map_err(|cause| format!("line {number} {cause}"))?;
             if !secrets.contains(&secret) {
@@ -78,24 +85,22 @@ impl Secret {
         }
 
         let mut secret = Secret([0; SECRET_BYTES]);
-        for (at, byte) in secret.0.iter_mut().enumerate() {
-            let pair = digits.get(2 * at..2 * at + 2).ok_or(MISTYPED)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| MISTYPED)?;
-        }
+        let digits = digits.get(..2 * SECRET_BYTES).ok_or(MISTYPED)?;
+        hex::decode_to_slice(digits, &mut secret.0).map_err(|_| MISTYPED)?;
 
         // Encoding the secret again checks the separator and the checksum.
         if secret.text() == line { Ok(secret) } else { Err(MISTYPED.into()) }
     }
 
     fn text(&self) -> String {
-        let body = format!("{PREFIX}{}", hex(&self.0));
+        let body = format!("{PREFIX}{}", hex::encode(self.0));
         let checksum = digest::digest(&digest::SHA256, body.as_bytes());
-        format!("{body}-{}", hex(&checksum.as_ref()[..CHECKSUM_BYTES]))
+        format!("{body}-{}", hex::encode(&checksum.as_ref()[..CHECKSUM_BYTES]))
     }
 
     /// Names the secret without revealing it.
     pub(super) fn fingerprint(&self) -> String {
-        hex(&self.derive("fingerprint")[..FINGERPRINT_BYTES])
+        hex::encode(&self.derive("fingerprint")[..FINGERPRINT_BYTES])
     }
 
     pub(super) fn derive(&self, info: &str) -> [u8; digest::SHA256_OUTPUT_LEN] {

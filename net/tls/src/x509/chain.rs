@@ -4,9 +4,7 @@
 //! It tries issuers in the same order as Go. It therefore finds the same chains within that limit, and reports the same
 //! errors.
 
-use super::{
-    certificate::Certificate, der::hex, hostname, policies, signature::KeyKind, timestamp::Timestamp,
-};
+use super::{certificate::Certificate, hostname, policies, signature::KeyKind, timestamp::Timestamp};
 use notation::quote;
 use std::fmt;
 
@@ -29,6 +27,19 @@ pub(crate) enum Purpose<'a> {
     },
     /// A server under any name.
     AnyServer,
+}
+
+/// Each certificate of a chain must be valid at some time in this period, which includes both ends.
+#[derive(Clone, Copy)]
+pub(crate) struct Period {
+    pub from: Timestamp,
+    pub until: Timestamp,
+}
+
+impl Period {
+    pub(crate) fn at(now: Timestamp) -> Period {
+        Period { from: now, until: now }
+    }
 }
 
 #[derive(Debug)]
@@ -100,9 +111,9 @@ pub(crate) fn verify(
     intermediates: &[Certificate],
     roots: &[Certificate],
     purpose: Purpose,
-    now: Timestamp,
+    period: Period,
 ) -> Result<(), ChainError> {
-    check_alone(leaf, now)?;
+    check_alone(leaf, period)?;
     let usage = match purpose {
         Purpose::Client => CLIENT_AUTH,
         Purpose::AnyServer => SERVER_AUTH,
@@ -113,7 +124,7 @@ pub(crate) fn verify(
     };
 
     let mut search =
-        Search { intermediates, roots, usage, now, candidates: 0, comparisons: 0, rejection: None };
+        Search { intermediates, roots, usage, period, candidates: 0, comparisons: 0, rejection: None };
     let found = if roots.contains(leaf) { search.check_complete(&[leaf]) } else { search.extend(&[leaf]) };
     found.map_err(|error| search.rejection.unwrap_or(error))
 }
@@ -123,7 +134,7 @@ struct Search<'a> {
     roots: &'a [Certificate],
     /// The object identifier of the extended key usage that the chain must allow.
     usage: &'static [i32],
-    now: Timestamp,
+    period: Period,
     /// The number of candidate issuers tried so far.
     candidates: usize,
     /// The number of comparisons of a name with a name constraint so far.
@@ -177,7 +188,7 @@ impl<'a> Search<'a> {
     /// Checks that `issuer` is valid and may sign at this place in the chain. `below` is the number of intermediates
     /// between the issuer and the leaf.
     fn check_issuer(&self, issuer: &Certificate, is_root: bool, below: usize) -> Result<(), ChainError> {
-        check_alone(issuer, self.now)?;
+        check_alone(issuer, self.period)?;
         if !is_root && !issuer.extensions.is_ca {
             return Err(ChainError::NotAuthorizedToSign);
         }
@@ -222,14 +233,14 @@ impl<'a> Search<'a> {
 }
 
 /// Applies the rules that do not depend on a certificate's place in the chain.
-fn check_alone(certificate: &Certificate, now: Timestamp) -> Result<(), ChainError> {
+fn check_alone(certificate: &Certificate, period: Period) -> Result<(), ChainError> {
     let Certificate { not_before, not_after, .. } = *certificate;
     if certificate.extensions.has_unhandled_critical {
         Err(ChainError::UnhandledCriticalExtension)
-    } else if now < not_before {
-        Err(ChainError::NotYetValid { now, not_before })
-    } else if now > not_after {
-        Err(ChainError::Expired { now, not_after })
+    } else if period.until < not_before {
+        Err(ChainError::NotYetValid { now: period.until, not_before })
+    } else if period.from > not_after {
+        Err(ChainError::Expired { now: period.from, not_after })
     } else {
         Ok(())
     }
@@ -271,5 +282,5 @@ fn display_name(certificate: &Certificate) -> String {
     if !subject.common_name.is_empty() {
         return subject.common_name.clone();
     }
-    subject.organization.clone().unwrap_or_else(|| format!("serial:0x{}", hex(&certificate.serial)))
+    subject.organization.clone().unwrap_or_else(|| format!("serial:0x{}", hex::encode(&certificate.serial)))
 }

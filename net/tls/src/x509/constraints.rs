@@ -3,7 +3,7 @@
 //! Each kind of name is restricted only by constraints of its own kind. The common name is not restricted.
 
 use super::{
-    der::{Reader, constructed, hex},
+    der::{Reader, constructed},
     name::{self, AlternativeNames, DNS, EMAIL, IP, URI, is_domain},
 };
 use notation::{UrlParts, quote};
@@ -138,7 +138,7 @@ impl Subtree {
 
         // A valid mask has all its ones in front.
         if bits.leading_ones() != bits.count_ones() {
-            return Err(format!("x509: IP constraint contained invalid mask {}", hex(mask)));
+            return Err(format!("x509: IP constraint contained invalid mask {}", hex::encode(mask)));
         }
         Ok(Subtree::Network(address, bits.leading_ones()))
     }

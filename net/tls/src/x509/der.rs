@@ -185,7 +185,3 @@ impl Integer<'_> {
         bytes.into_iter().skip_while(|byte| *byte == 0).collect()
     }
 }
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

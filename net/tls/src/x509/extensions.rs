@@ -54,7 +54,7 @@ pub(crate) struct Extensions {
     pub(super) forbids_signing: bool,
     pub(super) extended_usages: Vec<Vec<i32>>,
     pub(super) subject_key_id: Vec<u8>,
-    pub(super) authority_key_id: Vec<u8>,
+    pub authority_key_id: Vec<u8>,
     pub(super) constraints: Option<NameConstraints>,
     pub(super) policies: Policies,
     pub(super) has_unhandled_critical: bool,

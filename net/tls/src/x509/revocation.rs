@@ -3,6 +3,7 @@
 //! As in etcd, the list's issuer, dates and signature are not verified: the operator vouches for the file.
 
 use super::{
+    certificate::Certificate,
     der::{INTEGER, Reader, SEQUENCE, constructed},
     extensions::Extension,
     name::DistinguishedName,
@@ -21,6 +22,21 @@ pub(crate) struct RevocationList {
     pub serials: Serials,
     /// The date by which the issuer has promised a newer list.
     pub next_update: Option<Timestamp>,
+}
+
+impl RevocationList {
+    /// Fails if any of the certificates is revoked. As in etcd, only serial numbers are compared, not issuers.
+    pub(crate) fn check<'a>(&self, sent: impl IntoIterator<Item = &'a Certificate>) -> Result<(), String> {
+        match sent.into_iter().find(|sent| self.serials.contains(&sent.serial)) {
+            Some(sent) => Err(format!("transport: certificate serial {} revoked", hex::encode(&sent.serial))),
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`RevocationList::check`], for certificates in DER.
+    pub(crate) fn check_chain(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
+        self.check(&chain.iter().flat_map(|der| Certificate::parse(der.as_ref())).collect::<Vec<_>>())
+    }
 }
 
 pub(crate) fn parse(der: &[u8]) -> Result<RevocationList, String> {

@@ -34,16 +34,22 @@ pub fn connect(settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<(
     complete(&mut client.into(), &mut ServerConnection::new(config.into()).unwrap().into())
 }
 
-/// Runs a handshake in which this crate is both sides. Returns the client's leaf certificate, if it has shown one.
-pub fn between(
-    connector: &Connector,
-    acceptor: &Acceptor,
-) -> Result<Option<CertificateDer<'static>>, String> {
+/// The certificates that each side has shown.
+#[derive(Debug)]
+pub struct Chains {
+    pub client: Vec<CertificateDer<'static>>,
+    pub server: Vec<CertificateDer<'static>>,
+}
+
+/// Runs a handshake in which this crate is both sides.
+pub fn chains(connector: &Connector, acceptor: &Acceptor) -> Result<Chains, String> {
     let mut client = ClientConnection::new(connector.config(), connector.name_of("a")?).unwrap().into();
     let mut server = respond(acceptor, &mut client);
     deliver(&output(&mut server), &mut client)?;
     complete(&mut server, &mut client)?;
-    Ok(server.peer_certificates().map(|chain| chain[0].clone()))
+
+    let seen_by = |side: &Connection| side.peer_certificates().unwrap_or_default().to_vec();
+    Ok(Chains { client: seen_by(&server), server: seen_by(&client) })
 }
 
 fn respond(acceptor: &Acceptor, client: &mut Connection) -> Connection {

@@ -4,6 +4,7 @@
 mod expiry;
 mod golden;
 mod handshake;
+mod reload;
 mod secret;
 
 use golden::Case;
@@ -17,21 +18,24 @@ use tls::{Acceptor, Origin, Settings, Subject, Versions};
 
 /// Cases that Go accepts and this crate refuses; all are listed in `docs/differences.md`. Each pair holds a part of the
 /// case's name and a part of this crate's error message.
-const STRICTER: [(&str, &str); 4] = [
+const STRICTER: [(&str, &str); 8] = [
     ("\"dns:a.test.\" for a.test.", "valid for a.test., not a.test"),
     ("rsa1024", "RSA key of 1024 bits is not supported"),
     ("root with p224", "curve P-224 is not supported"),
     ("too many comparisons", "comparisons with name constraints"),
+    ("PEM: damaged block first", "is damaged or incomplete"),
+    ("PEM: open block first", "is damaged or incomplete"),
+    ("PEM: unequal labels first", "is damaged or incomplete"),
+    ("PEM: unpadded block first", "is damaged or incomplete"),
 ];
 
-/// The case that only Go refuses. It is in `docs/differences.md`.
-const MORE_LENIENT: &str = "CRL: PEM";
+/// The cases that only Go refuses. They are in `docs/differences.md`.
+const MORE_LENIENT: [&str; 3] = ["CRL: PEM", "PEM: byte order mark", "PEM: key first"];
 
 /// Cases that both Go and this crate refuse, but with different messages. The pairs have the form of [`STRICTER`].
-const REWORDED: [(&str, &str); 3] = [
+const REWORDED: [(&str, &str); 2] = [
     ("handshake signed by another key", "tls: invalid signature by the"),
     ("PEM: empty", "failed to find any PEM data"),
-    ("PEM: byte order mark", "failed to find any PEM data"),
 ];
 
 /// Returns the chain and key that the other side presents in `case`. If rustls cannot load the case's key, the key of
@@ -82,8 +86,9 @@ fn compare(versions: Versions) {
         let files = case.write(&directory.join(index.to_string()));
         for role in ["pair", "client", "member", "server"] {
             let name = case.fields["case"];
-            let go = case.fields[role];
-            let go = if name == MORE_LENIENT { "ok" } else { go };
+            // Go applies no revocation list to a server. This crate applies it as to a client.
+            let go = case.fields[if role == "server" && name.starts_with("CRL: ") { "client" } else { role }];
+            let go = if MORE_LENIENT.contains(&name) { "ok" } else { go };
             let certificate = if role == "pair" { &files.certificate } else { &own }.clone();
             let found =
                 judge(role, Settings { certificate, versions, ..files.clone() }, presented(case, &cases[0]));

@@ -1,6 +1,6 @@
 //! The secret's file, its derivation, and the handshakes and connections that it admits.
 
-use crate::handshake::between;
+use crate::handshake::chains;
 use std::{
     fs,
     sync::Arc,
@@ -8,8 +8,8 @@ use std::{
 };
 use tempfile::NamedTempFile;
 use tls::{
-    Acceptor, Connector, Settings,
-    secret::{Identity, Keyring, Port, Standing, Usage, generate},
+    Acceptor, Connector, Settings, Standing,
+    secret::{Identity, Keyring, Port, Usage, generate},
 };
 
 fn vector(name: &str) -> &'static str {
@@ -88,18 +88,18 @@ fn a_port_admits_only_its_own_ca() {
         [vector("secret"), vector("secret"), &generate().unwrap()].map(|text| open(text).unwrap());
     let peer_port = Acceptor::new(settings(&one, Port::Peer, MEMBER)).unwrap();
     let strict = |settings| Connector::new(settings, &[]).unwrap();
-    between(&strict(settings(&same, Port::Peer, MEMBER)), &peer_port).unwrap();
+    chains(&strict(settings(&same, Port::Peer, MEMBER)), &peer_port).unwrap();
     for (connector, cause) in [
         (strict(settings(&other, Port::Peer, MEMBER)), "another secret"),
         (careless(settings(&other, Port::Peer, MEMBER)), "another secret"),
         (careless(settings(&same, Port::Client, CLIENT)), "for the other port"),
         (careless(Settings::default()), "didn't provide a certificate"),
     ] {
-        assert!(between(&connector, &peer_port).unwrap_err().contains(cause), "{cause}");
+        assert!(chains(&connector, &peer_port).unwrap_err().contains(cause), "{cause}");
     }
     let impostor = Acceptor::new(settings(&one, Port::Client, CLIENT)).unwrap();
     assert!(
-        between(&strict(settings(&same, Port::Client, CLIENT)), &impostor).unwrap_err().contains("key usage")
+        chains(&strict(settings(&same, Port::Client, CLIENT)), &impostor).unwrap_err().contains("key usage")
     );
 }
 
@@ -110,20 +110,23 @@ fn a_connection_outlasts_its_secret_only_by_the_grace_period() {
     let [(keyring, file), (clients, _file)] = [old, old].map(|text| open(text).unwrap());
     let acceptor = Acceptor::new(settings(&keyring, Port::Client, MEMBER)).unwrap();
     let client = careless(settings(&clients, Port::Client, CLIENT));
-    let mut pass = acceptor.settings().pass().unwrap();
+    let mut pass = acceptor.pass().unwrap();
     let start = Instant::now();
-    pass.certify(&between(&client, &acceptor).unwrap().unwrap());
+    pass.admit(Some(&chains(&client, &acceptor).unwrap().client));
     assert_eq!(keyring.secrets().signer().clients.connections(), 1);
     for (text, seconds, standing, opens) in [
         ("half a fi", 0, Standing::Current, true),
         (&format!("{new}\n{old}"), 10, Standing::Outdated, true),
+        (&new, 19, Standing::Outdated, false),
         (&new, 20, Standing::Withdrawn, false),
         (&new, 24, Standing::Withdrawn, false),
         (&new, 25, Standing::Ended, false),
     ] {
         fs::write(&file, text).unwrap();
-        assert_eq!(between(&client, &acceptor).is_ok(), opens);
-        assert_eq!(pass.standing(start + Duration::from_secs(seconds)), standing);
+        assert_eq!(chains(&client, &acceptor).is_ok(), opens);
+        let now = start + Duration::from_secs(seconds);
+        acceptor.refresh(now);
+        assert_eq!(pass.standing(now), standing);
     }
 }
 
@@ -131,10 +134,10 @@ fn a_connection_outlasts_its_secret_only_by_the_grace_period() {
 fn a_client_without_a_certificate_is_shut_out_again() {
     let (keyring, _file) = open(vector("secret")).unwrap();
     let acceptor = Acceptor::new(settings(&keyring, Port::Client, MEMBER)).unwrap();
-    let mut pass = acceptor.settings().pass().unwrap();
+    let mut pass = acceptor.pass().unwrap();
     for (admits, standing) in [(true, Standing::Current), (false, Standing::Ended)] {
         acceptor.settings().identity.as_ref().unwrap().admit_anonymous(admits);
-        assert_eq!(between(&careless(Settings::default()), &acceptor).is_ok(), admits);
+        assert_eq!(chains(&careless(Settings::default()), &acceptor).is_ok(), admits);
         assert_eq!((pass.is_shut_out(), pass.standing(Instant::now())), (!admits, standing));
     }
 }

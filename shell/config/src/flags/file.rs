@@ -2,14 +2,14 @@
 //! here.
 //!
 //! Keys are case-insensitive, and unknown keys set nothing. Types and error texts follow etcd's Go structs: a duration
-//! is a number of nanoseconds, and a list of URLs is one comma-separated string. Quorate's own durations may also
+//! is a number of nanoseconds, and a list of URLs is one comma-separated string. Quorate's own durations must
 //! have a unit.
 
 mod wrapped;
 mod yaml;
 
 use super::{
-    Flags,
+    Flags, IgnoredKeys,
     table::{self, Group, Row},
     value::{Kind, Value},
 };
@@ -20,9 +20,6 @@ use tls::secret::refuse_as_argument;
 
 /// Maximum size of a configuration file, in bytes. A longer file is refused.
 pub const BYTES_MAX: usize = 1 << 20;
-
-/// As nanoseconds, these numbers would be below the resolution of the member's clock. So they mean seconds.
-const BARE_SECONDS: std::ops::Range<i64> = 1..1_000_000;
 
 /// A duration that is meant in nanoseconds is nearly always a multiple of this.
 const MILLISECOND: GoDuration = GoDuration::from_millis(1);
@@ -53,29 +50,11 @@ const READ_LAST: [&str; 9] = [
 ];
 const PEER_SECURITY: &str = "peer-transport-security";
 
-/// Decodes a file as UTF-8, or as UTF-16 if it starts with a UTF-16 byte order mark. PowerShell writes such files.
-pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = bytes.as_chunks::<2>() else { return Err("incomplete UTF-16 character") };
-        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-        text.map_err(|_| "invalid low surrogate area")
-    };
-
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
-            String::from_utf8(rest.to_vec()).map_err(|_| "invalid leading UTF-8 octet")
-        }
-    };
-    text.map_err(|reason| format!("error converting YAML to JSON: yaml: {reason}"))
-}
-
 /// Parses a file's text. Flags that it does not set keep their defaults.
 pub fn parse(text: &str) -> Result<Flags, Invalid> {
     let refuse = |text: String| Invalid::Flag(text);
-    let json =
-        yaml::to_json(text).map_err(|error| refuse(format!("error converting YAML to JSON: {error}")))?;
+    let yaml::Document { root: json, replaced } =
+        yaml::parse(text).map_err(|error| refuse(format!("error converting YAML to JSON: {error}")))?;
 
     let mut reader = Reader { flags: Flags::default(), last: Map::new() };
     let read = match &json {
@@ -97,6 +76,9 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
         }
     }
 
+    for (path, json) in replaced {
+        note_ignored(&mut flags.replaced_keys, path, &json);
+    }
     complete(&mut flags);
     Ok(flags)
 }
@@ -164,45 +146,29 @@ impl Reader {
                 }
             } else if let Some(row) = table::rows().find(|row| row.yaml == Some(path.as_str())) {
                 // Settings are logged, so none may contain the secret itself.
-                refuse_as_argument(&json.to_string()).map_err(|error| format!("{path}: {error}"))?;
+                let text = json.to_string();
+                refuse_as_argument(&text)
+                    .and_then(|()| {
+                        super::hidden::refuse_url_password(&super::hidden::shown_value(row.name, &text))
+                    })
+                    .map_err(|error| format!("{path}: {error}"))?;
                 self.value(row, &path, json)?;
                 self.note_doubtful_duration(row, json);
             } else {
-                self.unknown(format!("{section}{key}"), json);
+                note_ignored(&mut self.flags.unknown_keys, format!("{section}{key}"), json);
             }
         }
         Ok(())
     }
 
-    fn unknown(&mut self, path: String, json: &Json) {
-        match json {
-            Json::Object(keys) => {
-                for (key, json) in keys {
-                    self.unknown(format!("{path}.{key}"), json);
-                }
-            }
-            Json::Array(items) => {
-                for json in items {
-                    self.unknown(path.clone(), json);
-                }
-            }
-            _ => {
-                // An unknown key may be logged, so one that contains the secret is left out.
-                if refuse_as_argument(&path).is_ok() {
-                    self.flags.unknown_keys.insert(path);
-                }
-            }
-        }
-    }
-
-    /// Quorate's own durations should have a unit. etcd's cannot have one, so only an implausible number is in doubt.
+    /// etcd's durations have no unit in this file, so an implausible number of nanoseconds gets a warning.
     fn note_doubtful_duration(&mut self, row: &'static Row, json: &Json) {
         if row.kind != Kind::Duration || !json.is_number() {
             return;
         }
 
         let duration = self.flags.duration(row.name);
-        if duration.0 != 0 && (row.is_own() || duration.0 % MILLISECOND.0 != 0) {
+        if duration.0 % MILLISECOND.0 != 0 {
             self.flags.doubtful_durations.push((row, duration));
         }
     }
@@ -229,11 +195,7 @@ impl Reader {
         }
 
         let value = typed(row.kind, json).map_err(|(found, wanted)| match row.kind {
-            Kind::Duration if row.is_own() => {
-                format!(
-                    "{path} must be a whole number of nanoseconds, or have a unit as in 5m (found {found})"
-                )
-            }
+            Kind::Duration if row.is_own() => format!("{path} must be a duration such as 5m (found {found})"),
             _ => mismatch(path, &found, wanted),
         })?;
         match value {
@@ -248,21 +210,39 @@ impl Reader {
     }
 }
 
+/// Adds each scalar in `json` to `keys`, under its path.
+fn note_ignored(keys: &mut IgnoredKeys, path: String, json: &Json) {
+    match json {
+        Json::Object(pairs) => {
+            for (key, json) in pairs {
+                note_ignored(keys, format!("{path}.{key}"), json);
+            }
+        }
+        Json::Array(items) => {
+            for json in items {
+                note_ignored(keys, path.clone(), json);
+            }
+        }
+        // A path may be logged, so one that contains the secret is left out.
+        _ if refuse_as_argument(&path).is_err() => {}
+        Json::Null => keys.entry(path).or_default().push(String::new()),
+        Json::String(text) => keys.entry(path).or_default().push(text.clone()),
+        other => keys.entry(path).or_default().push(other.to_string()),
+    }
+}
+
 /// The text of a value that only Quorate's own settings take.
 fn own_text(row: &Row, json: &Json) -> Option<String> {
     match (row.kind, json) {
         _ if !row.is_own() => None,
         (Kind::Duration, Json::String(text)) => Some(text.clone()),
-        (Kind::Duration, Json::Number(number)) => {
-            let seconds = number.as_i64().filter(|number| BARE_SECONDS.contains(number))?;
-            Some(format!("{seconds}s"))
-        }
+        (Kind::Duration, Json::Number(number)) => Some(number.to_string()),
         (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),
         _ => None,
     }
 }
 
-/// Converts a value that has another type than its flag, and is valid because of an earlier release.
+/// Converts a value that has another type than its flag, and is valid because of an earlier etcd release.
 fn former_type(row: &Row, json: &Json) -> Option<Value> {
     match json {
         // In etcd 3.5.14, `allowed-cn` and `allowed-hostname` were single names.

@@ -52,7 +52,7 @@ pub(super) fn contract_kind(kind: Kind) -> String {
         Kind::Duration => "duration".to_string(),
         Kind::Text => "string".to_string(),
         Kind::Urls => "url-list".to_string(),
-        Kind::UrlsOr(word) => format!("url-list or {word}"),
+        Kind::Origins => "url-list or *".to_string(),
         Kind::TextSet => "string-set".to_string(),
         Kind::TextList => "string-list".to_string(),
         Kind::Choice(words) => format!("enum {}", words.join("|")),
@@ -80,6 +80,8 @@ fn the_table_is_that_of_etcd() {
             text if text.starts_with("(empty") || text == "-" => "",
             // etcd always runs as `write-only`, whatever `--v2-deprecation` says. Our default is empty.
             "write-only" => "",
+            // etcd lets every web page send requests.
+            "*" if name == "cors" => "",
             text => text,
         };
         let mut value = row.kind.empty();
@@ -97,9 +99,10 @@ pub(super) fn sample(row: &Row) -> (String, String) {
     match row.kind {
         Kind::Bool => both(if row.default == "true" { "false" } else { "true" }),
         Kind::Int | Kind::Int64 | Kind::Uint | Kind::Uint32 | Kind::Uint64 => both("77"),
+        Kind::Duration if row.is_own() => quoted("1m1.5s"),
         Kind::Duration => ("1m1.5s".to_string(), "61500000000".to_string()),
         Kind::Text => quoted("some text"),
-        Kind::Urls | Kind::UrlsOr(_) => quoted("http://127.0.0.1:1,unix://a:1"),
+        Kind::Urls | Kind::Origins => quoted("http://127.0.0.1:1,unix://a:1"),
         Kind::TextSet if row.name == "host-whitelist" => quoted("a,b"),
         Kind::TextSet | Kind::TextList => ("a,b".to_string(), "[\"a\", \"b\"]".to_string()),
         Kind::Choice(words) => quoted(words.iter().find(|word| **word != row.default).expect("two words")),

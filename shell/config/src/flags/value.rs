@@ -2,7 +2,7 @@
 
 use super::gates::Gates;
 use notation::{
-    GoDuration, NumberError, Url, parse_bool, parse_duration, parse_duration_with_days, parse_int,
+    GoDuration, NumberError, Url, UrlParts, parse_bool, parse_duration, parse_duration_with_days, parse_int,
     parse_uint, parse_urls, quote,
 };
 
@@ -22,8 +22,8 @@ pub enum Kind {
     Text,
     /// Comma-separated URLs, sorted and deduplicated. An empty string keeps the current value.
     Urls,
-    /// Comma-separated URLs or the given keyword, sorted and deduplicated.
-    UrlsOr(&'static str),
+    /// Comma-separated origins of web pages, sorted and deduplicated, or `*`.
+    Origins,
     /// Comma-separated strings, sorted and deduplicated.
     TextSet,
     /// Comma-separated strings, in the given order.
@@ -65,9 +65,7 @@ impl Kind {
             Kind::Duration => Value::Duration(GoDuration(0)),
             Kind::Text | Kind::Choice(_) => Value::Text(String::new()),
             Kind::Urls => Value::Urls(Vec::new()),
-            Kind::UrlsOr(_) | Kind::TextSet | Kind::TextList | Kind::ChoiceList(_) => {
-                Value::Texts(Vec::new())
-            }
+            Kind::Origins | Kind::TextSet | Kind::TextList | Kind::ChoiceList(_) => Value::Texts(Vec::new()),
             Kind::Gates => Value::Gates(Gates::default()),
             Kind::Ignored => Value::Ignored,
         }
@@ -102,7 +100,7 @@ impl Kind {
         // For these types, the result depends on the current value.
         match (self, &mut *value) {
             (Kind::Urls, Value::Urls(urls)) => return set_urls(urls, text),
-            (Kind::UrlsOr(word), Value::Texts(texts)) => return set_urls_or(word, texts, text),
+            (Kind::Origins, Value::Texts(texts)) => return set_origins(texts, text),
             (Kind::ChoiceList(words), Value::Texts(texts)) => return add_choices(words, texts, text),
             (Kind::Gates, Value::Gates(gates)) => return gates.set(text),
             _ => {}
@@ -122,7 +120,7 @@ impl Kind {
             Kind::TextSet => Value::Texts(sorted_set(text.split(',').map(ToString::to_string).collect())),
             Kind::TextList => Value::Texts(text.split(',').map(ToString::to_string).collect()),
             Kind::Ignored => Value::Ignored,
-            Kind::Urls | Kind::UrlsOr(_) | Kind::ChoiceList(_) | Kind::Gates => {
+            Kind::Urls | Kind::Origins | Kind::ChoiceList(_) | Kind::Gates => {
                 panic!("{self:?} does not hold {value:?}")
             }
         };
@@ -141,19 +139,26 @@ fn set_urls(urls: &mut Vec<Url>, text: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn set_urls_or(word: &str, texts: &mut Vec<String>, text: &str) -> Result<(), String> {
+fn set_origins(texts: &mut Vec<String>, text: &str) -> Result<(), String> {
     if texts.iter().any(|known| known == text) {
         return Ok(());
     }
-    if text == word {
-        texts.push(word.to_string());
+    if text == "*" {
+        texts.push(text.to_string());
         texts.sort();
         return Ok(());
     }
 
-    *texts =
-        sorted_set(parse_urls(text).map_err(|error| error.to_string())?.iter().map(Url::to_string).collect());
+    *texts = sorted_set(text.split(',').map(parse_origin).collect::<Result<_, _>>()?);
     Ok(())
+}
+
+/// Accepts an origin as a browser sends it, which may lack the port, and any other URL that etcd accepts.
+fn parse_origin(text: &str) -> Result<String, String> {
+    match UrlParts::parse(text.trim()) {
+        Ok(url) if !url.scheme.is_empty() && !url.host.is_empty() && url.path.is_empty() => Ok(url.text),
+        _ => Url::parse(text).map(|url| url.to_string()).map_err(|error| error.to_string()),
+    }
 }
 
 fn add_choices(words: &[&str], texts: &mut Vec<String>, text: &str) -> Result<(), String> {
@@ -191,8 +196,10 @@ mod tests {
         assert_eq!(after(Kind::TextSet, &["b,a,b"]), texts(&["a", "b"]));
         assert_eq!(after(Kind::TextSet, &["a", ""]), texts(&[""]));
         assert_eq!(after(Kind::TextList, &["b,a,b"]), texts(&["b", "a", "b"]));
-        assert_eq!(after(Kind::UrlsOr("*"), &["*", "http://a:1"]), texts(&["http://a:1"]));
-        assert_eq!(after(Kind::UrlsOr("*"), &["http://a:1", "*"]), texts(&["*", "http://a:1"]));
+        assert_eq!(after(Kind::Origins, &["*", "http://a:1"]), texts(&["http://a:1"]));
+        assert_eq!(after(Kind::Origins, &["http://a:1", "*"]), texts(&["*", "http://a:1"]));
+        assert_eq!(after(Kind::Origins, &["https://b, app://a"]), texts(&["app://a", "https://b"]));
+        assert!(after(Kind::Origins, &["https://a:1/page"]).is_err());
         let words = &["x", "y"];
         assert_eq!(after(Kind::ChoiceList(words), &["y", "x,y"]), texts(&["x", "y", "y"]));
         assert_eq!(after(Kind::ChoiceList(words), &["x,z"]), Err("invalid value \"z\"".to_string()));

@@ -103,6 +103,15 @@ pub fn collect(rpc: Rpc, body: &Bytes, response: Option<&[u8]>, found: &mut Vec<
     true
 }
 
+/// True if a request has so many list elements that it is costly to decode.
+pub fn is_long(rpc: Rpc, body: &Bytes) -> bool {
+    match rpc {
+        Rpc::Txn => !proto::txn::is_short(body),
+        Rpc::MemberAdd | Rpc::MemberUpdate => fields::count(body) > proto::txn::UNCHECKED_ITEMS_MAX,
+        _ => false,
+    }
+}
+
 /// A request that cannot be decoded has failed, and is shown as empty.
 pub fn decode<M: Message + Default>(body: &Bytes) -> M {
     M::decode(body.clone()).unwrap_or_default()

@@ -19,7 +19,7 @@ use state::auth::Refusal;
 use std::{mem, net::SocketAddr, sync::Arc};
 
 /// Limits the length of a line.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 struct Limits {
     keys_max: usize,
     text_bytes_max: usize,
@@ -145,9 +145,14 @@ impl Lines {
         let is_wanted = |is_read: bool| !is_read || outcome.is_refusal() || self.has_reads && !is_health(rpc);
         let is_query = rpc == Rpc::Alarm && decode::<pb::AlarmRequest>(body).action() == AlarmAction::Get;
         let response = if let Outcome::Response(response) = outcome { Some(*response) } else { None };
+
+        // The API may have refused this request so as not to decode it. It is shown as empty.
+        let is_skipped = outcome.limits(caller) == BRIEF && keys::is_long(rpc, body);
+        let body = if is_skipped { &Bytes::new() } else { body };
+
         // The keys are collected only if the method may get a line. That also tells whether a transaction can write.
         if !is_wanted(only_reads(rpc) || is_query)
-            || !is_wanted(!keys::collect(rpc, body, response, &mut self.touched))
+            || !is_skipped && !is_wanted(!keys::collect(rpc, body, response, &mut self.touched))
             || response.is_some() && self.is_excluded()
         {
             self.touched.clear();

@@ -65,13 +65,7 @@ fn check_settings(config: &Config) -> Result<(), StartError> {
     Ok(())
 }
 
-fn run(
-    config: &Config,
-    auto: &Auto,
-    listeners: &mut Vec<Listener>,
-    dialer: &Dialer,
-    mut pages: WaitingPages,
-) -> Result<Beginning, startup::Error> {
+fn open(config: &Config, auto: &Auto) -> Result<Newcomer, startup::Error> {
     let mut seed = [0; 8];
     aws_lc_rs::rand::fill(&mut seed).map_err(|_| startup::Error::NoRandomNumbers)?;
     let mut newcomer = Newcomer::open(
@@ -86,6 +80,17 @@ fn run(
         name = config.member.name, "advertise-peer-urls":serde = config.advertise.peer_urls, "cluster-size" = auto.size;
         "this host has no data; looking for its cluster"
     );
+    Ok(newcomer)
+}
+
+fn run(
+    config: &Config,
+    auto: &Auto,
+    listeners: &mut Vec<Listener>,
+    dialer: &Dialer,
+    mut pages: WaitingPages,
+) -> Result<Beginning, startup::Error> {
+    let mut newcomer = open(config, auto)?;
 
     let (sender, inputs) = mpsc::channel();
     let waker = pages.waker()?;
@@ -95,7 +100,8 @@ fn run(
         _ = waker.wake();
     };
     let from_source = send.clone();
-    let lookups = Lookups::start(auto, &config.security, move |found| from_source(Input::Source(found)))?;
+    let lookups =
+        Lookups::start(auto, &config.security, false, move |found| from_source(Input::Source(found)))?;
     let transport_config = peers::transport_config(config, MemberId::NONE, 0, dialer.clone());
     let transport = Transport::start(
         peer::Config { mode: Mode::Newcomer, ..transport_config },
@@ -107,6 +113,7 @@ fn run(
     let clock = Clock::start();
     let mut init = Init::from_environment();
     let mut reason = "looking up the other hosts".to_owned();
+    let mut public_reason = reason.clone();
     let mut report_at = Time(REMINDER_MS);
     init.status(&reason);
 
@@ -116,8 +123,9 @@ fn run(
             match action {
                 Action::LookUp => lookups.request(),
                 Action::Request(request) => transport.request(request),
-                Action::Waiting(text) => {
+                Action::Waiting { reason: text, public_reason: public_text } => {
                     reason = text;
+                    public_reason = public_text;
                     report_at = now;
                 }
                 Action::Begin(beginning) => {
@@ -143,7 +151,7 @@ fn run(
         pages.serve(
             config.timing.heartbeat.min(Duration::from_millis(watchdog_ms)),
             newcomer.wait_kind(),
-            &reason,
+            &public_reason,
         )?;
         for input in inputs.try_iter() {
             on_input(input, &mut newcomer, &transport);

@@ -1,10 +1,7 @@
 //! Parses and evaluates gofail's terms, such as `50%3*sleep("1s")->panic`.
 
 use notation::parse_duration;
-use std::{
-    hash::{BuildHasher, RandomState},
-    time::Duration,
-};
+use std::time::Duration;
 
 /// A chain of terms, separated by `->`. A term is an action with optional limits: a count (`3*`) or a probability
 /// (`50%`). Each evaluation fires the first term that its limits allow.
@@ -64,10 +61,7 @@ impl Limit {
                 *left = left.saturating_sub(1);
                 any
             }
-            // Each `RandomState` has a new key, which makes the hash a random number.
-            Limit::Percent(percent) => {
-                (RandomState::new().hash_one(0) >> 11) as f64 / (1_u64 << 53) as f64 * 100.0 <= *percent
-            }
+            Limit::Percent(percent) => fastrand::f64() * 100.0 <= *percent,
         }
     }
 }

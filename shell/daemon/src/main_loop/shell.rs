@@ -265,6 +265,12 @@ impl Driver for Shell {
         observe::memory(metrics, server.api(), &clients.rpc, config);
         observe::handovers(metrics, server.upkeep());
         observe::calls(metrics, server.api(), self.timer.slow_applies);
+        if let Some(age_ms) = server.api().compaction_refused_ms(self.clock.now()) {
+            metrics.compaction_refused_age.with([]).set((age_ms / 1000) as i64);
+        }
+        if clients.http.iter().any(|(.., request)| request.path == "/metrics") {
+            observe::limits(metrics, server.member());
+        }
 
         for (call, origin, request) in clients.http.drain(..) {
             if let Some(audit) = &mut clients.audit {
@@ -343,10 +349,6 @@ impl Driver for Shell {
             Output::AcceptClients => self.accept_clients(),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }
-    }
-
-    fn files(&self) -> Option<upkeep::repair::Files> {
-        damage::files()
     }
 
     fn notify(&mut self, notice: Notice, member: &Member) {

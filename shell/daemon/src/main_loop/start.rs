@@ -49,8 +49,10 @@ pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Serve
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
 
+    damage::wait_after_loss();
+    startup::check_meant_dir(&config)?;
+
     config::log_own_settings(&config);
-    credentials::refuse_unprotected(&config)?;
     let keyring = credentials::apply_secret(&mut config)?;
     let root_password = credentials::root_password(&config)?;
     discovery::prepare(&mut config)?;
@@ -64,7 +66,7 @@ pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Serve
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
-    let certificates = Certificates::new(&config, security::expiry_monitor(&members, &clients), keyring);
+    let certificates = Certificates::new(&config, &members, &clients, keyring);
 
     let disk = settings::disk(&config, failpoints::disk());
     let (opened, findings, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
@@ -163,7 +165,7 @@ fn open(
     force_new_cluster::check_marker(config, dialer, &**disk)?;
     startup::check_swap(config, dialer, &**disk)?;
 
-    damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
+    damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) }, &config.cluster.state);
     let (mut opened, findings, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
         .inspect_err(|error| log::error!(error:err = *error; "bootstrap failed"))?;
     force_new_cluster::write_marker(config, &**disk)?;

@@ -9,7 +9,8 @@ use nix::{
         resource::{RLIM_INFINITY, Resource, getrlimit},
     },
 };
-use std::{fs::read_to_string, process::ExitCode};
+use rustix::thread::{CapabilitySet, capabilities};
+use std::process::ExitCode;
 
 /// Turns transparent huge pages off for this process. Where the kernel uses them unasked, each thread's first small
 /// allocations would take 2 MiB apiece.
@@ -42,10 +43,6 @@ pub fn lock(config: &Config) -> Result<(), ExitCode> {
 
 /// True if the process may lock any amount of memory: it has `CAP_IPC_LOCK`, or `RLIMIT_MEMLOCK` is infinite.
 fn is_unlimited() -> bool {
-    const CAP_IPC_LOCK: u64 = 1 << 14;
-    let status = read_to_string("/proc/self/status").unwrap_or_default();
-    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let effective = effective.and_then(|bits| u64::from_str_radix(bits.trim(), 16).ok());
-    effective.is_some_and(|bits| bits & CAP_IPC_LOCK != 0)
+    capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK))
         || getrlimit(Resource::RLIMIT_MEMLOCK).is_ok_and(|(soft, _)| soft == RLIM_INFINITY)
 }

@@ -12,10 +12,10 @@ const PROGRAM: &str = "/proc/self/exe";
 /// The process name that `ps` and `pgrep` use.
 const PROCESS_NAME: &str = "/proc/self/comm";
 
-#[derive(PartialEq, Eq)]
 enum End {
     Exit,
-    Restart,
+    /// With a further variable of the environment, or none.
+    Restart(Option<(&'static str, String)>),
 }
 
 static END: OnceLock<End> = OnceLock::new();
@@ -31,7 +31,16 @@ impl Drop for Running {
 
 /// Restarts the program with the same arguments and environment.
 pub fn start_over() -> ! {
-    END.get_or_init(|| End::Restart);
+    end_with(End::Restart(None))
+}
+
+/// Like [`start_over`], with a variable that tells the new program why.
+pub fn start_over_with(name: &'static str, value: String) -> ! {
+    end_with(End::Restart(Some((name, value))))
+}
+
+fn end_with(end: End) -> ! {
+    END.get_or_init(|| end);
     loop {
         thread::park();
     }
@@ -39,9 +48,7 @@ pub fn start_over() -> ! {
 
 /// The work of the first thread. Returns if the program ends without a restart.
 pub fn wait_for_end() {
-    if *END.wait() == End::Exit {
-        return;
-    }
+    let End::Restart(variable) = END.wait() else { return };
 
     sampler::stop_before_exec().unwrap_or_else(|error| fault::die(&error));
     log::logger().flush();
@@ -49,7 +56,7 @@ pub fn wait_for_end() {
 
     let mut arguments = env::args_os();
     let mut command = Command::new(PROGRAM);
-    command.arg0(arguments.next().unwrap_or_default()).args(arguments);
+    command.arg0(arguments.next().unwrap_or_default()).args(arguments).envs(variable.clone());
 
     // The new program must learn the original limit. This comes last, because the other threads may still open files.
     platform::descriptors::restore_limit();

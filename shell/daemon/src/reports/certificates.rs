@@ -1,34 +1,86 @@
-//! The metrics and warnings about certificates and the secret.
+//! Follows the files of certificates and the secret, and gives the metrics and warnings about them.
 
 use super::advice;
 use config::Config;
-use std::{cmp::Reverse, sync::Arc, time::Duration};
+use notation::Scheme;
+use startup::security::{self, Clients, Members};
+use std::{
+    cmp::Reverse,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use telemetry::metrics::Metrics;
-use tls::{ExpiringClients, ExpiryMonitor, TimeLeft, secret::Keyring};
+use tls::{Acceptor, Connector, ExpiringClients, ExpiryMonitor, PeerCheck, TimeLeft, secret::Keyring};
 
-/// Certificates are checked at the start, for each scrape, and at least this often.
-const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
-/// A removed secret is noticed this soon, even without a new connection.
-const SECRET_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval of the checks on a member that neither accepts TLS nor has a CA file for its peers.
+const PLAIN_INTERVAL: Duration = Duration::from_secs(60);
 
 pub struct Certificates {
+    acceptors: Vec<Arc<Acceptor>>,
+    connector: Arc<Connector>,
+    /// `None` without a peer certificate.
+    peer_check: Option<PeerCheck>,
     files: ExpiryMonitor,
     clients: ExpiringClients,
     keyring: Option<Arc<Keyring>>,
 }
 
 impl Certificates {
-    pub fn new(config: &Config, files: ExpiryMonitor, keyring: Option<Arc<Keyring>>) -> Certificates {
-        let clients = config.security.clients.settings.expiring_clients.clone().unwrap_or_default();
-        Certificates { files, clients, keyring }
+    pub fn new(
+        config: &Config,
+        members: &Members,
+        clients: &Clients,
+        keyring: Option<Arc<Keyring>>,
+    ) -> Certificates {
+        let connector = members.dialer.connector.clone();
+        let urls = config.advertise.peer_urls.iter().filter(|url| url.scheme() == Scheme::Https);
+        let hosts = urls.map(|url| url.host().to_owned()).collect();
+
+        Certificates {
+            acceptors: members
+                .acceptor
+                .iter()
+                .chain(&clients.acceptor)
+                .chain(&clients.scrapes)
+                .cloned()
+                .collect(),
+            peer_check: members
+                .acceptor
+                .clone()
+                .map(|acceptor| PeerCheck::new(acceptor, connector.clone(), hosts)),
+            connector,
+            files: security::expiry_monitor(members, clients),
+            clients: config.security.clients.settings.expiring_clients.clone().unwrap_or_default(),
+            keyring,
+        }
     }
 
+    /// Certificates are checked at the start, for each scrape, and at least this often.
     pub fn interval(&self) -> Duration {
-        if self.keyring.is_some() { SECRET_INTERVAL } else { CERTIFICATE_INTERVAL }
+        let is_plain = self.acceptors.is_empty() && self.connector.settings().ca_file.is_none();
+        if is_plain { PLAIN_INTERVAL } else { tls::REFRESH_INTERVAL }
+    }
+
+    /// Reloads the files that have changed, which ends the connections that they no longer admit.
+    fn reload(&mut self, metrics: &Metrics) {
+        let now = Instant::now();
+        let mut is_usable = self.connector.refresh(now);
+        for acceptor in &self.acceptors {
+            is_usable &= acceptor.refresh(now);
+        }
+        if !self.acceptors.is_empty() {
+            metrics.certificate_file_unusable.with([]).set((!is_usable).into());
+        }
+
+        metrics.peer_certificate_refused.clear();
+        if let Some(detail) = self.peer_check.as_mut().and_then(PeerCheck::refusal) {
+            metrics.peer_certificate_refused.with([detail]).set(1);
+        }
     }
 
     /// Blocks while it reads the files.
     pub fn check(&mut self, unix_seconds: i64, metrics: &Metrics) {
+        self.reload(metrics);
         advice::certificates(&mut self.files, unix_seconds);
 
         let mut clients = self.clients.list(unix_seconds);

@@ -77,6 +77,35 @@ pub fn space(metrics: &Metrics, space: &upkeep::SpaceMonitor, member: &Member, n
     }
 }
 
+/// Sets the metrics of the limits on key prefixes. This visits every limited folder, so call it only for a scrape.
+pub fn limits(metrics: &Metrics, member: &Member) {
+    /// Clients can create folders without end, so only this many prefixes get a series.
+    const PREFIXES_MAX: usize = 20;
+
+    let limits = member.state().limits();
+    if limits.is_empty() {
+        metrics.limit_rules.clear();
+    } else {
+        for (state, count) in ["enforced", "counting", "ignored"].into_iter().zip(limits.rule_counts()) {
+            metrics.limit_rules.with([state]).set(count as i64);
+        }
+    }
+
+    let (uses, _) = limits.fullest(b"", PREFIXES_MAX);
+    // A label is the prefix as a Go string literal, without its quotes.
+    let limited =
+        uses.iter().filter_map(|it| Some((&it.prefix[1..it.prefix.len() - 1], it.limit_bytes?, it)));
+    let is_gone = |[label]: &[String; 1]| limited.clone().all(|(prefix, ..)| prefix != label);
+    metrics.limit_bytes.remove(is_gone);
+    metrics.limit_used_bytes.remove(is_gone);
+    metrics.limit_refusals.remove(is_gone);
+    for (prefix, limit_bytes, row) in limited {
+        metrics.limit_bytes.with([prefix]).set(limit_bytes as i64);
+        metrics.limit_used_bytes.with([prefix]).set(row.used_bytes as i64);
+        raise(&metrics.limit_refusals.with([prefix]), row.refusals);
+    }
+}
+
 pub fn memory(metrics: &Metrics, api: &Api, server: &Server, config: &Config) {
     let gauge = |bytes: usize| i64::try_from(bytes).unwrap_or(i64::MAX);
     metrics.memory_limit.with([]).set(gauge(startup::memory::Sizes::of(config).total));
@@ -335,7 +364,7 @@ fn rpcs(metrics: &Metrics, server: &Server) {
         raise(&figures.started, totals.started);
         raise(&figures.received, totals.received);
         raise(&figures.sent, totals.sent);
-        figures.raise_handled(&totals);
+        figures.raise_handled(&totals.handled, &totals.times, totals.time.as_secs_f64());
 
         let unreadable = UNREADABLE_MESSAGE_CODES.iter().map(|code| totals.handled[*code]).sum();
         if rpc.kind() == Kind::Bidirectional && unreadable > 0 {

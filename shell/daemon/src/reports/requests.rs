@@ -48,7 +48,7 @@ pub fn entry(entry: &raftpb::Entry) -> String {
     out
 }
 
-/// Formats a KV or watch request. Returns `None` for other methods and undecodable messages.
+/// Formats a KV or watch request. Returns `None` for other methods, undecodable messages and very long transactions.
 pub fn format_call(rpc: Rpc, body: &[u8]) -> Option<String> {
     let mut out = String::new();
     match rpc {
@@ -59,6 +59,7 @@ pub fn format_call(rpc: Rpc, body: &[u8]) -> Option<String> {
         Rpc::DeleteRange => {
             add_delete_range(&pb::DeleteRangeRequest::decode(body).ok()?, &mut out);
         }
+        Rpc::Txn if !proto::txn::is_short(&body.to_vec().into()) => return None,
         Rpc::Txn => add_txn(&TxnRequest::decode(body).ok()?, &mut out),
         Rpc::Watch => match pb::WatchRequest::decode(body).ok()?.request_union? {
             WatchUnion::CreateRequest(r) => {

@@ -168,7 +168,8 @@ impl Keys {
         let ttl = ttl.map_err(invalid_options)?.map_or(TTL_DEFAULT, |ttl| ttl.to_std());
 
         let file = |name| {
-            let file = option(name).map(KeyFile::read).transpose().map_err(invalid_options);
+            let file =
+                option(name).map(|path| KeyFile::read(name, path)).transpose().map_err(invalid_options);
             file.map(|file| file.filter(|file| !file.bytes.is_empty()))
         };
         let public = file("pub-key")?;
@@ -281,8 +282,10 @@ struct KeyFile {
 }
 
 impl KeyFile {
-    fn read(path: &str) -> io::Result<KeyFile> {
-        let bytes = fs::read(path).map_err(notation::os_context(format_args!("open {path}")))?;
+    /// The error names the option and not the path, which may be the key by mistake.
+    fn read(option: &str, path: &str) -> io::Result<KeyFile> {
+        let bytes =
+            fs::read(path).map_err(notation::os_context(format_args!("open the file of {option}")))?;
         Ok(KeyFile { path: path.to_owned(), bytes })
     }
 

@@ -4,7 +4,6 @@
 //! ID. The decision then depends only on that ID and the sampling rate.
 
 use bytes::Bytes;
-use std::hash::{BuildHasher, RandomState};
 
 /// The trace context of a sampled call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,13 +28,12 @@ struct Parent {
 pub struct Sampler {
     /// A trace is sampled if the low 64 bits of its ID, shifted right by one, are below this.
     below: u64,
-    ids: Ids,
 }
 
 impl Sampler {
     pub fn new(samples_per_million: u32) -> Sampler {
         let below = (u128::from(samples_per_million) << 63) / 1_000_000;
-        Sampler { below: below as u64, ids: Ids::new() }
+        Sampler { below: below as u64 }
     }
 
     /// Decides whether to sample a call with these headers. Returns its trace context, or `None` if it is not sampled.
@@ -52,8 +50,8 @@ impl Sampler {
             return None;
         }
 
-        let high = self.ids.next();
-        let low = self.ids.next();
+        let high = random_id();
+        let low = random_id();
         let mut trace_id = [0; 16];
         trace_id[..8].copy_from_slice(&high);
         trace_id[8..].copy_from_slice(&low);
@@ -84,34 +82,13 @@ impl Parent {
 /// Parses exactly `BYTES` bytes of lowercase hexadecimal.
 fn digits<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
     let mut bytes = [0; BYTES];
-    let plain = |digit: u8| digit.is_ascii_digit() || (b'a'..=b'f').contains(&digit);
-    if text.len() != 2 * BYTES || !text.bytes().all(plain) {
-        return None;
-    }
-
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[2 * at..2 * at + 2], 16).ok()?;
-    }
-    Some(bytes)
+    hex::decode_to_slice(text, &mut bytes).ok()?;
+    (!text.bytes().any(|digit| digit.is_ascii_uppercase())).then_some(bytes)
 }
 
-/// Generates random IDs by hashing a counter with a random key.
-#[derive(Debug)]
-pub struct Ids {
-    key: RandomState,
-    last: u64,
-}
-
-impl Ids {
-    pub fn new() -> Ids {
-        Ids { key: RandomState::new(), last: 0 }
-    }
-
-    /// Returns a nonzero ID.
-    pub fn next(&mut self) -> [u8; 8] {
-        self.last += 1;
-        self.key.hash_one(self.last).max(1).to_be_bytes()
-    }
+/// Returns a random ID that is not zero.
+pub fn random_id() -> [u8; 8] {
+    fastrand::u64(1..).to_be_bytes()
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub struct Operation {
 }
 
 /// Describes the operation that a request of the method `rpc` starts. Returns `None` if the request has no child span
-/// or cannot be decoded.
+/// or cannot be decoded, or is a very long transaction.
 pub fn of(rpc: Rpc, body: &[u8]) -> Option<Operation> {
     let read = |name, attributes| Operation { name, attributes, proposes: false, ends_with_call: false };
     let write = |name, attributes| Operation { proposes: true, ..read(name, attributes) };
@@ -41,6 +41,7 @@ pub fn of(rpc: Rpc, body: &[u8]) -> Option<Operation> {
             let attributes = [("range_begin", &request.key), ("range_end", &request.range_end)];
             write("delete_range", attributes.map(|(name, key)| KeyValue::new(name, key)).to_vec())
         }
+        Rpc::Txn if !proto::txn::is_short(&body.to_vec().into()) => return None,
         Rpc::Txn => {
             let request = TxnRequest::decode(body).ok()?;
             let reads = reads_only(&request);

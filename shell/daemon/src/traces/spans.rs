@@ -4,7 +4,7 @@
 
 use super::{
     EventKind, Started,
-    context::{Context, Ids},
+    context::{Context, random_id},
     operation::{self, Operation},
 };
 use call::{CallId, Status, code};
@@ -58,7 +58,6 @@ struct ChildSpan {
 
 #[derive(Debug)]
 pub struct Spans {
-    ids: Ids,
     /// The attributes `server.address` and `server.port`. Empty unless there is exactly one client URL.
     server: Vec<KeyValue>,
     open: HashMap<CallId, Open>,
@@ -81,14 +80,7 @@ impl Spans {
             _ => Vec::new(),
         };
 
-        Spans {
-            ids: Ids::new(),
-            server,
-            open: HashMap::default(),
-            calls: Vec::new(),
-            operations: Vec::new(),
-            dropped: 0,
-        }
+        Spans { server, open: HashMap::default(), calls: Vec::new(), operations: Vec::new(), dropped: 0 }
     }
 
     pub fn record(&mut self, id: CallId, at: SystemTime, kind: &EventKind) {
@@ -123,7 +115,7 @@ impl Spans {
         attributes.extend(self.server.iter().cloned());
         let span = Span {
             trace_id: trace_id.to_vec(),
-            span_id: self.ids.next().to_vec(),
+            span_id: random_id().to_vec(),
             trace_state: state.clone(),
             parent_span_id: parent.map_or_else(Vec::new, |parent| parent.to_vec()),
             name: name.to_owned(),
@@ -152,7 +144,7 @@ impl Spans {
 
         let span = Span {
             trace_id: open.span.trace_id.clone(),
-            span_id: self.ids.next().to_vec(),
+            span_id: random_id().to_vec(),
             trace_state: open.span.trace_state.clone(),
             parent_span_id: open.span.span_id.clone(),
             name: name.to_owned(),

@@ -1,9 +1,10 @@
 //! Routes the plain HTTP endpoints: version, health, metrics and debug pages. Start reading at [`handle`].
 //!
 //! Routing never blocks or reads keys. A request that needs a read returns a [`HealthCheck`], which the caller
-//! completes. Each request gets exactly one response, and on the client port it carries the CORS headers. Bodies,
+//! completes. Each request gets exactly one response, and on the client port it carries the headers that `--cors` asks for. Bodies,
 //! statuses and headers match etcd 3.7.5, with headers sorted by name.
 
+mod browser;
 mod gateway;
 mod health;
 mod vars;
@@ -17,7 +18,7 @@ pub use wrapper::Headers;
 
 use call::{
     HttpRequest, HttpResponse, Origin,
-    http::{json, method_not_allowed, plain, redirect, with_headers},
+    http::{json, method_not_allowed, plain, redirect, text_error, with_headers},
     peer::Versions,
 };
 use proto::etcdserverpb::AlarmMember;
@@ -25,6 +26,9 @@ use telemetry::{
     metrics::{self, Metrics, Process},
     profiles::{self, ProfileKind, Route},
 };
+
+/// The pages under this path depend on [`MemberStatus::is_root`].
+pub const DEBUG_PREFIX: &str = "/debug/";
 
 /// The member's state as the HTTP endpoints report it, borrowed for one request.
 #[derive(Clone, Debug)]
@@ -36,8 +40,10 @@ pub struct MemberStatus<'a> {
     /// True while a majority is known to have other data.
     pub is_outvoted: bool,
     pub raft: RaftStatus,
-    /// The program's command line.
+    /// The program's command line; empty unless the caller is root.
     pub arguments: &'a [String],
+    /// True if the caller has the role `root`, or authentication is disabled.
+    pub is_root: bool,
 }
 
 /// The result of routing a request.
@@ -74,7 +80,10 @@ pub fn handle(
     metrics: &Metrics,
 ) -> Handled {
     if port != Port::Client {
-        return route(port, request, facts, rules, metrics);
+        return match browser::refusal(origin, request, rules) {
+            Some(response) => Handled::Response(response),
+            None => route(port, request, facts, rules, metrics),
+        };
     }
 
     let added = match wrapper::check(origin, request, rules) {
@@ -114,6 +123,9 @@ fn route(
         "/metrics" => return later(Deferred::Scrape),
         "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
+        // Recent requests show keys.
+        "/debug/requests" | "/debug/events" if client && rules.requests && !facts.is_root => needs_root(),
+        "/debug/pprof/cmdline" if client && rules.profiles && !facts.is_root => needs_root(),
         "/debug/requests" if client && rules.requests => return later(Deferred::Requests),
         "/debug/events" if client && rules.requests => return later(Deferred::Events),
         "/debug/pprof" if client && rules.profiles => redirect(request, profiles::PREFIX),
@@ -125,6 +137,10 @@ fn route(
         }
         _ => return health::checks(request, facts, metrics),
     })
+}
+
+fn needs_root() -> HttpResponse {
+    text_error(403, "this page needs the token or certificate of a user with the role root")
 }
 
 fn later(what: Deferred) -> Handled {

@@ -1,6 +1,6 @@
 //! Renders and compresses `/metrics` on its own thread, because thousands of series take milliseconds, too long for the main loop.
 //!
-//! The thread also checks certificate expiry and follows the secret file, both of which read files.
+//! The thread also follows the files of certificates and the secret, and reviews the certificates of open connections.
 
 use crate::{
     os::{clock::Clock, priority},

@@ -136,13 +136,14 @@ enum LogWork {
     Write(LogJob),
     CheckFile,
     DatabaseLost(Lost),
+    PurgeFailed(wal::Error),
 }
 
 /// A background job for the thread `purge`.
 #[derive(Debug)]
 enum FileJob {
     MeasureDisks,
-    Purge { wals_max: usize, snapshots_max: usize, retention: Retention },
+    Purge { wals_max: usize, snapshots_max: usize, retention: Retention, log: mpsc::Sender<LogWork> },
 }
 
 /// Handles to the stage threads, which end with [`Stages::stop`].
@@ -184,6 +185,7 @@ impl Stages {
         let requests = request_count.clone();
         let commit_thread = thread::Builder::new()
             .name("commit".into())
+            .stack_size(state::STACK_BYTES)
             .spawn(move || commit::run(backend, &commit_queue, &requests, &commit_sender))
             .map_err(notation::os_context("start thread commit"))?;
 
@@ -196,7 +198,8 @@ impl Stages {
 
     /// Deletes the oldest WAL segments and snapshot files beyond these limits.
     pub fn purge(&self, wals_max: usize, snapshots_max: usize, retention: Retention) {
-        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, retention });
+        let log = self.log.clone();
+        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, retention, log });
     }
 
     /// Measures the free space, and checks that the open WAL segment and the database still have their paths.
@@ -244,10 +247,10 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
                 space: upkeep::DiskSpace::measure(disk, layout),
                 aside_bytes: tree_bytes(&layout.aside()),
             }),
-            FileJob::Purge { wals_max, snapshots_max, retention } => {
+            FileJob::Purge { wals_max, snapshots_max, retention, log } => {
                 match retention.purge(disk, layout, wals_max, snapshots_max) {
                     Ok(names) => to_main.send(Done::Purged(names)),
-                    Err(fault) => logging::fault::die(&fault),
+                    Err(fault) => _ = log.send(LogWork::PurgeFailed(fault)),
                 }
             }
         }
@@ -275,7 +278,11 @@ fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, to_main: &R
             match work {
                 LogWork::Write(job) => jobs.push(job),
                 LogWork::CheckFile => check_segment(&writer),
-                LogWork::DatabaseLost(lost) => stop(&writer, &lost),
+                LogWork::DatabaseLost(lost) => {
+                    check_segment(&writer);
+                    damage::stop_after_loss(&lost, &writer)
+                }
+                LogWork::PurgeFailed(fault) => stop(&writer, &fault),
             }
         }
 
@@ -294,7 +301,7 @@ fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, to_main: &R
 /// Ends the process if the open segment is lost.
 fn check_segment(writer: &LogWriter) {
     if let Err(lost) = writer.check_file() {
-        damage::stop_without_segment(&lost, writer);
+        damage::stop_after_loss(&lost, writer);
     }
 }
 

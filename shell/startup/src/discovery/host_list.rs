@@ -9,14 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// An error quotes this many characters of an invalid line.
 const QUOTED_CHARS_MAX: usize = 200;
-const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Word processors replace the straight quotes by the curly ones.
 const QUOTES: [char; 6] = ['"', '\'', '‘', '’', '“', '”'];
 
 /// Returns the URLs of each host, sorted. Entries with one name are one host, and a bare URL is a host of its own.
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Urls>, ListError> {
-    // Joining two files leaves a byte order mark in the middle.
-    let text = decode(bytes).replace(BYTE_ORDER_MARK, "").replace("\r\n", "\n");
+    let text = notation::text::decode_ascii(bytes)?.replace("\r\n", "\n");
 
     let mut hosts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
@@ -34,23 +32,12 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Urls>, ListError> {
 /// A line that looks like no address stays out of the log. The file may be that of a secret or a password by mistake.
 fn quoted(line: &str) -> String {
     let has_port = line.split(':').skip(1).any(|rest| rest.starts_with(|it: char| it.is_ascii_digit()));
-    if (has_port || line.contains("://")) && tls::secret::refuse_as_argument(line).is_ok() {
+    let has_secret = notation::has_url_password(line) || tls::secret::refuse_as_argument(line).is_err();
+    if (has_port || line.contains("://")) && !has_secret {
         line.chars().take(QUOTED_CHARS_MAX).collect()
     } else {
         "<hidden>".into()
     }
-}
-
-/// Decodes UTF-8 or UTF-16. Without a byte order mark, the zero byte of the first character reveals UTF-16.
-fn decode(bytes: &[u8]) -> String {
-    let unit: fn([u8; 2]) -> u16 = match bytes {
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8_lossy(bytes).into_owned(),
-    };
-    // A last odd byte becomes an invalid character, so that a cut port number is not read as another.
-    let units = bytes.chunks(2).map(|pair| pair.try_into().map_or(char::REPLACEMENT_CHARACTER as u16, unit));
-    String::from_utf16_lossy(&units.collect::<Vec<_>>())
 }
 
 /// Splits a line at commas, and at white space between URLs. Drops the brackets and dashes of a JSON or YAML list.
@@ -79,7 +66,9 @@ fn parse_entry(entry: &str) -> Option<(Option<&str>, String)> {
     let has_address = url.scheme().is_unix() || !url.host().is_empty() && url.port().parse::<u16>().is_ok();
     // In `a:1 b=http://b:1`, the first word is an invalid entry, and no part of the name.
     let is_name = |name: &str| !(name.is_empty() || name.contains(':') && name.contains(char::is_whitespace));
-    (has_address && name.is_none_or(is_name)).then(|| (name, url.to_string()))
+    // Reasons for waiting repeat the listed URLs.
+    (has_address && name.is_none_or(is_name) && !notation::has_url_password(entry))
+        .then(|| (name, url.to_string()))
 }
 
 #[cfg(test)]
@@ -110,19 +99,14 @@ mod tests {
             "[\n  \"http://a:1\",\n  \"http://[::1]:2\"\n]",
             "- http://a:1\n- http://[::1]:2",
         ] {
-            for text in [text.to_owned(), format!("{BYTE_ORDER_MARK}{text}")] {
-                let mut encoded = vec![text.clone().into_bytes()];
-                if !text.starts_with('“') {
-                    encoded.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-                    encoded.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
-                }
-                for bytes in encoded {
-                    assert_eq!(
-                        parse(&bytes).expect(&text),
-                        [["http://[::1]:2"], ["http://a:1"]],
-                        "{bytes:?}"
-                    );
-                }
+            let marked = format!("\u{feff}{text}");
+            for bytes in [
+                text.into(),
+                marked.clone().into_bytes(),
+                marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            ] {
+                assert_eq!(parse(&bytes).expect(text), [["http://[::1]:2"], ["http://a:1"]], "{bytes:?}");
             }
         }
     }
@@ -145,7 +129,9 @@ mod tests {
         for secret in [tls::secret::generate().unwrap(), "hunter2".into()] {
             assert!(!parse(secret.as_bytes()).unwrap_err().to_string().contains(&secret));
         }
-        let whole: Vec<u8> = "http://a:12".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert!(!parse(b"a=http://root:hunter2@a:1").unwrap_err().to_string().contains("hunter2"));
+        let whole: Vec<u8> = "\u{feff}http://a:12".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert!(matches!(parse(&whole[2..]), Err(ListError::Encoding(_))));
         assert!(parse(&whole[..whole.len() - 1]).is_err());
     }
 }

@@ -9,6 +9,8 @@ pub(super) enum ListError {
     Line { number: usize, line: String },
     #[error("{}", os_error(.0))]
     Read(io::Error),
+    #[error(transparent)]
+    Encoding(#[from] notation::text::UnknownEncoding),
     #[error("not a regular file")]
     NotRegular,
     #[error("more than {0} bytes")]

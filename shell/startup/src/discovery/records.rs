@@ -1,16 +1,23 @@
 //! Discovers the initial cluster from the SRV records `_etcd-server-ssl._tcp` and `_etcd-server._tcp`.
+//!
+//! A bootstrap waits until all targets resolve. Hosts that each left out other targets would found several clusters.
 
 use super::Error;
 use client::srv;
-use config::Config;
+use config::{ClusterState, Config};
 use notation::{Url, split_host_port};
 use std::{
     collections::BTreeMap,
     net::{SocketAddr, ToSocketAddrs},
+    thread,
+    time::Duration,
 };
 
 /// The URL scheme and the name of each SRV service that lists peers.
 pub const SERVICES: [(&str, &str); 2] = [("https", "etcd-server-ssl"), ("http", "etcd-server")];
+
+/// The pause before the records are read again, while a target does not resolve.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why an SRV service names no member.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,17 +45,41 @@ pub(super) fn describe(errors: &[(String, SrvError)]) -> String {
 /// Returns the initial cluster as `name=URL,…`. The other members are named `0`, `1` and so on. Fails if no record
 /// matches this member.
 pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, Error> {
+    loop {
+        let mut unresolved = Vec::new();
+        let found = read_records(config, domain, suffix, &mut unresolved)?;
+        // A join compares the list with the running cluster.
+        if unresolved.is_empty() || matches!(config.cluster.state, ClusterState::Existing) {
+            return Ok(found);
+        }
+
+        log::warn!(
+            targets:serde = unresolved, action = "give each target an address, or remove its SRV record", see = "docs/errors.md";
+            "waiting to bootstrap, because a target of the SRV records does not resolve"
+        );
+        thread::sleep(RETRY_INTERVAL);
+    }
+}
+
+/// Leaves out the targets that do not resolve, and adds them to `unresolved`.
+fn read_records(
+    config: &Config,
+    domain: &str,
+    suffix: &str,
+    unresolved: &mut Vec<String>,
+) -> Result<String, Error> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let name = &config.member.name;
     let urls = &config.advertise.peer_urls;
 
+    let mut resolve = |address: &str| resolve(address).inspect_err(|_| unresolved.push(address.to_owned()));
     let mut found = Vec::new();
     let mut errors = Vec::new();
     for (scheme, service) in SERVICES {
         let service = format!("{service}{suffix}");
         let result = srv::look_up(&service, domain)
             .map_err(SrvError::Query)
-            .and_then(|targets| entries(&targets, scheme, &service, name, urls, resolve));
+            .and_then(|targets| entries(&targets, scheme, &service, name, urls, &mut resolve));
         log::info!(
             "service-scheme" = scheme, "service-name" = service, "server-name" = name, "discovery-srv" = domain,
             "found-cluster":serde = result.as_deref().unwrap_or_default();
@@ -89,7 +120,7 @@ fn entries(
     service: &str,
     name: &str,
     own: &[Url],
-    resolve: impl Fn(&str) -> Result<SocketAddr, SrvError>,
+    mut resolve: impl FnMut(&str) -> Result<SocketAddr, SrvError>,
 ) -> Result<Vec<String>, SrvError> {
     let mut addresses = BTreeMap::new();
     for url in own {

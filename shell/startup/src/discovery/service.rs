@@ -118,16 +118,26 @@ struct RegistryState {
     revision: i64,
 }
 
+impl RegistryState {
+    fn is_complete(&self) -> bool {
+        self.initial_members.len() >= self.size
+    }
+}
+
 impl Registry<'_> {
     /// Returns the members as they have registered, and parsed.
     async fn join(&self, member_entry: &str) -> Result<(String, InitialMembers), RegistryError> {
         // This first read keeps the member from registering if the token is unknown or the cluster is full.
         self.read_registry().await?;
         self.retry("register member itself", || self.register(member_entry)).await;
-        let RegistryState { size, mut initial_members, revision } = self.read_registry().await?;
-        if initial_members.len() < size {
-            self.wait(size, &mut initial_members, revision).await;
-        }
+        let RegistryState { size, initial_members, .. } = loop {
+            let mut registry = self.read_registry().await?;
+            if registry.is_complete() || self.wait(&mut registry).await {
+                break registry;
+            }
+            // The revision of the lost watch may be compacted by now.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        };
 
         let all: Vec<&str> =
             initial_members.values().take(size).map(|member| member.value.as_str()).collect();
@@ -210,41 +220,36 @@ impl Registry<'_> {
         }
     }
 
-    /// Watches until `size` members have registered.
-    async fn wait(&self, size: usize, initial_members: &mut Registrations, revision: i64) {
+    /// Watches until all members have registered. Returns false if the watch is lost before that.
+    async fn wait(&self, registry: &mut RegistryState) -> bool {
         let prefix = self.key("members");
         log::info!(
-            clusterSize = size, "found-peers" = initial_members.len(); "waiting for peers from discovery service"
+            clusterSize = registry.size, "found-peers" = registry.initial_members.len();
+            "waiting for peers from discovery service"
         );
 
-        while initial_members.len() < size {
-            let mut watcher = Watcher::new(&self.client);
-            let request = WatchCreateRequest {
-                range_end: prefix_range_end(prefix.as_bytes()).into(),
-                key: prefix.clone().into_bytes().into(),
-                start_revision: revision + 1,
-                ..WatchCreateRequest::default()
+        let mut watcher = Watcher::new(&self.client);
+        watcher.create(WatchCreateRequest {
+            range_end: prefix_range_end(prefix.as_bytes()).into(),
+            key: prefix.into_bytes().into(),
+            start_revision: registry.revision + 1,
+            ..WatchCreateRequest::default()
+        });
+
+        while !registry.is_complete() {
+            let Some((_, notification)) = watcher.next().await.filter(|(_, it)| !it.canceled) else {
+                return false;
             };
-            watcher.create(request);
-
-            while initial_members.len() < size
-                && let Some((_, notification)) = watcher.next().await
-                && !notification.canceled
-            {
-                for pair in notification.events.iter().filter_map(|event| event.kv.as_ref()) {
-                    add(initial_members, pair);
-                }
-            }
-
-            if initial_members.len() < size {
-                // The watch was lost. It restarts at the same revision, and known members are skipped.
-                tokio::time::sleep(Duration::from_secs(1)).await;
+            for pair in notification.events.iter().filter_map(|event| event.kv.as_ref()) {
+                add(&mut registry.initial_members, pair);
             }
         }
 
         log::info!(
-            clusterSize = size, "found-peers" = initial_members.len(); "found all needed peers from discovery service"
+            clusterSize = registry.size, "found-peers" = registry.initial_members.len();
+            "found all needed peers from discovery service"
         );
+        true
     }
 }
 

@@ -40,13 +40,22 @@ pub struct Lookups {
 
 impl Lookups {
     /// Starts the thread. It calls `deliver` with the result of each lookup, and with each new size.
+    ///
+    /// A command may fail on purpose, to keep an empty host out of the cluster. A member needs the list in any case, to admit
+    /// its own successor, so the variable `QUORATE_IS_MEMBER` tells the command who asks.
     pub fn start(
         auto: &Auto,
         security: &Security,
+        is_member: bool,
         mut deliver: impl FnMut(Found) + Send + 'static,
     ) -> io::Result<Lookups> {
         let (requests, inbox) = mpsc::sync_channel(1);
-        let source = auto.source.clone();
+        let source = match auto.source.clone() {
+            PeerSource::Command(line) => {
+                PeerSource::Command(format!("export QUORATE_IS_MEMBER={is_member}; {line}"))
+            }
+            other => other,
+        };
         let mut size_file = SizeFile::of(auto);
         let is_guarded = security.guards_peers();
         let mut warned = None;

@@ -1,15 +1,17 @@
-//! Generates the tables of the `quorate_` metrics in `docs/monitoring.md` from their help texts.
+//! Generates the tables of the `quorate_` metrics in `docs/reference/metrics.md` from their help texts.
 //!
 //! `QUORATE_REGENERATE=1 cargo test -p telemetry reference` writes the tables.
 
 use manual::Table;
 
-use super::{Metrics, family::Render};
+use registry::family::Render;
+
+use super::Metrics;
 
 /// The headings of the page, and the metrics under each.
 const SECTIONS: &[(&str, &[&str])] = &[
     (
-        "### Metrics of leadership and replication",
+        "## Metrics of leadership and replication",
         &[
             "quorate_no_leader_info",
             "quorate_unfit_to_lead",
@@ -22,7 +24,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "### Metrics of data integrity",
+        "## Metrics of data integrity",
         &[
             "quorate_hash_comparisons_total",
             "quorate_hash_mismatch_peers",
@@ -39,17 +41,22 @@ const SECTIONS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "### Metrics of disk space",
+        "## Metrics of disk space",
         &[
             "quorate_disk_free_bytes",
             "quorate_disk_size_bytes",
             "quorate_db_part_bytes",
             "quorate_db_full_in_seconds",
+            "quorate_compaction_refused_age_seconds",
+            "quorate_limit_rules",
+            "quorate_limit_bytes",
+            "quorate_limit_used_bytes",
+            "quorate_limit_refusals_total",
             "quorate_aside_bytes",
         ],
     ),
     (
-        "### Metrics of memory",
+        "## Metrics of memory",
         &[
             "quorate_memory_limit_bytes",
             "quorate_client_memory_budget_bytes",
@@ -61,10 +68,12 @@ const SECTIONS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "### Metrics of certificates and the secret",
+        "## Metrics of certificates and the secret",
         &[
             "quorate_certificate_days_left",
             "quorate_certificate_percent_left",
+            "quorate_certificate_file_unusable",
+            "quorate_peer_certificate_refused",
             "quorate_secret_signs",
             "quorate_secret_client_connections",
             "quorate_secret_uncertified_connections",
@@ -72,7 +81,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "### Metrics of `auto` and of the logs",
+        "## Metrics of `auto` and of the logs",
         &[
             "quorate_auto_waiting",
             "quorate_auto_newcomers_waiting",
@@ -85,15 +94,24 @@ const SECTIONS: &[(&str, &[&str])] = &[
 
 /// A metric, words of its help text, and the target to which the manual links them.
 const LINKS: &[(&str, &str, &str)] = &[
-    ("quorate_member_returning_entries", "returning member", "members.md#a-member-returns"),
-    ("quorate_member_snapshots_in_a_row", "does not catch up", "members.md#if-snapshots-repeat"),
-    ("quorate_refusing_clients", "refuses reads and writes", "recovery.md#if-a-member-refuses-clients"),
-    ("quorate_aside_bytes", "`aside`", "auto.md#the-folder-aside"),
-    ("quorate_client_memory_budget_bytes", "memory budget for clients", "tuning.md#memory"),
-    ("quorate_client_memory_used_bytes", "purpose", "../core/call/README.md#what-the-budget-counts"),
-    ("quorate_certificate_days_left", "a client's certificate", "#find-expiring-client-certificates"),
-    ("quorate_secret_signs", "secret", "secret.md"),
-    ("quorate_auto_waiting", "what the host is waiting for", "#monitor-a-host-that-waits-to-join"),
+    ("quorate_member_returning_entries", "returning member", "../members.md#a-member-returns"),
+    ("quorate_member_snapshots_in_a_row", "does not catch up", "../members.md#if-snapshots-repeat"),
+    ("quorate_refusing_clients", "refuses reads and writes", "../split-brain.md#if-a-member-refuses-clients"),
+    ("quorate_limit_rules", "limits of prefixes", "../share.md#limit-each-tenant"),
+    ("quorate_aside_bytes", "`aside`", "../data-directory.md#the-directory-aside"),
+    ("quorate_client_memory_budget_bytes", "memory budget for clients", "../tuning.md#memory"),
+    ("quorate_client_memory_used_bytes", "purpose", "../../core/call/README.md#what-the-budget-counts"),
+    (
+        "quorate_certificate_days_left",
+        "a client's certificate",
+        "../tls.md#find-expiring-client-certificates",
+    ),
+    ("quorate_secret_signs", "secret", "../secret.md"),
+    (
+        "quorate_auto_waiting",
+        "what the host is waiting for",
+        "../monitoring.md#monitor-a-host-that-waits-to-join",
+    ),
 ];
 
 fn row(family: &dyn Render) -> [String; 2] {
@@ -125,5 +143,5 @@ fn the_manual_explains_each_of_our_metrics() {
 
     let unlisted: Vec<&str> = left.iter().map(|family| family.name()).collect();
     assert!(unlisted.is_empty(), "add {unlisted:?} to SECTIONS");
-    manual::check("monitoring.md", &tables);
+    manual::check("reference/metrics.md", &tables);
 }

@@ -1,9 +1,9 @@
 //! The metric families of Go's runtime, which dashboards and tests expect. Threads, resident memory and processors have
 //! real values; the rest are zero.
 
-use super::{process::Process, value::sample};
+use super::process::Process;
 use config::version;
-use notation::prometheus::head;
+use registry::text::{head, measured, sample};
 use std::thread::available_parallelism;
 
 /// The families that are always zero.
@@ -36,11 +36,8 @@ const ABSENT: &[(&str, &str)] = &[
 const ABSENT_HELP: &str = "Always 0: this server has no Go runtime.";
 
 pub fn texts(process: &Process) -> Vec<(&'static str, String)> {
-    let family = |name: &'static str, kind: &str, help: &str, labels: &str, value: f64| {
-        let mut out = String::new();
-        head(&mut out, name, help, kind);
-        sample(&mut out, name, labels, value);
-        (name, out)
+    let family = |name: &'static str, kind, help, labels: &str, value| {
+        (name, measured(name, kind, help, labels, value))
     };
 
     let mut texts: Vec<_> =

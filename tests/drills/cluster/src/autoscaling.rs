@@ -301,5 +301,6 @@ fn install(directory: &Path, server: &Path, etcdctl: &Path) -> std::io::Result<(
         std::fs::set_permissions(bin.join(name), std::fs::Permissions::from_mode(0o755))?;
     }
     symlink(server, bin.join("etcd"))?;
+    symlink(etcdctl.with_file_name("quorate"), bin.join("quorate"))?;
     symlink(etcdctl, bin.join("etcdctl"))
 }

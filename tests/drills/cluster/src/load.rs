@@ -10,7 +10,7 @@ use crate::Failure;
 use crate::api::CallError;
 use crate::testbed::{POLL, WAIT_MAX};
 use history::{Operation, Outcome, Timestamp, lease};
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -58,7 +58,7 @@ struct Clients {
 
 impl Load {
     /// Starts clients on each of `members`.
-    pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut XorshiftStar) -> Load {
+    pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut Rng) -> Load {
         let stopped = AtomicBool::new(false);
         let succeeded = AtomicU64::new(0);
         let clients = Arc::new(Clients { round, clock, stopped, succeeded });

@@ -149,7 +149,7 @@ impl Testbed {
         self.wait_serving(number).await.map(|_| ())
     }
 
-    /// Simulates the loss of a host: kills the member, moves its data aside and runs `etcdctl member replace`.
+    /// Simulates the loss of a host: kills the member, moves its data aside and runs `quorate member replace`.
     ///
     /// # Errors
     /// The command fails, or the new member does not serve.
@@ -160,10 +160,14 @@ impl Testbed {
         // data directory afterwards.
         member.swap_data()?;
         member.wipe()?;
-        let mut command = Command::new(etcdctl);
-        command.args(["--endpoints", &client_url(via), "member", "replace", &name(number)]);
-        command.args(["--peer-urls", &peer_url(number)]).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut replacing = command.kill_on_drop(true).spawn().map_err(|e| format!("etcdctl: {e}"))?;
+        let mut replacing = Command::new(etcdctl.with_file_name("quorate"))
+            .args(["member", "replace", &name(number), "--peer-urls", &peer_url(number)])
+            .args(["--endpoints", &client_url(via)])
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(|e| format!("quorate: {e}"))?;
         let output = replacing.stdout.take().expect("it is piped");
         let mut lines = BufReader::new(output).lines();
         let mut printed = String::new();
@@ -180,8 +184,8 @@ impl Testbed {
         };
         match tokio::time::timeout(WAIT_MAX, replaced).await {
             Ok(Ok(status)) if status.success() => self.wait_serving(number).await.map(|_| ()),
-            Ok(outcome) => Err(format!("etcdctl member replace: {outcome:?} after {printed}")),
-            Err(_) => Err(format!("etcdctl member replace does not exit after {printed}")),
+            Ok(outcome) => Err(format!("quorate member replace: {outcome:?} after {printed}")),
+            Err(_) => Err(format!("quorate member replace does not exit after {printed}")),
         }
     }
 

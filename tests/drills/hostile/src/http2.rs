@@ -2,61 +2,24 @@
 //!
 //! It does not decode headers: a call counts as successful if its response contains a message.
 
+use frames::{ACK, END_HEADERS, Frame, GOAWAY, PING, PREFACE};
+pub use frames::{
+    DATA, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE, RST_STREAM, SETTINGS, frame, settings, window_update,
+};
 use link::Blocking;
 use std::{
-    io::{self, Read, Write},
+    io::{self, Write},
     net::{SocketAddr, TcpStream},
     time::{Duration, Instant},
 };
 use tls::Connector;
 
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const HEAD_BYTES: usize = 9;
 /// The initial flow-control window, which is also this client's limit on the size of a request.
 const WINDOW_BYTES: usize = 65_535;
 const FRAME_BYTES_MAX: usize = 16_384;
 /// A WINDOW_UPDATE is sent each time this many bytes have been received.
 const CREDIT_BYTES: u32 = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-pub const END_STREAM: u8 = 1;
-const ACK: u8 = 1;
-pub const END_HEADERS: u8 = 4;
-
-pub const DATA: u8 = 0;
-pub const HEADERS: u8 = 1;
-pub const RST_STREAM: u8 = 3;
-pub const SETTINGS: u8 = 4;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-pub const INITIAL_WINDOW_SIZE: u16 = 4;
-
-#[derive(Debug)]
-pub struct Frame {
-    pub kind: u8,
-    pub flags: u8,
-    pub stream: u32,
-    pub payload: Vec<u8>,
-}
-
-pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let mut out = (payload.len() as u32).to_be_bytes()[1..].to_vec();
-    out.extend([kind, flags]);
-    out.extend(stream.to_be_bytes());
-    out.extend(payload);
-    out
-}
-
-pub fn settings(name: u16, value: u32) -> Vec<u8> {
-    let mut payload = name.to_be_bytes().to_vec();
-    payload.extend(value.to_be_bytes());
-    frame(SETTINGS, 0, 0, &payload)
-}
-
-pub fn window_update(stream: u32, bytes: u32) -> Vec<u8> {
-    frame(WINDOW_UPDATE, 0, stream, &bytes.to_be_bytes())
-}
 
 /// Encodes the HEADERS frame of a call, with every field as a literal.
 pub fn headers(stream: u32, path: &str, flags: u8) -> Vec<u8> {
@@ -65,41 +28,13 @@ pub fn headers(stream: u32, path: &str, flags: u8) -> Vec<u8> {
 
 /// Like [`headers`], with metadata.
 pub fn headers_with(stream: u32, path: &str, flags: u8, metadata: &[(&str, &str)]) -> Vec<u8> {
-    let mut block = Vec::new();
-    let fields = [
-        (":method", "POST"),
-        (":scheme", "http"),
-        (":path", path),
-        ("content-type", "application/grpc"),
-        ("te", "trailers"),
-    ];
-    for (name, value) in fields.iter().chain(metadata) {
-        block.push(0);
-        for text in [name, value] {
-            let mut rest = text.len();
-            if rest < 127 {
-                block.push(rest as u8);
-            } else {
-                block.push(127);
-                rest -= 127;
-                while rest >= 128 {
-                    block.push((rest & 0x7f) as u8 | 0x80);
-                    rest >>= 7;
-                }
-                block.push(rest as u8);
-            }
-            block.extend(text.as_bytes());
-        }
-    }
-    frame(HEADERS, END_HEADERS | flags, stream, &block)
+    frame(HEADERS, END_HEADERS | flags, stream, &frames::fields(path, metadata))
 }
 
 /// Encodes a gRPC message as DATA frames. It must fit into the initial flow-control window.
 pub fn message(stream: u32, body: &[u8], flags: u8) -> Vec<u8> {
     assert!(body.len() + 5 <= WINDOW_BYTES, "larger messages wait for windows");
-    let mut text = vec![0];
-    text.extend((body.len() as u32).to_be_bytes());
-    text.extend(body);
+    let text = frames::message(body);
     let mut out = Vec::new();
     let last = text.len().div_ceil(FRAME_BYTES_MAX) - 1;
     for (n, chunk) in text.chunks(FRAME_BYTES_MAX).enumerate() {
@@ -111,7 +46,7 @@ pub fn message(stream: u32, body: &[u8], flags: u8) -> Vec<u8> {
 /// Encodes the client's connection preface, with a receive window of `window_bytes` per stream.
 pub fn preface(window_bytes: u32) -> Vec<u8> {
     let all = i32::MAX as u32 - WINDOW_BYTES as u32;
-    [PREFACE, &settings(INITIAL_WINDOW_SIZE, window_bytes), &window_update(0, all)].concat()
+    [PREFACE, &settings(&[(INITIAL_WINDOW_SIZE, window_bytes)]), &window_update(0, all)].concat()
 }
 
 #[derive(Debug)]
@@ -161,13 +96,7 @@ impl Connection {
 
     /// Reads the next frame, and sends any acknowledgement or window update that it requires.
     pub fn frame(&mut self) -> io::Result<Frame> {
-        let mut head = [0; HEAD_BYTES];
-        self.socket.read_exact(&mut head)?;
-        let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-        let mut payload = vec![0; length as usize];
-        self.socket.read_exact(&mut payload)?;
-        let stream = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
-        let read = Frame { kind: head[3], flags: head[4], stream, payload };
+        let read = Frame::read(&mut self.socket)?;
         match read.kind {
             SETTINGS if read.flags & ACK == 0 => self.send(&frame(SETTINGS, ACK, 0, &[]))?,
             PING if read.flags & ACK == 0 => self.send(&frame(PING, ACK, 0, &read.payload))?,
@@ -176,12 +105,12 @@ impl Connection {
                 return Err(io::Error::other(format!("GOAWAY {text}")));
             }
             DATA => {
-                self.uncredited += length;
+                self.uncredited += read.payload.len() as u32;
                 if self.uncredited >= CREDIT_BYTES {
                     let credit = std::mem::take(&mut self.uncredited);
                     self.send(&window_update(0, credit))?;
                     if read.flags & END_STREAM == 0 {
-                        self.send(&window_update(stream, credit))?;
+                        self.send(&window_update(read.stream, credit))?;
                     }
                 }
             }

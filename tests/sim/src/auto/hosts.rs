@@ -41,7 +41,13 @@ pub(super) struct Identity {
 pub(super) struct Host {
     pub name: String,
     pub url: String,
+    /// The URL of another host, which this one advertises beside its own.
+    pub claimed_url: Option<String>,
     pub presence: Presence,
+    /// True if the source leaves the host out although it is present.
+    pub is_unlisted: bool,
+    /// How often the host has asked the source.
+    pub lookups: u64,
     /// The program that runs while the disk has no data.
     pub newcomer: Option<Newcomer>,
     pub transport: Transport,
@@ -96,10 +102,15 @@ impl AutoWorld {
     }
 
     pub(super) fn auto(&self, slot: usize) -> Auto {
+        let host = &self.hosts[slot];
+        let mut peer_urls: Urls = host.claimed_url.iter().chain([&host.url]).cloned().collect();
+        peer_urls.sort();
+
         Auto {
             name: self.hosts[slot].name.clone(),
-            peer_urls: vec![self.hosts[slot].url.clone()],
+            peer_urls,
             cluster_token: "sim".into(),
+            verifies_peers: self.plan.verifies_peers,
             size: self.hosts[slot].size,
             replace_after_ms: Some(self.plan.replace_after / MS),
             election_ms: ELECTION / MS,
@@ -210,7 +221,7 @@ impl AutoWorld {
             match action {
                 Action::LookUp => self.look_up(slot),
                 Action::Request(request) => self.send_request(slot, request),
-                Action::Waiting(reason) => self.env.tell(format_args!("m{slot} waits: {reason}.")),
+                Action::Waiting { reason, .. } => self.env.tell(format_args!("m{slot} waits: {reason}.")),
                 Action::Begin(beginning) => {
                     self.note_beginning(slot, &beginning.bootstrap);
                     self.end_program(slot);

@@ -139,7 +139,7 @@ impl AutoWorld {
         self.clients.acknowledged.iter().any(|(_, revision)| unique.contains(revision))
     }
 
-    /// Runs `etcdctl cluster keep`, and returns whether it has succeeded.
+    /// Runs `quorate cluster keep`, and returns whether it has succeeded.
     fn keep(&mut self, winner: u64) -> bool {
         let Some(slot) =
             self.leader_of(winner).filter(|slot| self.env.machines[*slot].paused_until <= self.env.now)
@@ -190,7 +190,7 @@ impl AutoWorld {
     /// True if `due` shows the member on `slot` that its cluster was recovered.
     pub(super) fn shows_recovery(&self, slot: usize, due: &Due) -> bool {
         let Due::Peer(PeerEvent::Response { result: Ok(response), .. }) = due else { return false };
-        let former = format!("\"former_cluster_ids\":[{}", self.hosts[slot].identity.cluster);
+        let former = format!("\"ancestors\":{{\"{}\"", self.hosts[slot].identity.cluster);
         String::from_utf8_lossy(&response.body).contains(&former)
     }
 }

@@ -21,6 +21,8 @@ pub(super) struct Plan {
     pub start_spread: Micros,
     /// True if the run begins with [`Fault::WrongLists`].
     pub lists_differ: bool,
+    /// True if the hosts trust each other's certificates, so that the leader admits a host without reading its list.
+    pub verifies_peers: bool,
     pub replace_after: Micros,
     pub stop_reservation: Micros,
     /// After this time, faults wait for the first election. Otherwise few runs would get as far as a repair.
@@ -60,6 +62,7 @@ impl Plan {
             spares: 0,
             start_spread: *draw.pick(&[MS, 300 * MS, 2 * SECOND, 2 * SECOND, 12 * SECOND]),
             lists_differ: false,
+            verifies_peers: false,
             replace_after: draw.between(2, 6) * SECOND,
             stop_reservation: 600 * SECOND,
             founding_faults_until: Micros::MAX,

@@ -1,4 +1,4 @@
-//! Destroys a majority, and plays the operator who runs `etcdctl cluster recover`. All other hosts keep running.
+//! Destroys a majority, and plays the operator who runs `quorate restore`. All other hosts keep running.
 
 use super::{
     AutoWorld, Count, Event,

@@ -54,6 +54,12 @@ listed! {
         GuardedStops,
         /// A member that may stop does not, and its reservation expires.
         UnusedReservation,
+        /// Two unlisted hosts apply while a voter is down, and one of them claims that voter's URL.
+        Strangers,
+        /// A spare leaves the list before a voter is lost.
+        UnlistedSpare,
+        /// An unlisted host has a trusted certificate, and replaces a lost voter.
+        VerifiedHost,
     }
 }
 
@@ -96,6 +102,9 @@ impl AutoWorld {
             Scenario::HeldAfterRelease => self.held_after_release(),
             Scenario::GuardedStops => self.guarded_stops(),
             Scenario::UnusedReservation => self.unused_reservation(),
+            Scenario::Strangers => self.strangers_apply(),
+            Scenario::UnlistedSpare => self.spare_leaves_list(),
+            Scenario::VerifiedHost => self.verified_host_applies(),
         };
         self.check(result);
     }

@@ -11,10 +11,12 @@ use std::{io, sync::Arc};
 
 impl AutoWorld {
     fn true_list(&self) -> Vec<Urls> {
-        self.present().map(|slot| vec![self.hosts[slot].url.clone()]).collect()
+        let listed = self.present().filter(|slot| !self.hosts[*slot].is_unlisted);
+        listed.map(|slot| vec![self.hosts[slot].url.clone()]).collect()
     }
 
     pub(super) fn look_up(&mut self, slot: usize) {
+        self.hosts[slot].lookups += 1;
         let addresses = match &self.hosts[slot].wrong_list {
             Some((until, addresses)) if self.env.now < *until => addresses.clone(),
             _ => Ok(self.true_list()),

@@ -234,10 +234,12 @@ impl AutoWorld {
         let to =
             to.filter(|to| is_sending && self.can_connect(sender.slot, *to) && self.accepts(*to, sender, id));
         let arrived = to.and_then(|to| Some((to, transfer.end().ok()?)));
-        self.notify(sender, PeerEvent::SnapshotSent { to: id, delivered: arrived.is_some() });
-        let Some((to, (message, image))) = arrived else { return };
+        let Some((to, (message, image))) = arrived else {
+            return self.notify(sender, PeerEvent::SnapshotSent { to: id, delivered: false });
+        };
+        let request = self.env.open_snapshot(sender.slot, id);
         match transfer::save(&self.env.machines[to].disk, &boot::layout(), &message, &image) {
-            Ok(()) => self.peer_event(to, transfer::received(&self.env.machines[to].disk, message)),
+            Ok(()) => self.peer_event(to, transfer::received(&self.env.machines[to].disk, request, message)),
             Err(error) => self.failed(to, &error),
         }
     }

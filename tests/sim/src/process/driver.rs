@@ -5,7 +5,7 @@
 //! long entry is applied or in the next turn.
 
 use super::{Cx, Due, Effect, Host};
-use crate::{plant::Bug, rpc::Frame, schedule::MS, users};
+use crate::{rpc::Frame, schedule::MS, users};
 use bytes::Bytes;
 use call::{Outbox, ResponsePart};
 use member::{Fault, LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
@@ -90,10 +90,6 @@ impl Driver for SimDriver<'_, '_> {
             Output::MessageRefused(Refused::Proposal { .. }) => {}
             Output::MessageRefused(refused) => cx.effects.push(Effect::Refused(refused)),
         }
-    }
-
-    fn files(&self) -> Option<upkeep::repair::Files> {
-        (self.cx.plant.bug != Some(Bug::UncheckedSnapshot)).then(|| self.host.files.clone())
     }
 
     fn notify(&mut self, notice: Notice, _: &Member) {

@@ -1,31 +1,55 @@
 //! HTTP requests between members. They use the same links as raft messages, and can be lost in either direction.
 
 use super::{Environment, Scheduled};
-use crate::{process::Due, rpc, schedule::Micros};
+use crate::{
+    process::Due,
+    rpc,
+    schedule::{MS, Micros, SECOND},
+};
 use call::{
     HttpResponse,
     peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 use server::PeerEvent;
+use units::MemberId;
 
 /// The origin of a request in flight.
 #[derive(Debug)]
 pub(super) struct InFlight {
     slot: usize,
     incarnation: u64,
-    token: u64,
+    purpose: Purpose,
 }
+
+#[derive(Debug)]
+enum Purpose {
+    Request { token: u64 },
+    Snapshot { to: MemberId },
+}
+
+/// How long the sender of a snapshot waits for the response of a receiver that may have stopped.
+const SNAPSHOT_TIMEOUT: Micros = 5 * SECOND;
 
 impl<E> Environment<E> {
     /// Registers a request of the program on `slot`, and schedules its timeout. The caller routes it.
     pub fn open_request(&mut self, slot: usize, request: &Request) -> RequestId {
+        let timeout = request.timeout.as_micros() as Micros;
+        let id = self.open(slot, Purpose::Request { token: request.token }, timeout);
+        self.record(&[15, slot as u64, id.0], || format!("m{slot} asks {}: {request:?}", id.0));
+        id
+    }
+
+    /// Registers a snapshot that has arrived. As in production, its sender learns the outcome from the response.
+    pub fn open_snapshot(&mut self, slot: usize, to: MemberId) -> RequestId {
+        self.open(slot, Purpose::Snapshot { to }, SNAPSHOT_TIMEOUT)
+    }
+
+    fn open(&mut self, slot: usize, purpose: Purpose, timeout: Micros) -> RequestId {
         self.requests_made += 1;
         let id = RequestId(self.requests_made);
         let incarnation = self.machines[slot].incarnation;
-        self.record(&[15, slot as u64, id.0], || format!("m{slot} asks {}: {request:?}", id.0));
-        self.requests.insert(id, InFlight { slot, incarnation, token: request.token });
-        let deadline = self.now + request.timeout.as_micros() as Micros;
-        self.schedule.at(deadline, Scheduled::Response(id, Err(RequestError::TimedOut)));
+        self.requests.insert(id, InFlight { slot, incarnation, purpose });
+        self.schedule.at(self.now + timeout, Scheduled::Response(id, Err(RequestError::TimedOut)));
         id
     }
 
@@ -44,17 +68,26 @@ impl<E> Environment<E> {
 
     /// Sends the response of the program on `slot` back to the one that made request `id`.
     pub fn respond(&mut self, slot: usize, id: RequestId, response: HttpResponse) {
-        let to = self.requests.get(&id).map(|request| request.slot);
-        if let Some(at) = to.and_then(|to| self.arrival(slot, to)) {
+        let arrival = match self.requests.get(&id) {
+            Some(&InFlight { slot: to, purpose: Purpose::Request { .. }, .. }) => self.arrival(slot, to),
+            Some(InFlight { purpose: Purpose::Snapshot { .. }, .. }) => Some(self.now + MS),
+            None => None,
+        };
+        if let Some(at) = arrival {
             self.schedule.at(at, Scheduled::Response(id, Ok(rpc::received_response(response))));
         }
     }
 
     /// Completes a request with its first result. Later results, such as the timeout, are ignored.
     pub(super) fn end_request(&mut self, id: RequestId, result: Result<ReceivedResponse, RequestError>) {
-        let Some(InFlight { slot, incarnation, token }) = self.requests.remove(&id) else { return };
+        let Some(InFlight { slot, incarnation, purpose }) = self.requests.remove(&id) else { return };
         self.record(&[16, slot as u64, id.0], || format!("m{slot} {} -> {result:?}", id.0));
-        let due = Due::Peer(PeerEvent::Response { token, result });
+        let due = Due::Peer(match purpose {
+            Purpose::Request { token } => PeerEvent::Response { token, result },
+            Purpose::Snapshot { to } => {
+                PeerEvent::SnapshotSent { to, delivered: result.is_ok_and(|response| response.status == 204) }
+            }
+        });
         self.schedule.at(self.now, Scheduled::Due { slot, incarnation, due });
     }
 }

@@ -76,7 +76,7 @@ impl World {
             Actor::Operator => world.operator.answered(call, response, scene),
             Actor::Probe(n) => world.probes[n].answered(call, response, scene),
             Actor::Administrator => world.administrator.answered(call, response, scene),
-            Actor::Watcher(n) => world.watchers[n].ended(call),
+            Actor::Watcher(n) => world.watchers[n].answered(call, response, scene),
         });
     }
 

@@ -88,7 +88,10 @@ impl World {
     }
 
     fn metadata(&self, actor: Actor, needs_leader: bool) -> Metadata {
-        let token = self.tokens.get(&actor).or(self.tokens.get(&Actor::Administrator));
+        let may_act_as_root =
+            !matches!(actor, Actor::Watcher(n) if self.watchers[n].forbidden_after.is_some());
+        let root = if may_act_as_root { self.tokens.get(&Actor::Administrator) } else { None };
+        let token = self.tokens.get(&actor).or(root);
         let mut headers = Vec::from_iter(token.map(|token| ("token".into(), token.clone().into())));
         headers.extend(needs_leader.then(|| ("hasleader".into(), "true".into())));
         Metadata { headers: headers.into(), ..Metadata::default() }

@@ -17,12 +17,12 @@ use call::peer::{Request, RequestId};
 use disk::sim::Crash;
 use member::{
     Fault, Notice, SnapshotJob,
-    restart::{Bootstrap, InitialMember, NewCluster, damaged::Ids},
+    restart::{Bootstrap, Error, InitialMember, NewCluster, damaged::Ids},
 };
 use proto::raftpb::{self, MessageType};
 use server::{Exit, PeerEvent};
 use units::{Index, MemberId, Term};
-use upkeep::repair::Step;
+use upkeep::repair::{StartError, Step};
 
 impl World {
     pub(super) fn make_initial_members(&mut self) {
@@ -67,13 +67,20 @@ impl World {
     pub(super) fn start_member(&mut self, slot: usize) {
         let others = self.hosts.iter().enumerate().filter(|(at, other)| *at != slot && !other.removed);
         let seeds = others.map(|(_, other)| vec![other.peer_url.clone()]).collect();
+        let is_known_as_started = self.ledger.is_some() && self.is_known_as_started(slot);
         let host = &mut self.hosts[slot];
+        host.boot.is_known_as_started = is_known_as_started;
         // Inputs that were scheduled while the machine was down are not for this process.
         self.env.machines[slot].incarnation += 1;
         host.boot.ids = Ids { member_id: host.member_id, cluster_id: self.cluster_id };
         host.boot.seeds = seeds;
         let effects = match self.env.start_process(slot, &host.boot) {
             Ok(effects) => effects,
+            Err(StartError::Fault(Fault::Start(
+                refusal @ (Error::Bootstrapped(_) | Error::EarlierCluster { .. }),
+            ))) => {
+                return self.refused_to_bootstrap(slot, &refusal);
+            }
             Err(error) => return self.failed(slot, &format!("cannot start: {error}")),
         };
         let process = self.env.process(slot).expect("a process has started");
@@ -95,7 +102,7 @@ impl World {
         match self.ledger {
             None => self.check_start(slot),
             Some(_) if is_refill && revision == 1 => self.check_replacement(slot),
-            Some(_) => {}
+            Some(_) => self.check_bootstrap(slot),
         }
         self.observe(slot);
         self.effects(slot, effects);
@@ -135,6 +142,10 @@ impl World {
         if exit == Exit::Cloned && self.hosts[slot].is_clone {
             self.env.tell(format_args!("m{slot} exits because it is a copy of a running member."));
             self.hosts[slot].removed = true;
+        } else if exit == Exit::Stray && self.ledger.as_ref().is_some_and(|ledger| ledger.is_stray(slot)) {
+            self.env.tell(format_args!("m{slot} exits because it has founded a second cluster."));
+            self.env.count(Count::Stray);
+            self.hosts[slot].removed = true;
         } else if matches!(exit, Exit::Cloned | Exit::Stray) {
             self.env.fail(format!("m{slot} exits with {exit:?}"));
         } else if exit == Exit::Removed {
@@ -149,25 +160,32 @@ impl World {
     }
 
     pub(super) fn message(&mut self, to: usize, mut message: raftpb::Message) {
+        if self.arrives(to, &mut message) {
+            self.peer_event(to, PeerEvent::Messages(vec![message]));
+        }
+    }
+
+    /// Does what the receiver's transport does with a message. True if the server is to get it.
+    fn arrives(&mut self, to: usize, message: &mut raftpb::Message) -> bool {
         let numbers =
             [12, to as u64, message.r#type() as u64, message.term(), message.index(), message.commit()];
-        self.env.record(&numbers, || format!("m{to} <- {}", brief(&message)));
+        self.env.record(&numbers, || format!("m{to} <- {}", brief(message)));
         let Some(process) = &self.env.machines[to].process else {
             if let Some(from) = self.slot_of(message.sender()) {
                 self.unreachable(from, message.receiver(), true);
             }
-            return;
+            return false;
         };
         if process.member().state().members().is_removed(message.sender()) {
             // In production, the receiver responds to a removed sender with "410 Gone", and the sender then stops.
             if let Some(slot) = self.slot_of(message.sender()) {
                 self.peer_event(slot, PeerEvent::Removed);
             }
-            return;
+            return false;
         }
         // The transport keeps a tagged proposal away from a process that ignores tags.
         if message.term_tag().is_some() && !self.honors_tags(to) {
-            return;
+            return false;
         }
         if let Some(from) = self.slot_of(message.sender())
             && message.raft_term() != Term::ZERO
@@ -177,18 +195,14 @@ impl World {
                 PeerEvent::TermTags { id: message.sender(), honored: self.honors_tags(from) },
             );
         }
-        self.note_candidate(to, &message);
-        self.ledger.iter().for_each(|ledger| ledger.distort(to, &mut message));
-        self.env.machines[to].plant.received(&mut message);
+        self.note_candidate(to, message);
+        self.ledger.iter().for_each(|ledger| ledger.distort(to, message));
+        self.env.machines[to].plant.received(message);
         self.peer_event(to, PeerEvent::Connected(message.sender()));
-        let event = match message.r#type() {
-            MessageType::MsgSnap => transfer::received(&self.env.machines[to].disk, message),
-            _ => PeerEvent::Messages(vec![message]),
-        };
-        self.peer_event(to, event);
+        true
     }
 
-    /// One start in five imitates Go etcd or an earlier build, which ignore the term tags of proposals.
+    /// One start in five imitates Go etcd, which ignores the term tags of proposals.
     fn honors_tags(&self, slot: usize) -> bool {
         (self.env.machines[slot].incarnation + slot as u64) % 5 != 4
     }
@@ -254,12 +268,12 @@ impl World {
                 self.env.at(at, Event::Snapshot { from, incarnation, to, transfer, is_wrong });
             }
             Some(Err(error)) => self.faulted(from, &error.into()),
-            None => self.snapshot_sent(from, incarnation, peer, false),
+            None => self.snapshot_failed(from, incarnation, peer),
         }
     }
 
-    fn snapshot_sent(&mut self, from: usize, incarnation: u64, peer: MemberId, delivered: bool) {
-        let due = Due::Peer(PeerEvent::SnapshotSent { to: peer, delivered });
+    fn snapshot_failed(&mut self, from: usize, incarnation: u64, peer: MemberId) {
+        let due = Due::Peer(PeerEvent::SnapshotSent { to: peer, delivered: false });
         self.env.schedule.at(self.env.now + MS, Scheduled::Due { slot: from, incarnation, due });
     }
 
@@ -282,13 +296,15 @@ impl World {
         self.env.record(&[13, to as u64, u64::from(arrived.is_some())], || {
             format!("m{to} <- m{from} snapshot, whole: {}", arrived.is_some())
         });
-        self.snapshot_sent(from, incarnation, peer, arrived.is_some());
-        let Some((message, mut image)) = arrived else { return };
+        let Some((mut message, mut image)) = arrived else {
+            return self.snapshot_failed(from, incarnation, peer);
+        };
         if !self.plan.lies.is_empty() && !self.env.closing && self.env.draw.percent(20) {
             let at = self.env.draw.below(image.len() as u64) as usize;
             image[at] ^= 1 << self.env.draw.below(8);
             if !transfer::is_accepted(&message, &image) {
-                return self.env.tell(format_args!("m{to} refuses a damaged snapshot."));
+                self.env.tell(format_args!("m{to} refuses a damaged snapshot."));
+                return self.snapshot_failed(from, incarnation, peer);
             }
         }
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
@@ -296,8 +312,13 @@ impl World {
         let is_installing = self.env.member(to).is_some_and(|member| member.installing_index().is_some());
         self.hosts[to].snapshots += u64::from(!is_installing);
         let disk = self.env.machines[to].disk.clone();
+        let request = self.env.open_snapshot(from, peer);
         match transfer::save(&disk, &boot::layout(), &message, &image) {
-            Ok(()) => self.message(to, message),
+            Ok(()) => {
+                if self.arrives(to, &mut message) {
+                    self.peer_event(to, transfer::received(&disk, request, message));
+                }
+            }
             Err(error) => self.failed(to, &format!("received snapshot: {error}")),
         }
     }
@@ -335,7 +356,8 @@ impl World {
         if revision == host.noted || host.wrongness.is_wrong {
             return;
         }
-        match evidence::history(process.server.member_mut().state_mut(), host.noted + 1) {
+        let read = if self.ledger.is_some() { evidence::stored } else { evidence::history };
+        match read(process.server.member_mut().state_mut(), host.noted + 1) {
             Ok(changes) => {
                 host.noted = revision;
                 match &mut self.ledger {

@@ -4,6 +4,7 @@
 //! end, members must not differ in silence, and the side that the operator keeps must become the whole cluster.
 
 mod decision;
+mod emptied;
 mod ledger;
 
 pub use ledger::Ledger;
@@ -171,17 +172,17 @@ impl World {
         self.ledger().copies[slot].writes = writes.clone();
     }
 
-    /// False while the operator holds the member down. An empty founder also fails to start if a peer knows that it has run.
+    /// False while the operator holds the member down.
     pub(super) fn may_start(&mut self, slot: usize) -> bool {
-        let Some(ledger) = &self.ledger else { return true };
-        let host = &self.hosts[slot];
-        let knows_it = |peer| {
-            let own = self.env.member(peer).and_then(|member| member.state().members().get(host.member_id));
-            own.is_some_and(|own| !own.attributes.client_urls.is_empty())
-        };
-        let has_log =
-            wal::Wal::exists(&self.env.machines[slot].disk, &crate::boot::layout().wal_dir).unwrap_or(true);
-        !ledger.copies[slot].is_held && (has_log || host.boot.has_lost_data || !self.slots().any(knows_it))
+        self.ledger.as_ref().is_none_or(|ledger| !ledger.copies[slot].is_held)
+    }
+
+    /// True if one of the other initial members runs, and has this one's client URLs in its list.
+    pub(super) fn is_known_as_started(&self, slot: usize) -> bool {
+        let id = self.hosts[slot].member_id;
+        let mut own = (0..self.plan.initial_members)
+            .filter_map(|peer| self.env.member(peer)?.state().members().get(id));
+        own.any(|own| !own.attributes.client_urls.is_empty())
     }
 
     fn write_for_up_to(&mut self, duration_max: Micros) {

@@ -2,7 +2,7 @@
 
 use super::WorldScenario;
 use crate::{
-    boot::Features,
+    boot::{Features, Tokens},
     lie::Lie,
     liveness::{Liveness, Trouble},
     network::LinkQuality,
@@ -165,6 +165,14 @@ impl Plan {
         }
     }
 
+    /// Prepares a run of `world::mistakes::emptied`. A member that is far behind gets a snapshot.
+    pub fn add_lost_disks(&mut self, draw: &mut Rng) {
+        let limits = self.common.limits;
+        self.add_forks(false, draw);
+        self.initial_members = if draw.percent(30) { 1 } else { 3 };
+        self.common.limits = Limits { sends_from_wal: false, catchup_entries: draw.between(5, 30), ..limits };
+    }
+
     /// Prepares a run whose only faults are those of `world::returns`, and those of its links.
     pub fn add_returns(&mut self, draw: &mut Rng) {
         self.initial_members = if draw.percent(35) { 5 } else { 3 };
@@ -196,6 +204,18 @@ impl Plan {
         if draw.percent(80) {
             self.keep_log_in_memory();
         }
+    }
+
+    /// Prepares a run of `world::limits`. A member that is far behind often gets a snapshot.
+    pub fn add_limits(&mut self, draw: &mut Rng) {
+        use Fault::*;
+        self.initial_members = *draw.pick(&[1, 3, 3, 3, 3, 5]);
+        self.corruption_checks = Intervals::default();
+        self.common.voters_die = false;
+        self.common.duration = draw.between(3, 12) * SECOND;
+        self.common.limits.log_bytes_max = draw.between(20_000, 200_000);
+        self.common.faults =
+            vec![Kill, PowerLoss, Partition, BrokenLink, OneWay, IsolateLeader, SlowLinks, Pause];
     }
 
     /// The number of voters below which the operator removes none.
@@ -263,6 +283,10 @@ impl Plan {
             | WorldScenario::LostFiles
             | WorldScenario::LateLeader
             | WorldScenario::Clone => {}
+            WorldScenario::RevokedWatcher => {
+                self.features.tokens = Some(Tokens::Simple);
+                self.watchers = 1;
+            }
             WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),
             WorldScenario::BackupDuringInstall => {
                 // A plan that was drawn for another script keeps its whole log, and few clients would not fill that in time.

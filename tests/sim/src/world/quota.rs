@@ -116,7 +116,7 @@ impl World {
         self.write_numbered(slot, |_| Request::Put(pb::PutRequest { key, value, ..Default::default() }));
     }
 
-    fn compact(&mut self) {
+    pub(super) fn compact(&mut self) {
         if let Some(leader) = self.leader()
             && let Some(member) = self.env.member(leader)
         {
@@ -127,14 +127,14 @@ impl World {
         }
     }
 
-    fn move_leader_to(&mut self, slot: usize) {
+    pub(super) fn move_leader_to(&mut self, slot: usize) {
         if let Some(leader) = self.leader() {
             let id = self.hosts[slot].member_id;
             self.with_process(leader, |process, _| process.server.member_mut().transfer_leader(id));
         }
     }
 
-    fn pass(&mut self, duration: Micros) {
+    pub(super) fn pass(&mut self, duration: Micros) {
         self.env.at(self.env.now + duration, Event::Nothing);
         self.run_for(duration);
     }

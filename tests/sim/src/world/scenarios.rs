@@ -7,6 +7,7 @@ mod last_write;
 mod lost_files;
 mod outvoted;
 mod repairs;
+mod revoked;
 mod torn_commit;
 
 pub(super) use consensus::LateMessages;
@@ -78,6 +79,9 @@ listed! {
         DeposedWithBacklog,
         /// A member loses power soon after the last write. `--force-new-cluster` must keep that write.
         ForcedAfterLastWrite,
+        /// A watcher loses its access through `auth enable`, a permission, a role and its user. It must get no later event until it
+        /// has access again, and then miss none.
+        RevokedWatcher,
     }
 }
 
@@ -112,6 +116,7 @@ impl World {
             WorldScenario::LostProbe => self.lost_probe(leader, followers[0]),
             WorldScenario::DeposedWithBacklog => self.deposed_with_backlog(leader),
             WorldScenario::ForcedAfterLastWrite => self.force_after_last_write(),
+            WorldScenario::RevokedWatcher => self.revoke_watcher(),
             WorldScenario::TornCommit => self.tear_commit(),
             WorldScenario::SlowLeaderDatabase => self.slow_leader_database(leader),
             WorldScenario::BackupDuringInstall => self.backup_during_install(leader, followers[0]),

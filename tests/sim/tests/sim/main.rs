@@ -101,6 +101,11 @@ fn a_torn_commit_index_elects_no_second_leader() {
 }
 
 #[test]
+fn a_watcher_gets_no_event_without_a_permission() {
+    play(WorldScenario::RevokedWatcher);
+}
+
+#[test]
 fn a_forced_new_cluster_keeps_the_last_write() {
     play(WorldScenario::ForcedAfterLastWrite);
 }

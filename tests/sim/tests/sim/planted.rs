@@ -41,9 +41,11 @@ fn searches(bug: Bug) -> Vec<Search> {
         Bug::MarkAfterFailedRead => search(20, &["log damaged, waiting for a majority"]),
         Bug::UnverifiedSource => search(20, &["a source that the others contradict"]),
         Bug::RepairByVote => Search { mode: Mode::Mistakes, ..search(200, &["discards the last copy"]) },
-        Bug::UncheckedSnapshot | Bug::NoOverlap => {
-            Search { mode: Mode::Moments, ..search(100, &["data of the other past"]) }
-        }
+        Bug::UncheckedSnapshot => Search { mode: Mode::Moments, ..search(100, &["discards the last copy"]) },
+        Bug::NoOverlap => Search { mode: Mode::Moments, ..search(100, &["data of the other past"]) },
+        Bug::DiscardedDatabase => Search { mode: Mode::Emptied, ..search(40, &["discards the last copy"]) },
+        Bug::HastyFounder => Search { mode: Mode::Emptied, ..search(40, &["serves an empty store"]) },
+        Bug::ForgottenRefusal => Search { mode: Mode::Mistakes, ..search(200, &["a peer has refused it"]) },
         Bug::PartialList => search(200, &["two clusters"]),
         Bug::EarlyRemoval => search(200, &["removed without a successor that has caught up"]),
         Bug::CountedLearner => search(200, &["the other voters are no quorum"]),

@@ -20,3 +20,12 @@ fn the_quota_stops_a_runaway_writer_and_no_follower_that_catches_up_does() {
     assert!(totals.counted(Count::StoppedWriter) > LONG_SEEDS / 2);
     assert!(totals.counted(Count::StoppedByFollower) > LONG_SEEDS / 20);
 }
+
+#[test]
+fn limits_stop_runaway_writers_and_their_counts_are_exact() {
+    let Some(totals) = sound_totals(Mode::Limits, LONG_SEEDS) else { return };
+    for count in [Count::Recount, Count::RefusedByLimit] {
+        assert!(totals.counted(count) > 10 * LONG_SEEDS, "{count:?} came {} times", totals.counted(count));
+    }
+    assert!(totals.counted(Count::Snapshot) > LONG_SEEDS / 10);
+}

@@ -10,7 +10,7 @@ from .restore import NothingLeft, Restore
 from .site import STORE, TOKEN, Host, Site
 
 # These follow a loss of hosts, and print their steps. A seed ends with one of them.
-GUIDED = ["restore"] * 5 + ["restore --use", "restore --to-revision", "cluster recover"]
+GUIDED = ["restore"] * 5 + ["restore --use", "restore --to-revision", "restore from survivors"]
 UNGUIDED = ["etcdutl"] * 4 + ["--force-new-cluster", "empty hosts"] * 2
 # Two hosts with different pasts can send the operator to each other for ever. After this many turns, it takes --force.
 REPEATS_MAX = 2
@@ -78,9 +78,9 @@ class Night:
         intact = [host for host in site.serving if host.contents.writes and not host.contents.is_damaged]
 
         line = self.plain_line
-        if kind == "cluster recover" and intact:
+        if kind == "restore from survivors" and intact:
             host = site.draw.choice([host for host in intact if host.is_running] or intact)
-            line = f"quorate cluster recover --dry-run {site.directory_flags}{site.tls_flags}"
+            line = f"quorate restore {site.directory_flags}{site.tls_flags}"
         elif kind == "restore --to-revision" and STORE in self.at_hand and site.restorable:
             line += f" --to-revision {site.draw.choice(site.restorable)}"
         elif kind == "restore --use" and self.at_hand:

@@ -16,7 +16,7 @@ from .site import STORE, Host, Site
 # More commands than this mean that the refusals form a loop.
 COMMANDS_MAX = 14
 CHOICE = re.compile(r"--(use|to-revision|chain) ")
-SUCCESS = re.compile(r"Restored revision|Recovered: ")
+SUCCESS = re.compile(r"Restored revision")
 CHOSEN = r"^(\S+) .*, chosen"
 
 
@@ -66,7 +66,7 @@ class Restore:
         return {"data": self.before_mistake.get(self.host, self.host.contents)} | running
 
     def spoiled_line(self) -> str:
-        if not self.wrong_flag or "cluster recover" in self.line:
+        if not self.wrong_flag:
             return self.line
         if self.wrong_flag != "--use":
             return terminal.with_wrong(self.wrong_flag, self.site, self.host, self.line)
@@ -94,13 +94,12 @@ class Restore:
 
     def follow_refusal(self, said: str, *, is_mistaken: bool) -> None:
         site = self.site
-        if elsewhere := re.search(r"(?:on the member|Keep) (m\d)\b.* run on its host:\n +(.*)", said):
+        if elsewhere := re.search(r"on the member (m\d)\b.* run on its host:\n +(.*)", said):
             site.meet("sent to a survivor's host")
             self.host = site.host(elsewhere[1])
-            self.line = elsewhere[2]
-        elif "cluster recover" in self.line and "`quorate restore`" in said:
-            site.meet("sent from cluster recover to restore")
-            self.line = self.plain_line
+            # A member with users tells its directories only to root.
+            line = re.sub(r"--data-dir DIR\b", site.directory_flags, elsewhere[2])
+            self.line = line.replace("--use DIR", "--use data")
         elif offers := re.findall(r"^ +(--(?:use|chain) \S+)", said, re.MULTILINE):
             self.choose(offers, said, is_mistaken=is_mistaken)
         elif "are a majority" in said:

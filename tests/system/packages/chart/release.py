@@ -59,12 +59,6 @@ def flags(*values: str) -> list[str]:
     return [value if value.startswith("-") else f"--set={value}" for value in values]
 
 
-def chart_of(commit: str) -> str:
-    archive = Path(f"{commit}.tgz").resolve()
-    run("git", "-C", ROOT, "archive", "--prefix=quorate/", "--output", archive, f"{commit}:packaging/helm")
-    return str(archive)
-
-
 class Release:
     def __init__(self, namespace: str, shared: Path) -> None:
         self.namespace, self.name = namespace, "my-etcd"

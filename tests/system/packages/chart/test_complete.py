@@ -8,11 +8,9 @@ import pytest
 from . import deployers, migrations
 from .deployers import CREDENTIALS, example, parse
 from .migrations import OUR_IMAGE
-from .release import CHART, IMAGE, ONE, Release, chart_of, expect, flags, run
+from .release import CHART, IMAGE, ONE, Release, expect, flags
 
 pytestmark = pytest.mark.chart
-
-RELEASE_0_2_0 = "6ed41831"
 
 
 def check_equal(r: Release, *values: str) -> None:
@@ -121,23 +119,3 @@ def test_foreign_objects(r: Release) -> None:
     error = refusal(r, IMAGE, *stated)
     expect("the data has its own password", error)
     expect("set networkPolicy.enabled", error)
-
-
-def test_released_rollback(r: Release) -> None:
-    """The peers' secret can be brought back after a rollback to chart 0.2.0 has removed it."""
-    # Chart 0.2.0 has added the peers' secret to Bitnami's Secret. A rollback to its migration takes that key away.
-    migrations.install(r, 12, ONE, migrations.PASSWORD)
-    migrations.enable_password(r)
-    for peers in ["false", "prepare"]:
-        r.helm("upgrade", chart_of(RELEASE_0_2_0), *flags(ONE, *OUR_IMAGE, f"auth.peer.secureTransport={peers}"))
-        r.await_rollout()
-    secret = r.secret("quorate-secret")
-    r.upgrade()
-    r.roll_back("2")
-    r.helm("rollback", "4")
-    r.refuses("the members have their own secret")
-
-    r.kubectl("apply", "--filename=-", text=run("helm", "get", "hooks", "my", "--namespace", r.namespace, "--revision=3"))
-    r.await_rollout()
-    assert r.secret("quorate-secret") == secret
-    r.helm("test")

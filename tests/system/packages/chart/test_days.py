@@ -1,4 +1,4 @@
-"""The procedures of docs/kubernetes.md for a cluster that the chart has installed."""
+"""The procedures of docs/helm.md for a cluster that the chart has installed."""
 
 import json
 import re

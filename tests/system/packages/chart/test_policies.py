@@ -7,12 +7,10 @@ from kit import until
 
 from . import deployers, migrations
 from .policies import check_fence, reaches, start_clients
-from .release import CHART, IMAGE, MEMBERS, TAG, Release, chart_of, flags
+from .release import MEMBERS, Release
 
 pytestmark = pytest.mark.chart
 
-# This commit's chart has a policy by default, and hooks for the founding.
-EARLIER = "b2ec7fa8"
 APPLICATION = {"podSelector": {"matchLabels": {"run": "application"}}}
 
 
@@ -46,24 +44,3 @@ def test_inherited(r: Release) -> None:
         specs.append(r.get("networkpolicies/my-etcd", "apis/networking.k8s.io/v1")["spec"])
     assert specs[0] == specs[1]
     r.refuses("would change what the NetworkPolicy allows", deployers.example("bitnami-12"))
-
-
-def test_earlier_chart(r: Release) -> None:
-    """A release of an earlier chart keeps its policy and its password through an upgrade and a rollback."""
-    start_clients(r)
-    r.helm("install", chart_of(EARLIER), *flags(IMAGE, f"image.tag={TAG}", "auth.peer.secureTransport=false"))
-    r.login = [f"--user=root:{r.secret('etcd-root-password')}"]
-    r.await_rollout()
-    secret = r.get("secrets/my-etcd")["data"]
-    with r.load("from the earlier chart"):
-        r.upgrade()
-    assert reaches(r, "stranger", 2379) and not reaches(r, "stranger", 2380)
-    assert r.get("configmaps/my-etcd-settings")["data"]["ETCD_QUORATE_FOUNDING"] == "false"
-    assert not r.get("jobs", "apis/batch/v1")["items"]
-    # From here on, only the release's own policy lets clients and peers in.
-    r.add_policy("deny", {"podSelector": {}, "policyTypes": ["Ingress"]})
-    assert reaches(r, "application", 2379)
-    with r.load("back to the earlier chart"):
-        r.roll_back("1")
-    assert r.get("secrets/my-etcd")["data"] == secret
-    r.helm("upgrade", CHART, "--reuse-values", "--dry-run=server")

@@ -1,5 +1,6 @@
 """The chart's output and refusals. Only the last case needs nodes."""
 
+import itertools
 import json
 import re
 from pathlib import Path
@@ -47,6 +48,26 @@ def render(*values: str, check: bool = True) -> str:
 def objects(*values: str) -> dict[str, dict]:
     """Returns one object of each kind."""
     return {found["kind"]: found for found in yaml.safe_load_all(render(*values)) if found}
+
+
+def test_protections(chart, programs) -> None:
+    """A member accepts the settings of each combination of TLS values that the chart accepts."""
+    switches = [f"auth.client.{value}" for value in ["secureTransport=true", "existingSecret=c", "enableAuthentication=true", "caDemandsCertificates=true"]]
+    peers = ["auth.peer.secureTransport=false,auth.secret.existingSecret=", "auth.peer.secureTransport=prepare", "auth.peer.secureTransport=true"]
+    Path("size").write_text("3")
+    accepted = 0
+    for peer, *chosen in itertools.product(peers, *([None, switch] for switch in switches)):
+        values = [peer, *filter(None, chosen)]
+        if "kind: StatefulSet" not in render(*values, check=False):
+            continue
+        accepted += 1
+        env = objects(*values)["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["env"]
+        variables = [re.sub(r"\$\(\w+\)", "a", f"{one['name']}={one['value']}") for one in env if "value" in one]
+        variables.append("ETCD_QUORATE_CLUSTER_SIZE_FILE=size")
+        report = run("env", *variables, programs / "bin/quorate", "doctor", "--migrate", "--write-out=json", "--", "etcd", check=False)
+        expect('"migration"', report)
+        assert "migrate-setting" not in report, report
+    assert accepted == 26
 
 
 def test_conventions(chart) -> None:
@@ -120,7 +141,7 @@ def test_complete_values(chart) -> None:
 
 
 def test_pruned_secrets(chart) -> None:
-    """Without a cluster, values of chart 0.2.0 that name Bitnami's Secrets are refused only if the sync may prune a key."""
+    """Without a cluster, values that name Bitnami's Secrets are refused only if the sync may prune a key."""
     first_sync = ["auth.rbac.existingSecret=my-etcd", "auth.token.type=jwt", "auth.token.privateKey.existingSecret=my-etcd-jwt-token",
                   "clusterVersion=3.6", "auth.peer.secureTransport=false", "auth.secret.existingSecret="]
     for name in ["my-etcd", "my-etcd-jwt-token"]:

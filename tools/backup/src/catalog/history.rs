@@ -141,7 +141,7 @@ pub fn timelines<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Timelin
     timelines
 }
 
-/// True for a chain of an earlier build, which left no notes. A chain may get log objects before its notes, but nothing else.
+/// True for a chain that was stored without notes. A chain may get log objects before its notes, but nothing else.
 fn is_untraced(chain: &Chain) -> bool {
     !chain.has(Note::Traced)
         && chain.objects().any(|object| matches!(object.kind, Kind::Base { .. } | Kind::Hash { .. }))

@@ -30,11 +30,7 @@ pub fn serve(address: &str, reports: Arc<Reports>, started: Instant) -> io::Resu
             if connections.len() == CONNECTIONS_MAX {
                 connections.join_next().await;
             }
-            let Ok((stream, _)) = listener.accept().await else {
-                time::sleep(Duration::from_secs(1)).await;
-                continue;
-            };
-            link::tcp::Profile::Go.apply(&stream);
+            let stream = link::tcp::accept(&listener, link::tcp::Profile::Go).await;
 
             let reports = reports.clone();
             let service = service_fn(move |request| {

@@ -8,12 +8,12 @@ use std::{
 };
 
 use cobra::exit::{self, Failure, Outcome, bad_args};
-use ctl::{Session, TOOL_LOGGER as LOGGER};
 use follow::{
     Interrupt, Remote,
     flags::{DATA_DIR, WAL_DIR},
 };
 use notation::os_error;
+use session::{Session, logging::TOOL as LOGGER};
 
 use super::{machine::Machine, metrics_page, table::Invocation, writer_options::WriterOptions};
 use crate::{
@@ -120,25 +120,22 @@ fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Fail
     }
 
     let path = PathBuf::from(run.flags.string("password-file"));
-    let password = follow::read_password(&path).map_err(exit::with(exit::BAD_ARGS))?;
+    let password = config::read_password_file(&path)
+        .map_err(follow::Error::PasswordFile)
+        .map_err(exit::with(exit::BAD_ARGS))?;
     // Without this flag, the session would prompt for the password.
     let flag = run.flags.lookup("password").expect("it is a connection flag");
     run.flags.set(flag, &password).map_err(bad_args)?;
 
-    let mut session = Session::open(run)?;
-    let client::Login::Password { user, .. } = &mut session.config.login else {
-        return Err(bad_args("--password-file needs --user"));
-    };
-    *user = without_password(user, &password).to_owned();
-    Ok((session, Some(path)))
-}
-
-/// Removes an evident password from `--user`. A shell may export `ETCDCTL_USER=root:PASSWORD` for other commands, and Go
-/// etcd logs the name of a failed login.
-fn without_password<'a>(user: &'a str, password: &str) -> &'a str {
-    match user.split_once(':') {
-        Some((name, rest)) if rest == password || name == "root" => name,
-        _ => user,
+    let session = Session::open(run)?;
+    match &session.config.login {
+        // A shell may export `ETCDCTL_USER=NAME:PASSWORD` for other commands, and Go etcd logs the name of a failed login.
+        client::Login::Password { user, .. } if user.contains(':') => Err(bad_args(
+            "beside --password-file, --user and ETCDCTL_USER take only a name, without a colon; for a name that has a \
+             colon, set ETCDCTL_PASSWORD instead",
+        )),
+        client::Login::Password { .. } => Ok((session, Some(path))),
+        _ => Err(bad_args("--password-file needs --user")),
     }
 }
 
@@ -211,16 +208,4 @@ fn archive(options: &WriterOptions<'_>) -> Result<Archive, Failure> {
         _ => location.open(access),
     }?;
     Ok(Archive { store, keys })
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn only_an_evident_password_is_removed_from_a_name() {
-        let names = ["app:secret", "root:outdated", "system:backup"];
-        assert_eq!(
-            names.map(|user| super::without_password(user, "secret")),
-            ["app", "root", "system:backup"]
-        );
-    }
 }

@@ -64,13 +64,13 @@ impl Keys {
                 true => "--identity takes the name of a file, and not the key itself".to_owned(),
                 false => format!("--identity {path:?}: {}", os_error(&error)),
             })?;
-        self.add_identities(&String::from_utf8_lossy(&text))
-            .map_err(|reason| format!("--identity {path:?}: {reason}"))
+        self.add_identities(&text).map_err(|reason| format!("--identity {path:?}: {reason}"))
     }
 
-    pub fn add_identities(&mut self, text: &str) -> Result<(), String> {
+    pub fn add_identities(&mut self, file: impl AsRef<[u8]>) -> Result<(), String> {
+        let text = notation::text::decode_ascii(file.as_ref()).map_err(|error| error.to_string())?;
         let before = self.identities.len();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if !line.is_empty() && !line.starts_with('#') {
                 let identity: Identity = line
                     .parse()

@@ -58,8 +58,15 @@ impl Cloud {
         let bucket = settings.build(bucket)?;
         let secrets = settings.secrets();
         let ca_variable = settings.ca_variable();
-        let bucket = bucket
-            .map_err(|error| described(format!("open {shown}"), &error, &secrets, ca_variable).to_string())?;
+        let bucket = bucket.map_err(|error| match causes(&error).find_map(|cause| cause.downcast_ref::<serde_json::Error>()) {
+            // The parser quotes a value of the wrong type, which is the whole key if that was encoded twice.
+            Some(json) if json.is_data() => format!(
+                "open {shown}: the credentials are not the JSON of a key; a field is missing or invalid at line {}, column {}",
+                json.line(),
+                json.column()
+            ),
+            _ => described(format!("open {shown}"), &error, &secrets, ca_variable).to_string(),
+        })?;
 
         Ok(Cloud {
             bucket,
@@ -164,10 +171,13 @@ impl Store for Cloud {
     }
 }
 
+fn causes(error: &object_store::Error) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+    std::iter::successors(Some(error as &(dyn std::error::Error + 'static)), |error| error.source())
+}
+
 fn described(operation: String, error: &object_store::Error, secrets: &[String], ca_variable: &str) -> Error {
-    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let text = error.to_string();
-    let root = causes.last().map(ToString::to_string).unwrap_or_default();
+    let root = causes(error).last().map(ToString::to_string).unwrap_or_default();
     // The outer text does not always include the root cause.
     Error::of_response(operation, if text.contains(&root) { &text } else { &root }, secrets, ca_variable)
 }

@@ -3,7 +3,6 @@
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, Permissions},
-    hash::{BuildHasher as _, RandomState},
     io::{self, ErrorKind, Write as _},
     os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
@@ -44,7 +43,7 @@ impl Directory {
 
         // Another host may write the same object meanwhile.
         let mut partial = path.as_os_str().to_owned();
-        partial.push(format!(".{:016x}{PARTIAL}", RandomState::new().hash_one(())));
+        partial.push(format!(".{:016x}{PARTIAL}", getrandom::u64().map_err(io::Error::other)?));
         let mut file = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&partial)?;
         if is_shared(folder) {
             let _fixed_by_the_mount = file.set_permissions(Permissions::from_mode(SHARED_FILE_MODE));

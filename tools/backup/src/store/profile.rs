@@ -8,7 +8,7 @@ pub fn credentials(file: &str, profile: &str) -> Vec<(String, String)> {
     let is_heading = |line: &str| {
         line.strip_prefix('[').and_then(|rest| rest.split(']').next()).map(str::trim) == Some(profile)
     };
-    let lines = file.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = file.lines().map(str::trim);
     let section =
         lines.skip_while(|line| !is_heading(line)).skip(1).take_while(|line| !line.starts_with('['));
 

@@ -94,11 +94,14 @@ impl Error {
         let lower = text.to_lowercase();
         let sign = SIGNS.iter().find(|(_, words)| words.iter().any(|word| lower.contains(word)));
 
-        let mut detail = match (element(text, "Code"), element(text, "Message")) {
+        // Before any part of the text is cut: the rest of a secret would no longer match.
+        let text = &secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "[hidden]"));
+        let detail = match (element(text, "Code"), element(text, "Message")) {
             (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
             // Azure's signature is in the query of the request's URL, and a long path would crowd out the cause.
             _ => text
                 .split(' ')
+                .map(|word| if notation::has_url_password(word) { "[hidden]" } else { word })
                 .map(|word| word.split('?').next().unwrap_or(word))
                 .map(|word| match word.match_indices('/').nth(3) {
                     Some((end, _)) if word.contains("://") => &word[..end],
@@ -108,10 +111,6 @@ impl Error {
                 .join(" "),
         };
 
-        // Before the text is cut: a part of a secret would no longer match.
-        for secret in secrets {
-            detail = detail.replace(secret, "[hidden]");
-        }
         let mut detail: String =
             detail.chars().map(|c| if c.is_control() { ' ' } else { c }).take(DETAIL_CHARS_MAX).collect();
 

@@ -21,6 +21,10 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A variable holds a credential if its name has one of these parts.
 const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 
+/// The variables that name the file of a Google key. `object_store` quotes a path that it cannot open.
+const KEY_FILE_VARIABLES: [&str; 3] =
+    ["GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
+
 struct Provider {
     scheme: &'static str,
     /// The prefix of its environment variables.
@@ -86,6 +90,12 @@ impl Settings {
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
         let mut settings = Settings { scheme, variables, retry };
 
+        for name in KEY_FILE_VARIABLES {
+            if let Some(path) = settings.get(name) {
+                std::fs::metadata(path).map_err(|error| unreadable(name, &error))?;
+            }
+        }
+
         let is_complete = |settings: &Settings| {
             credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()))
         };
@@ -108,15 +118,16 @@ impl Settings {
 
     fn read_profile(&mut self) -> Result<(), String> {
         let file = match self.get("AWS_SHARED_CREDENTIALS_FILE") {
-            Some(path) => std::fs::read(path)
-                .map_err(|error| format!("AWS_SHARED_CREDENTIALS_FILE {path:?}: {}", os_error(&error)))?,
+            Some(path) => {
+                std::fs::read(path).map_err(|error| unreadable("AWS_SHARED_CREDENTIALS_FILE", &error))?
+            }
             None => std::env::home_dir()
                 .and_then(|home| std::fs::read(home.join(".aws/credentials")).ok())
                 .unwrap_or_default(),
         };
 
         let found = profile::credentials(
-            &String::from_utf8_lossy(&file),
+            &notation::text::decode_lossy(&file),
             self.get("AWS_PROFILE").unwrap_or("default"),
         );
         if found.is_empty()
@@ -222,6 +233,11 @@ impl Settings {
             Some(_) => Err("AWS_REQUEST_CHECKSUM_CALCULATION must be when_supported or when_required".into()),
         }
     }
+}
+
+/// The text leaves the path out, because it may be the credentials by mistake.
+fn unreadable(variable: &str, error: &std::io::Error) -> String {
+    format!("{variable}: {}; give the path of a file that holds the credentials", os_error(error))
 }
 
 fn boxed(store: impl ObjectStore) -> Box<dyn ObjectStore> {

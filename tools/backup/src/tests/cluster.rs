@@ -351,7 +351,7 @@ impl Cluster {
         self.nodes[n].process = self.nodes[n].process.wrapping_add(1);
     }
 
-    /// Does what `cluster recover` does with one member's log, or with a label what `quorate restore` does.
+    /// Does what `quorate restore` does with one member's log, or, given a label, with a backup.
     pub fn recover(&mut self, n: usize, label: Option<Vec<u8>>) {
         let kept = self.history()[..self.nodes[n].matching.0 as usize].to_vec();
         let replica = replay(&kept);

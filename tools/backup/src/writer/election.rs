@@ -21,9 +21,9 @@ mod listing;
 mod takeover;
 mod watched;
 
-use ctl::TOOL_LOGGER as LOGGER;
 use follow::Probe;
 use notation::hex;
+use session::logging::TOOL as LOGGER;
 use units::MemberId;
 
 pub use advice::{Advice, Resumption};

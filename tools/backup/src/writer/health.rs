@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ctl::TOOL_LOGGER as LOGGER;
+use session::logging::TOOL as LOGGER;
 
 use super::{context::Context, election::WRITER_TIMEOUT, maintenance::ChainHealth, shipper::Shipper};
 use crate::format::name::{ChainName, Digest};

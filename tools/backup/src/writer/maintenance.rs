@@ -1,6 +1,6 @@
 //! The writer's occasional work on the whole store: retention, and verification.
 
-use ctl::TOOL_LOGGER as LOGGER;
+use session::logging::TOOL as LOGGER;
 
 use super::{
     context::{Context, Verification},

@@ -6,9 +6,13 @@ use std::{
     time::Duration,
 };
 
-use ctl::TOOL_LOGGER as LOGGER;
 use jiff::Timestamp;
-use notation::prometheus::{head, label_text, sample};
+use registry::{
+    family::{Labelled, Render as _, labelled},
+    text::measured,
+    value::Counter,
+};
+use session::logging::TOOL as LOGGER;
 
 use crate::{
     error::Error,
@@ -189,11 +193,10 @@ impl Reports {
         let figures = self.figures();
         let mut page = String::new();
         let age = |time: Option<(Timestamp, Duration)>| match time {
-            Some((time, known)) => format!(
-                "{:.3}",
+            Some((time, known)) => {
                 now.duration_since(time).as_secs_f64().max(uptime.saturating_sub(known).as_secs_f64())
-            ),
-            None => "+Inf".to_owned(),
+            }
+            None => f64::INFINITY,
         };
 
         for (name, kind, help, value) in [
@@ -213,46 +216,39 @@ impl Reports {
                 "writing",
                 "gauge",
                 "1 on the active agent, and 0 on a standby.",
-                u8::from(figures.is_writing).to_string(),
+                u8::from(figures.is_writing).into(),
             ),
             (
                 "shipped_entries_total",
                 "counter",
                 "The raft log entries that this agent has uploaded.",
-                figures.entries.to_string(),
+                figures.entries as f64,
             ),
             (
                 "stored_bytes_total",
                 "counter",
                 "The bytes that this agent has uploaded.",
-                figures.stored_bytes.to_string(),
+                figures.stored_bytes as f64,
             ),
             (
                 "gaps_total",
                 "counter",
                 "The number of chains that this agent could not continue.",
-                figures.gaps.to_string(),
+                figures.gaps as f64,
             ),
         ] {
-            let name = format!("quorate_backup_{name}");
-            head(&mut page, &name, help, kind);
-            sample(&mut page, &name, "", value);
+            page += &measured(&format!("quorate_backup_{name}"), kind, help, "", value);
         }
 
-        let name = "process_start_time_seconds";
-        head(&mut page, name, "Start time of the process since unix epoch in seconds.", "gauge");
-        sample(&mut page, name, "", now.checked_sub(uptime).unwrap_or(now).as_second());
+        let started = now.checked_sub(uptime).unwrap_or(now).as_second() as f64;
+        page += &measured("process_start_time_seconds", "gauge", "Unix time of the start.", "", started);
 
-        let name = "quorate_backup_failures_total";
-        head(
-            &mut page,
-            name,
-            "The failed attempts, by `activity`. The agent's log has the cause.",
-            "counter",
-        );
+        let help = "The failed attempts, by `activity`. The agent's log has the cause.";
+        let failures: Labelled<Counter, 1> = labelled("quorate_backup_failures_total", help, ["activity"]);
         for (ActivityText { label, .. }, count) in ACTIVITIES.iter().zip(figures.failures) {
-            sample(&mut page, name, &label_text(&["activity"], &[label]), count);
+            failures.with([label]).raise(count);
         }
+        failures.render(&mut page);
         page
     }
 }
@@ -268,8 +264,8 @@ mod tests {
         let helps = page.lines().filter_map(|line| line.strip_prefix("# HELP quorate_")?.split_once(' '));
         let rows = helps.map(|(name, help)| [format!("`quorate_{name}`"), help.to_owned()]);
         manual::check(
-            "backup.md",
-            &[manual::Table::new("## Monitor the backup", ["metric", "meaning"], rows)],
+            "reference/backup-metrics.md",
+            &[manual::Table::new("## Metrics", ["metric", "meaning"], rows)],
         );
     }
 }

@@ -17,7 +17,7 @@ use crate::{
     error::Error,
     format::{
         name::{ChainName, Digest, Kind, LogRange, Note, Object},
-        payload::{Header, Payload, TimeMark, hex},
+        payload::{Header, Payload, TimeMark},
     },
 };
 use extras::Extras;
@@ -88,7 +88,7 @@ impl Shipper {
         let root = LogRange { from: time, until: time, revision, last, writer, previous: Digest::NONE };
         let header = Header {
             marks: vec![TimeMark::new(time, last.index, revision)],
-            base_sha256: Some(hex(&base.checksum)),
+            base_sha256: Some(hex::encode(base.checksum)),
             ..Header::default()
         };
 

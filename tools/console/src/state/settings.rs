@@ -3,7 +3,7 @@
 use std::{path::PathBuf, rc::Rc, time::Duration};
 
 use client::Config;
-use ctl::Shell;
+use session::Shell;
 
 use super::{board::Board, store::Store};
 

@@ -1,10 +1,10 @@
 //! Shows what a backup can restore.
 
 use backup::{ChainSummary, Inventory, Span, moment};
-use doctor::span;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use notation::si_size;
+use terminal::span;
 use terminal::{argument, counted, line, name};
 
 use super::{

@@ -143,12 +143,7 @@ fn parent(key: &[u8]) -> &[u8] {
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u8> = text
-        .chars()
-        .filter(|c| !c.is_whitespace())
-        .map(|c| Some(c.to_digit(16)? as u8))
-        .collect::<Option<_>>()?;
-    digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    hex::decode(text.replace(char::is_whitespace, "")).ok()
 }
 
 fn sheet(console: &Console, title: &str, key: &[u8], content: Markup) -> Reply {

@@ -34,7 +34,7 @@ const TABS: [(Tab, &str, &str); 6] = [
 ];
 
 /// The findings that make the headline, in the order of how much they hurt.
-const HEADLINES: [(&str, &str); 19] = [
+const HEADLINES: [(&str, &str); 20] = [
     ("no-answer", "No member answers"),
     ("quorum-lost", "The quorum is lost"),
     ("no-leader", "There is no leader"),
@@ -50,6 +50,7 @@ const HEADLINES: [(&str, &str); 19] = [
     ("member-stalled", "A member accepts no writes"),
     ("member-repairing", "A member is repairing its data"),
     ("disk-full", "A disk is nearly full"),
+    ("limit-reached", "Writes to a prefix are refused"),
     ("quota-near", "The database is nearly full"),
     ("certificate-expiry", "A certificate needs renewal"),
     ("writes-unknown", "It is unknown whether writes succeed"),

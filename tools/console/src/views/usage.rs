@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use keys::usage::{Size, Source, Usage};
 use maud::{Markup, html};
 use notation::si_size;
-use terminal::{counted, grouped, line, name};
+use terminal::{counted, grouped, name};
 use tokio::time::sleep;
 use top::{Load, Named};
 
@@ -44,7 +44,7 @@ const WAIT_STEP: Duration = Duration::from_millis(10);
 const LOAD_ROWS_MAX: usize = 8;
 const LOAD_MS: u64 = 5000;
 
-fn to_usage(prefix: &[u8]) -> Link {
+pub(super) fn to_usage(prefix: &[u8]) -> Link {
     Link::to("usage").key("prefix", prefix)
 }
 
@@ -68,6 +68,9 @@ pub fn page(console: &Console, params: &Params) -> Reply {
                 }
             }
             (region(&sizes_link(params), loading("Measuring")))
+        }
+        section.card {
+            header { h2 { "Limits of prefixes" } } (region(&Link::to("limits.part"), loading("Asking the members")))
         }
         section.card {
             header { h2 { "Which clients send the most requests" } } (region(&Link::to("load.part"), loading("Asking the members")))
@@ -286,7 +289,7 @@ pub async fn load(console: &Console) -> Part {
 
 fn callers(load: &Load) -> Markup {
     let unseen = html! {
-        @for it in &load.unseen { p.muted { "Not counted: " (name(&it.member)) ": " (line(&it.reason)) } }
+        @for it in &load.unseen { p.muted { "Not counted: " (it.text()) } }
     };
     if load.members.is_empty() {
         return empty(Icon::LOCK, "No member has reported its counters", unseen);

@@ -58,6 +58,7 @@ async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
         "leases" => leases::part(console, params).await,
         "users" => users::part(console, params).await,
         "sizes" => usage::sizes(console, params).await,
+        "limits" => crate::views::limits::part(console).await,
         "load" => usage::load(console).await,
         "backups" => backups::part(console),
         "plan" if console.settings.may_write => undo::plan(console, params).await,

@@ -3,12 +3,12 @@
 use backup::{LatestState, Prospect};
 use terminal::argument;
 
-use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::{Shell, Steps as _},
     survey::{Backup, Survey},
 };
+use terminal::span;
 
 /// The age from which a backup is a warning. A writer is at most 10 s behind, even when idle.
 const AGE_WARNING_SECONDS: i64 = 60;

@@ -1,11 +1,11 @@
 //! Compares the members' clocks with this host's. Raft and leases do not use them, but certificates, JWTs and backups do.
 
-use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::Shell,
     survey::{Member, Survey},
 };
+use terminal::span;
 
 /// A difference of this many seconds is a warning: a tenth of a JWT's default lifetime.
 const WARNING_SECONDS: i64 = 30;

@@ -1,11 +1,11 @@
 //! Checks a member's process and its past: descriptors, repairs, failed reads, old data and the state in which it was started.
 
-use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step, names},
     shell::Shell,
     survey::Survey,
 };
+use terminal::span;
 
 /// A member keeps this many descriptors for itself, and accepts no client beyond the rest.
 const RESERVED_DESCRIPTORS: f64 = 150.0;

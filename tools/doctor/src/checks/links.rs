@@ -10,7 +10,7 @@ use terminal::{argument, name};
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::{Shell, Steps as _},
-    survey::{Answer, Member, Survey},
+    survey::{Answer, HandshakeError, Member, PortState, Silence, Survey},
 };
 
 /// A member has this many seconds after its start to connect to its peers.
@@ -101,8 +101,73 @@ fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {
     Some(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]))
 }
 
-fn peer_chain(member: &Member) -> Option<&tls::Summary> {
-    member.handshakes.iter().filter(|it| it.is_peer).find_map(|it| Some(&it.outcome.as_ref().ok()?.chain))
+fn chain(member: &Member, is_peer: bool) -> Option<&tls::Summary> {
+    let on_port = member.handshakes.iter().filter(|it| it.is_peer == is_peer);
+    on_port.filter_map(|it| it.outcome.as_ref().ok()).map(|presented| &presented.chain).next()
+}
+
+/// Says how a certificate differs from `others`, which work.
+fn oddity(own: &tls::Summary, others: &[&tls::Summary]) -> Option<String> {
+    let usual = &others.first()?.issuer;
+    if others.iter().all(|it| it.issuer.differs_from(&own.issuer) && !it.issuer.differs_from(usual)) {
+        return Some(format!(
+            "is from another CA ({}) than those of its peers ({})",
+            name(&own.issuer.common_name),
+            name(&usual.common_name)
+        ));
+    }
+
+    let error = own.host_error.as_ref()?;
+    let others_fit = others.iter().all(|it| it.host_error.is_none());
+    others_fit.then(|| format!("is for another host: {error}"))
+}
+
+/// Reports a running member whose certificate keeps the doctor out, so that it cannot report its own faults.
+pub fn server_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
+    let others: Vec<_> = survey.answering().filter_map(|(other, _)| chain(other, false)).collect();
+    let silent =
+        survey.members.iter().filter(|it| it.answer.is_none() && survey.is_running(it) == Some(true));
+
+    for member in silent {
+        // A member whose clock is wrong issues itself a certificate for another day.
+        if report.names(&["wrong-clock"], member) {
+            continue;
+        }
+
+        let fault = chain(member, false).and_then(|own| oddity(own, &others));
+        // A port may show its certificate before it refuses the caller, so the failed call counts too.
+        let mut outcomes = member.handshakes.iter().filter(|it| !it.is_peer).map(|it| &it.outcome);
+        let refusal = match (outcomes.next(), &member.silence) {
+            (Some(Err(error @ HandshakeError::Unsupported(_))), _) => Some(error.to_string()),
+            (Some(Ok(_)), Some(Silence { reason, port: PortState::Rejecting })) if fault.is_none() => {
+                Some(reason.clone())
+            }
+            _ => None,
+        };
+        if let Some(error) = refusal
+            && !others.is_empty()
+        {
+            let message = format!(
+                "{} refuses the TLS handshake that the other members accept: {error}",
+                member.label()
+            );
+            let advice = "Read its log, and repair the certificate, CA file or revocation list that it names (docs/tls.md).";
+            let finding = Finding::new("server-certificate", Severity::Warning, message);
+            report.add(finding.about([member]).fix([Step::note(advice)]));
+        }
+
+        let Some(fault) = fault else { continue };
+        let message = format!("the certificate on the client port of {} {fault}", member.label());
+        let advice = Step::note(format!(
+            "Overwrite the files of its --cert-file and --key-file with a certificate for {}. If it uses the same \
+             certificate for its peers, do so before any member restarts. If you are replacing the CA, give this \
+             command both CAs (docs/tls.md).",
+            member.client_urls.join(",")
+        ));
+        report.add(
+            Finding::new("server-certificate", Severity::Warning, message).about([member]).fix([advice]),
+        );
+    }
 }
 
 fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
@@ -112,25 +177,14 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
 
     // The CA files of Go etcd are out of sight, so the certificates that work stand in for them.
     let seen = || {
-        let own = peer_chain(member)?;
+        let own = chain(member, true)?;
         if survey.is_running(member).is_none() && !member.is_hanging() {
             return None;
         }
 
         let working = survey.witnesses().filter(|(other, _)| other.id != member.id);
-        let others: Vec<&tls::Summary> = working.filter_map(|(other, _)| peer_chain(other)).collect();
-        let usual = &others.first()?.issuer;
-        if others.iter().all(|it| it.issuer.differs_from(&own.issuer) && !it.issuer.differs_from(usual)) {
-            return Some(format!(
-                "is from another CA ({}) than those of its peers ({})",
-                name(&own.issuer.common_name),
-                name(&usual.common_name)
-            ));
-        }
-
-        let error = own.host_error.as_ref()?;
-        let others_fit = others.iter().all(|it| it.host_error.is_none());
-        others_fit.then(|| format!("is for another host: {error}"))
+        let others: Vec<&tls::Summary> = working.filter_map(|(other, _)| chain(other, true)).collect();
+        oddity(own, &others)
     };
 
     let message = format!("the peer certificate of {} {}", member.label(), reported.or_else(seen)?);
@@ -145,6 +199,45 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
         )
     };
     Some(Finding::new("peer-certificate", Severity::Critical, message).fix([Step::note(advice)]))
+}
+
+/// Reports the faults that members find in their own files. Open connections hide those until the next restart.
+pub fn own_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        if answer.last.metric("quorate_certificate_file_unusable") == Some(1.0) {
+            let message =
+                format!("a certificate, key, CA file or revocation list of {} is unusable", member.label());
+            let advice = Step::note(
+                "Before any member restarts, repair the file that its log names (docs/tls.md, \"File formats\").",
+            );
+            report.add(
+                Finding::new("certificate-file", Severity::Warning, message).about([member]).fix([advice]),
+            );
+        }
+
+        let refusal =
+            member.metrics().and_then(|metrics| metrics.raised("quorate_peer_certificate_refused").next());
+        if let Some(refusal) = refusal
+            && survey.members.len() > 1
+            && !report.names(&["peer-certificate"], member)
+        {
+            let message = format!(
+                "peers would refuse the peer certificate of {} {}",
+                member.label(),
+                refusal.label("detail")
+            );
+            let advice = Step::note(format!(
+                "Before any member restarts, give it a certificate for {} with the usages serverAuth and clientAuth, from \
+                 the CA in the members' --peer-trusted-ca-file (docs/tls.md).",
+                member.peer_urls.join(",")
+            ));
+            report.add(
+                Finding::new("peer-certificate-unfit", Severity::Warning, message)
+                    .about([member])
+                    .fix([advice]),
+            );
+        }
+    }
 }
 
 fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Finding> {

@@ -1,11 +1,11 @@
 //! Checks whether clients wait for memory, or were disconnected or refused for it. Go etcd has no such metrics.
 
-use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::Shell,
     survey::Survey,
 };
+use terminal::span;
 
 const WAITING: &str = "quorate_client_memory_waiting_seconds";
 const EVICTIONS: &str = "quorate_client_memory_evictions_total";

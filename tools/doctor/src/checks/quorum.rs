@@ -115,9 +115,9 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
         if !survey.rival_members.is_empty() {
             message += &format!(", on {}", survey.rival_members.join(", "));
         }
-        let compare = shell
-            .run("quorate cluster keep", &survey.endpoints())
-            .only("To choose the cluster to keep (docs/auto.md, \"The lost members return\"):");
+        let compare = shell.run("quorate cluster keep", &survey.endpoints()).only(
+            "To choose the cluster to keep (docs/split-brain.md, \"Old members return after a restore\"):",
+        );
         report.add(
             Finding::new("rival-cluster", Severity::Critical, message)
                 .figure(rivals, "clusters")

@@ -169,7 +169,7 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
         Some(urls) => urls.split(',').collect(),
         None => {
             let cause = match member.is_quorate() {
-                Some(true) => "which Quorate shows only to root, and only since version 0.4.0",
+                Some(true) => "which Quorate shows only to root",
                 _ => "which may be in a variable or a file",
             };
             report.skip(

@@ -1,14 +1,14 @@
 //! Checks the room for data: the disks, the quota and the compaction.
 
 use notation::si_size;
-use terminal::{argument, grouped};
+use terminal::{argument, grouped, name};
 
-use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::{Shell, Steps as _},
     survey::{Answer, Disk, Member, Reading, Survey},
 };
+use terminal::span;
 
 /// The share of the quota from which a database file is a warning. The members log at this share and at the next.
 const QUOTA_WARNING_SHARE: f64 = 0.8;
@@ -21,7 +21,13 @@ const LOG_BYTES: f64 = 1e9;
 /// Growth is a warning if it reaches the quota within this many seconds.
 const FORECAST_SECONDS: f64 = 3600.0;
 /// Below this share of the quota, growth is no warning: any burst of writes would be one.
-const FORECAST_SHARE_MIN: f64 = 0.5;
+const FORECAST_SHARE_MIN: f64 = 0.1;
+/// The same share for a growth that was measured only between the doctor's two readings, as on Go etcd.
+const MEASURED_FORECAST_SHARE_MIN: f64 = 0.5;
+/// Below this share of the quota, a database under the alarm NOSPACE has room again.
+const AMPLE_SHARE: f64 = 0.5;
+/// A refused compaction is reported for this many seconds, which allows for a client that compacts once an hour.
+const REFUSAL_SECONDS_MAX: f64 = 2.0 * 3600.0;
 /// Compaction counts as missing after this many seconds without one, which allows for a daily job.
 const COMPACTION_SECONDS_MAX: f64 = 25.0 * 3600.0;
 /// History is a warning from this many old versions.
@@ -127,7 +133,11 @@ fn full_in(answer: &Answer, quota: i64) -> Option<f64> {
     let now = answer.last.file_bytes()?;
     let measured = (now > before)
         .then(|| (quota - now).max(0) as f64 * answer.interval.as_secs_f64() / (now - before) as f64);
-    answer.last.metric("quorate_db_full_in_seconds").filter(|seconds| *seconds >= 0.0).or(measured)
+    own_estimate(answer).or(measured)
+}
+
+fn own_estimate(answer: &Answer) -> Option<f64> {
+    answer.last.metric("quorate_db_full_in_seconds").filter(|seconds| *seconds >= 0.0)
 }
 
 /// The share of its quota that a member's database file takes.
@@ -162,6 +172,8 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         message += &format!("; at its present growth it will be full in {}", span(seconds));
     }
 
+    let share_min =
+        if own_estimate(answer).is_some() { FORECAST_SHARE_MIN } else { MEASURED_FORECAST_SHARE_MIN };
     let finding = match seconds {
         _ if is_raised => {
             let message = format!("the alarm NOSPACE is raised, so the cluster refuses writes; {message}");
@@ -171,7 +183,7 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
             Finding::new("quota-near", Severity::critical_if(share >= QUOTA_CRITICAL_SHARE), message)
                 .figure(share * 100.0, "percent")
         }
-        Some(seconds) if seconds < FORECAST_SECONDS && share >= FORECAST_SHARE_MIN => {
+        Some(seconds) if seconds < FORECAST_SECONDS && share >= share_min => {
             Finding::new("quota-soon", Severity::Warning, message).figure(seconds, "seconds")
         }
         _ => return,
@@ -188,7 +200,7 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         "To see which keys take the space:",
         &shell.line("quorate usage", &survey.endpoints(), &[]),
     );
-    let steps = if is_raised && share < FORECAST_SHARE_MIN {
+    let steps = if is_raised && share < AMPLE_SHARE {
         // There is room again, and only the alarm is left.
         Vec::new()
     } else if member.is_learner && used < file / 2 {
@@ -257,6 +269,41 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
     }
 }
 
+/// Reports the client whose compaction was refused last, unless something else has compacted since.
+pub fn refused_compactions(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let ages = survey.answering().filter_map(|(member, answer)| {
+        let age = answer.last.metric("quorate_compaction_refused_age_seconds")?;
+        let compacted_at = answer.last.metric("etcd_debugging_mvcc_db_compaction_last").unwrap_or(0.0);
+        (age < REFUSAL_SECONDS_MAX && compacted_at < survey.now as f64 - age).then_some((member, age))
+    });
+    let Some((member, age)) = ages.min_by(|(_, a), (_, b)| a.total_cmp(b)) else { return };
+
+    let client = member.refused_compactor.as_ref();
+    let user = client.and_then(|client| client.user.as_ref());
+    let who = user.map_or("a client".into(), |user| format!("the user {}", name(user)));
+    let place =
+        client.and_then(|client| client.address).map(|address| format!(" at {address}")).unwrap_or_default();
+    let message = format!(
+        "{} has refused a compaction of {who}{place} {} ago, because only the role root may compact",
+        member.label(),
+        span(age)
+    );
+
+    let grant = format!("etcdctl user grant-role {} root", user.map_or("USER".into(), argument));
+    let steps = [
+        shell
+            .run(&grant, &survey.endpoints())
+            .only("If this client is the only one, such as the kube-apiserver that owns the cluster:"),
+        Step::note(
+            "On a shared cluster, let the members compact instead, and give each kube-apiserver --etcd-compaction-interval=0 \
+             (docs/share.md#decide-who-compacts).",
+        ),
+    ];
+    let is_needed = !survey.members.iter().any(Member::compacts_automatically);
+    let finding = Finding::new("compaction-refused", Severity::Warning, message);
+    report.add_if(is_needed, finding.about([member]).figure(age, "seconds").fix(steps));
+}
+
 pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
     // The leader compacts. If it does not answer, a follower has the same history.
     let Some(leader) = survey.leader().or(survey.answering().next().map(|(member, _)| member)) else {
@@ -268,10 +315,6 @@ pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
         return;
     };
 
-    // A retention of zero, in any unit, turns the automatic compaction off.
-    let is_automatic = leader
-        .flag("auto-compaction-retention")
-        .is_some_and(|value| value.contains(|c| ('1'..='9').contains(&c)));
     let is_never = reading.metric("etcd_debugging_mvcc_compact_revision") <= Some(0.0);
     // etcd 3.4 only counts its compactions.
     let idle = match reading.metric("etcd_debugging_mvcc_db_compaction_last") {
@@ -293,7 +336,7 @@ pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
     } else {
         is_never && is_large
     };
-    if is_automatic || !is_missing || old <= keys {
+    if leader.compacts_automatically() || !is_missing || old <= keys {
         return;
     }
 

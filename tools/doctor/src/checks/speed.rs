@@ -7,12 +7,12 @@ use client::metrics::Histogram;
 use notation::hex;
 use terminal::grouped;
 
-use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::{Shell, Steps as _},
     survey::{Answer, Member, Survey},
 };
+use terminal::span;
 
 const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
 const TAIL_LIMIT: SyncLimit = SyncLimit { share: 0.01, bound: 0.512 };

@@ -3,11 +3,12 @@
 //! One request is in flight at a time, and memory holds one page for each side. The reads are serializable, so they need
 //! no leader.
 
+use proto::keys::KeyRange;
 use std::collections::VecDeque;
 
 use client::{CallOptions, Config};
 use futures_util::future::join_all;
-use keys::{Cluster, Pages, Span};
+use keys::{Cluster, Pages};
 use proto::mvccpb::KeyValue;
 use tokio::time::{Instant, timeout};
 
@@ -100,7 +101,7 @@ impl Reader<'_> {
 /// Compares the keys in ascending order, until one member has given `bytes_max`.
 async fn merge(comparison: &mut KeyComparison, members: &[Cluster], bytes_max: u64) -> Result<(), String> {
     let readers = members.iter().zip(&comparison.revisions).map(|(member, revision)| Reader {
-        pages: Pages::with_values(member, Span::prefix(b""), *revision),
+        pages: Pages::with_values(member, KeyRange::prefix(b""), *revision),
         page: VecDeque::new(),
         compared_bytes: 0,
     });

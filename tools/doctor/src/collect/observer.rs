@@ -47,7 +47,7 @@ pub struct Observer {
 impl Observer {
     #[must_use]
     pub fn new(config: &Config, options: Options) -> Observer {
-        let config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
+        let config = Config { logger: session::logging::SILENT, disable_retries: true, ..config.clone() };
         let login = if has_password(&config) { Login::Anonymous } else { config.login.clone() };
         let probes = Probes::new(Config { login, ..config.clone() });
         Observer {
@@ -153,10 +153,17 @@ impl Observer {
             if !is_thorough && self.earlier(member).is_some() {
                 let known = self.last.members.iter().find(|known| known.id == member.id);
                 member.settings = known.and_then(|known| known.settings.clone());
+                member.refused_compactor = known.and_then(|known| known.refused_compactor.clone());
             } else if let Some((probe, _)) =
                 answered.iter().find(|(probe, _)| probe.member == Some(member.id))
             {
                 member.settings = probe.settings(call).await;
+                if member
+                    .reading()
+                    .is_some_and(|it| it.metric("quorate_compaction_refused_age_seconds").is_some())
+                {
+                    member.refused_compactor = probe.refused_compactor(call).await;
+                }
             }
         };
         join_all(survey.members.iter_mut().filter(|member| member.is_quorate() == Some(true)).map(add)).await;

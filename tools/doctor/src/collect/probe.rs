@@ -19,6 +19,7 @@ use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
     settings::Settings,
+    top::ClientName,
 };
 use proto::{authpb::Permission, etcdserverpb as pb};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -379,6 +380,12 @@ impl Probe {
     pub async fn settings(&self, call: CallOptions) -> Option<Settings> {
         let ask = || self.json::<Settings>(messages::settings::PATH, call);
         self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()
+    }
+
+    pub async fn refused_compactor(&self, call: CallOptions) -> Option<ClientName> {
+        let ask = || self.json::<messages::top::Report>(messages::top::PATH, call);
+        let report = self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()?;
+        Some(report.refused_compaction?.client)
     }
 
     pub async fn notes(&self, call: CallOptions) -> Option<Vec<MemberNote>> {

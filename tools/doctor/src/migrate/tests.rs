@@ -69,6 +69,29 @@ fn flags_pass_through_the_parser_of_the_server() {
 }
 
 #[test]
+fn a_protection_that_would_not_be_enforced_names_its_member() {
+    let https = "--listen-client-urls https://10.0.0.3:2379";
+    for (flags, stage, next) in [
+        ("--client-cert-auth --listen-client-urls http://0.0.0.0:2379".into(), Stage::Blocked, None),
+        (format!("--client-cert-auth --auto-tls {https}"), Stage::Blocked, None),
+        // A variable may name the CA, and the file may repeat the flag.
+        (format!("--client-cert-auth --cert-file a --key-file b {https}"), Stage::Replace, Some("m2")),
+        ("--client-cert-auth --config-file /missing".into(), Stage::Replace, Some("m2")),
+    ] {
+        let mut survey = at("3.5.16");
+        set_flags(&mut survey, &[3], &flags);
+        let report = plan_migration(&survey, &Shell::default());
+        let finding = report.findings.iter().find(|it| it.id == "migrate-setting").expect(&flags);
+        for part in ["m3's settings", "or remove --client-cert-auth"] {
+            assert!(finding.message.contains(part), "{}", finding.message);
+        }
+
+        let migration = report.migration.unwrap();
+        assert_eq!((migration.stage, migration.member.as_deref()), (stage, next), "{flags}");
+    }
+}
+
+#[test]
 fn an_unknown_member_or_release_blocks() {
     expect(&at("3.3.27"), Stage::Blocked, None, &["migrate-release"; 3]);
     let mut survey = at("3.5.16");

@@ -40,7 +40,7 @@ async fn sight(config: &Config, url: &str, member_id: MemberId, local: &Probe) -
     let config = Config {
         endpoints: vec![url.to_owned()],
         login: Login::Anonymous,
-        logger: ctl::SILENT_LOGGER,
+        logger: session::logging::SILENT,
         ..config.clone()
     };
     let client = Client::connect(config).await.ok()?;

@@ -8,7 +8,7 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
+use session::Session;
 use terminal::{counted, json, name};
 
 use super::{
@@ -67,7 +67,7 @@ fn parse<'a>(run: &'a Invocation<()>, argv: &[Arg]) -> Result<Search<'a>, Failur
 /// # Errors
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         let session = Session::open(&mut run)?;
         let wants_json = session.wants_json()?;
         let search = parse(&run, argv)?;

@@ -7,9 +7,9 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::{Session, Shell};
 use notation::si_size;
 use serde::Serialize;
+use session::{Session, Shell};
 use terminal::{Align, Colour, Columns, Palette, Raw, argument, counted, grouped, json, name};
 
 use super::{
@@ -75,7 +75,7 @@ impl<'a> Args<'a> {
 /// # Errors
 /// The key cannot be read or watched.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         let session = Session::open(&mut run)?;
         let wants_json = session.wants_json()?;
         let Args { key, extent, reveal, only_deletions } = Args::parse(&run)?;

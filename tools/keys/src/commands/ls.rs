@@ -8,7 +8,7 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
+use session::Session;
 use terminal::{Align, Columns, Palette, counted, grouped, json, name};
 
 use super::{
@@ -60,7 +60,7 @@ impl<'a> Args<'a> {
 /// # Errors
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         let session = Session::open(&mut run)?;
         let wants_json = session.wants_json()?;
         let Args { prefix, options } = Args::parse(&run, argv)?;

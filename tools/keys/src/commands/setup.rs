@@ -7,8 +7,8 @@ use cobra::{
     flag::{Flag, Flags},
     parse::Arg,
 };
-use ctl::Session;
 use serde::Serialize;
+use session::Session;
 use terminal::{Progress, Raw, line};
 
 use crate::{cluster::Cluster, error::Error, value::Reveal};
@@ -32,7 +32,7 @@ pub async fn connect(session: &Session, flags: &Flags) -> Result<Cluster, Failur
     let mut config = session.config.clone();
     // These commands expect some refusals, and explain the others.
     if !flags.bool("debug") {
-        config.logger = ctl::SILENT_LOGGER;
+        config.logger = session::logging::SILENT;
     }
     let refused = |error: client::Error| Failure::new(exit::BAD_CONNECTION, line(error.to_string()));
     Cluster::connect(config, flags.duration("command-timeout").to_std()).await.map_err(refused)

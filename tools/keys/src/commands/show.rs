@@ -8,8 +8,8 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
 use serde_json::Value as Json;
+use session::Session;
 use terminal::{Raw, json};
 
 use super::setup::{HIDDEN_NOTE, Keyed, REV, SHOW_MANAGED, SHOW_SECRETS, connect, not_negative, reveal};
@@ -48,7 +48,7 @@ impl<'a> Args<'a> {
 /// # Errors
 /// The key cannot be read.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         // The session knows only etcdctl's formats, and YAML is not among them.
         let wants_yaml = run.flags.string(WRITE_OUT.name) == "yaml";
         if wants_yaml {

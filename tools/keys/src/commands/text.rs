@@ -1,6 +1,6 @@
 //! The text that several commands print.
 
-use ctl::Shell;
+use session::Shell;
 use terminal::{Colour, Palette, argument, counted};
 
 use crate::difference::Line;

@@ -13,8 +13,8 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::{Session, Shell};
 use follow::{Interrupt, flags::WORK_DIR};
+use session::{Session, Shell};
 use terminal::{Palette, json};
 use tokio::runtime::Handle;
 
@@ -55,6 +55,10 @@ const EXACT: Flag = Flag::bool("exact", "take PREFIX as one whole key");
 const ALL_KEYS: Flag = Flag::bool("all-keys", "allow an empty PREFIX, which selects all keys");
 const OTHER_HISTORY: Flag =
     Flag::bool("allow-other-history", "apply a backup of another cluster or timeline");
+const WILL_RESTART: Flag = Flag::bool(
+    "will-restart-clients",
+    "confirm that the clients will be restarted; needed if the backup's cluster has a higher revision than this one",
+);
 const UNCHANGED_SINCE: Flag = Flag::int(
     "if-unchanged-since",
     "skip keys that have changed after this revision; by default, after the command started",
@@ -98,6 +102,7 @@ pub static COMMAND: Command<()> = Command {
         EXACT,
         ALL_KEYS,
         OTHER_HISTORY,
+        WILL_RESTART,
         UNCHANGED_SINCE,
         DIFF,
         Flag::new(
@@ -176,6 +181,7 @@ struct Args<'a> {
     deletes_new: bool,
     touches_leased: bool,
     allows_other_history: bool,
+    will_restart_clients: bool,
     applies: bool,
     detail: Detail,
     shell: Shell,
@@ -200,6 +206,7 @@ impl<'a> Args<'a> {
             deletes_new: flags.bool(DELETE_NEW.name),
             touches_leased: flags.bool(WITH_LEASES.name),
             allows_other_history: flags.bool(OTHER_HISTORY.name),
+            will_restart_clients: flags.bool(WILL_RESTART.name),
             applies: flags.bool(APPLY.name),
             detail: Detail { limit: limit(flags)?, has_differences, reveal: reveal(flags) },
             shell: Shell::of_caller(flags),
@@ -222,6 +229,17 @@ impl<'a> Args<'a> {
             namespace: self.namespace,
             keeps_later: self.taken_back.is_some(),
         }
+    }
+
+    /// Returns the flags that the operator must add to apply the plan, each with its reason.
+    fn missing_consent(&self, is_foreign: bool, report: &Report) -> Vec<(&'static str, &'static str)> {
+        let history = (is_foreign && !self.allows_other_history)
+            .then_some((OTHER_HISTORY.name, "the backup is not from this cluster's timeline"));
+        let restart = (report.higher_revision.is_some() && !self.will_restart_clients).then_some((
+            WILL_RESTART.name,
+            "the backup has a higher revision, so its clients must be restarted",
+        ));
+        history.into_iter().chain(restart).collect()
     }
 
     /// The revision with which the past is compared; 0 selects the current one.
@@ -279,7 +297,8 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
         _ => {}
     }
 
-    let backup_flags = [TO_TIME, IDENTITY, INSTANCE, CHAIN, WORK_DIR, OTHER_HISTORY].map(|flag| flag.name);
+    let backup_flags =
+        [TO_TIME, IDENTITY, INSTANCE, CHAIN, WORK_DIR, OTHER_HISTORY, WILL_RESTART].map(|flag| flag.name);
     if let Some(name) = backup_flags.iter().find(|name| flags.changed(name) && !flags.changed(FROM.name)) {
         return Err(bad_args(format!("--{name} needs a backup; name it with --from")));
     }
@@ -317,25 +336,33 @@ impl Run<'_> {
             &mut progress("comparing keys", is_interrupted),
         )
         .await;
+        let plan = planned.map_err(|error| self.explain(error))?;
+        let is_other_cluster = opened.is_some_and(|it| it.is_other_cluster);
+        let is_foreign = is_other_cluster || plan.is_other_history;
         let mut report = Report {
-            plan: planned.map_err(|error| self.explain(error))?,
-            is_other_cluster: opened.is_some_and(|it| it.is_other_cluster),
+            is_other_cluster,
+            higher_revision: opened
+                .map(|it| it.replica.revision())
+                .filter(|it| is_foreign && *it > plan.revision),
+            plan,
             backup: opened.and_then(|it| it.backup.clone()),
             applied: None,
             error: None,
         };
         self.print(&report.draw_plan(undo, Palette::of_stdout()))?;
 
-        let is_foreign = report.is_other_cluster || report.plan.is_other_history;
-        let is_refused = is_foreign && !args.allows_other_history;
+        let missing = args.missing_consent(is_foreign, &report);
+        let flags: String = missing.iter().map(|(flag, _)| format!(" --{flag}")).collect();
         let mut outcome = Ok(());
         if !args.applies {
             let has_time = matches!(args.origin, Some(Origin { target: Target::Time(_), .. }));
-            self.print(&report.draw_next_step(undo, has_time, is_refused))?;
-        } else if is_refused {
-            let advice =
-                "the backup is not from this cluster's timeline; to apply it, add --allow-other-history";
-            outcome = Err(Failure::new(exit::ERROR, advice));
+            self.print(&report.draw_next_step(undo, has_time, &flags))?;
+        } else if !missing.is_empty() {
+            let reasons: Vec<&str> = missing.iter().map(|(_, reason)| *reason).collect();
+            outcome = Err(Failure::new(
+                exit::ERROR,
+                format!("{}; to apply it, add{flags}", reasons.join(", and ")),
+            ));
         } else {
             let mut applied = apply(
                 cluster,
@@ -388,7 +415,7 @@ impl Run<'_> {
     }
 
     fn explain_stop(&self, error: Error) -> Failure {
-        let can_continue = !matches!(error, Error::Compacted(_)) && !error.is_denied();
+        let can_continue = !matches!(error, Error::Compacted(_) | Error::NoRoom) && !error.is_denied();
         let mut failure = self.explain(error);
         if can_continue && let Some(message) = &mut failure.message {
             *message += "; the undo is unfinished, and continues if you run the command again";

@@ -1,9 +1,9 @@
 //! The output of `quorate undo`.
 
 use backup::{Replayed, moment};
-use ctl::Shell;
 use jiff::Timestamp;
 use serde::Serialize;
+use session::Shell;
 use terminal::{Colour, Palette, counted, grouped, name};
 
 use super::{
@@ -21,6 +21,8 @@ pub struct Report {
     pub plan: Plan,
     /// True if the backup or the snapshot is of another cluster.
     pub is_other_cluster: bool,
+    /// The revision that the backup's cluster has reached, if that is above this cluster's.
+    pub higher_revision: Option<i64>,
     pub backup: Option<Backup>,
     /// `None` if no write was attempted.
     pub applied: Option<Applied>,
@@ -98,7 +100,7 @@ impl Report {
             None => (String::new(), "with other members"),
         };
 
-        let warning = if self.is_other_cluster {
+        let mut warning = if self.is_other_cluster {
             format!(
                 "Warning: the backup is from another cluster, {cluster_id}. A restored cluster has a new ID too."
             )
@@ -107,23 +109,30 @@ impl Report {
         } else {
             return source;
         };
+        if let Some(revision) = self.higher_revision {
+            warning += &format!(
+                "\nWarning: the backup has reached revision {revision}, and this cluster only {}. A client that resumes a watch \
+                 here would get neither events nor an error. Restart all clients of these keys.",
+                self.plan.revision
+            );
+        }
         format!("{source}{}\n", palette.paint(Colour::Yellow, &warning))
     }
 
     /// Names the flags that write exactly this plan. A time such as "10m ago" would select another state later.
-    pub fn draw_next_step(&self, undo: Undo<'_>, has_time: bool, needs_permission: bool) -> String {
+    /// `consent` has the further flags that the plan needs, each after a space.
+    pub fn draw_next_step(&self, undo: Undo<'_>, has_time: bool, consent: &str) -> String {
         let Plan { to_revision, revision, counts, .. } = &self.plan;
         if counts.writes() == 0 {
             return "There is nothing to write.\n".to_owned();
         }
 
-        let mut flags = "add --apply".to_owned();
+        let first = if self.plan.lacks_room { "raise the limit, and " } else { "" };
+        let mut flags = format!("{first}add --apply");
         if to_revision <= revision && !undo.keeps_later {
             flags += &format!(" --if-unchanged-since {revision}");
         }
-        if needs_permission {
-            flags += " --allow-other-history";
-        }
+        flags += consent;
         if undo.prefix.starts_with(b"-") {
             flags += " before the --";
         }
@@ -221,6 +230,7 @@ mod tests {
                 revision: 2,
                 fingerprint: 0,
                 is_other_history: true,
+                lacks_room: false,
                 counts: crate::undo::Counts {
                     restore: 1,
                     change_back: 2,
@@ -236,6 +246,7 @@ mod tests {
                 warnings: vec![],
             },
             is_other_cluster: true,
+            higher_revision: None,
             backup: Some(Backup { chain: "c".into(), cluster_id: "a".into(), time: Timestamp::UNIX_EPOCH }),
             applied: None,
             error: Some("e".into()),
@@ -243,6 +254,7 @@ mod tests {
 
         let json = serde_json::json!({
             "prefix": {"text": "k", "base64": "aw=="}, "to_revision": 1, "revision": 2,
+            "lacks_room": false, "higher_revision": null,
             "is_other_history": true, "counts": {"restore": 1, "change_back": 2, "delete": 3, "keep": 4,
             "lease_ended": 5, "unchanged": 6, "leased": 7, "terminating": 8, "written_later": 9}, "steps": [],
             "warnings": [], "is_other_cluster": true, "backup": {"chain": "c", "cluster_id": "a",

@@ -1,5 +1,6 @@
 //! Opens the backup or the snapshot that `quorate undo --from` names.
 
+use proto::keys::KeyRange;
 use std::path::Path;
 
 use backup::{
@@ -17,7 +18,7 @@ use tokio::runtime::Handle;
 use units::MemberId;
 
 use super::undo_report::Backup;
-use crate::{cluster::Cluster, pages::count, window::Span};
+use crate::{cluster::Cluster, pages::count};
 
 pub struct Opened {
     pub replica: Replica,
@@ -56,7 +57,7 @@ pub fn snapshot_path(location: &str) -> Option<&Path> {
 /// Blocks until the copy is complete. `flags` serve only the store's connection and the work directory.
 pub fn open(
     cluster: &Cluster,
-    span: &Span,
+    span: &KeyRange,
     origin: &Origin<'_>,
     flags: &Flags,
     interrupt: &Interrupt,

@@ -10,9 +10,9 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
 use follow::flags::{WORK_DIR, work_dir};
 use notation::si_size;
+use session::Session;
 use terminal::{Align, Columns, Palette, Progress, grouped, json, name};
 
 use super::setup::{connect, of_prefix, progress};
@@ -71,7 +71,7 @@ impl<'a> Input<'a> {
 /// # Errors
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    ctl::block_on(async {
+    session::block_on(async {
         let session = Session::open(&mut run)?;
         let flags = &run.flags;
         let wants_json = session.wants_json()?;

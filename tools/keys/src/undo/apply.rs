@@ -129,6 +129,10 @@ pub async fn apply(
 
 impl Writer<'_> {
     async fn run(&mut self, undo: Undo<'_>, plan: &Plan, on_progress: OnProgress<'_>) -> Result<(), Error> {
+        if plan.lacks_room {
+            return Err(Error::NoRoom);
+        }
+
         let mut comparison = Comparison::begin(self.cluster, undo, plan.revision).await?;
         let mut held = Vec::new();
         let total = plan.counts.writes() + plan.counts.lease_ended + plan.counts.terminating;

@@ -11,6 +11,7 @@ use terminal::{Raw, counted};
 use super::{
     comparison::{Action, Comparison, Mismatch},
     request::Undo,
+    room::Room,
     warnings::{Signs, Warning},
 };
 use crate::{
@@ -47,6 +48,8 @@ pub struct Plan {
     pub fingerprint: u64,
     /// True if the backup has a state that this cluster never had.
     pub is_other_history: bool,
+    /// True if the limit of a prefix has no room for the writes. One of the warnings then names it.
+    pub lacks_room: bool,
     pub counts: Counts,
     /// Ordered by action, then by key.
     pub steps: Vec<Step>,
@@ -145,6 +148,7 @@ pub async fn plan(
     let mut steps = Vec::new();
     let mut mismatches = 0;
     let mut signs = Signs::default();
+    let mut room = Room::ask(cluster, undo.prefix).await;
     let mut fingerprint = DefaultHasher::new();
     present.cluster_id.hash(&mut fingerprint);
 
@@ -164,6 +168,7 @@ pub async fn plan(
             [&mismatch.past, &mismatch.present].map(|row| row.as_ref().map(|row| row.mod_revision));
         (&mismatch.row().key, revisions).hash(&mut fingerprint);
         if mismatch.action.writes() {
+            room.add(&mismatch);
             signs.add(undo, mismatch);
         }
     }
@@ -178,13 +183,19 @@ pub async fn plan(
     }
     steps.sort_by_key(|step| step.action);
 
+    let lack = room.lack();
+    let mut warnings = signs.into_warnings(cluster, undo.prefix, comparison.has_own_key).await?;
+    let lacks_room = lack.is_some();
+    warnings.extend(lack);
+
     let to_revision = undo.past.revision();
     Ok(Plan {
         prefix: Raw(undo.prefix.to_vec()),
         to_revision,
         revision,
         fingerprint: fingerprint.finish(),
-        warnings: signs.into_warnings(cluster, undo.prefix, comparison.has_own_key).await?,
+        warnings,
+        lacks_room,
         is_other_history: comparison.has_diverged || to_revision > revision,
         counts,
         steps,

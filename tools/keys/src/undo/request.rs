@@ -1,8 +1,7 @@
 //! The description of an undo.
 
 use follow::Replica;
-
-use crate::window::Span;
+use proto::keys::KeyRange;
 
 #[derive(Clone, Copy)]
 pub struct Undo<'a> {
@@ -31,8 +30,8 @@ pub enum Past<'a> {
 }
 
 impl Undo<'_> {
-    pub(crate) fn span(&self) -> Span {
-        if self.is_exact { Span::key(self.prefix) } else { Span::prefix(self.prefix) }
+    pub(crate) fn span(&self) -> KeyRange {
+        if self.is_exact { KeyRange::one(self.prefix.to_vec()) } else { KeyRange::prefix(self.prefix) }
     }
 }
 

@@ -11,7 +11,6 @@ use crate::{
     cluster::Cluster,
     error::Error,
     pages::{PAGE_KEYS_MAX, Pages},
-    window::Span,
 };
 
 pub enum Rows<'a> {
@@ -20,13 +19,13 @@ pub enum Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub fn new(cluster: &'a Cluster, span: Span, state: Past<'a>) -> Rows<'a> {
+    pub fn new(cluster: &'a Cluster, span: KeyRange, state: Past<'a>) -> Rows<'a> {
         match state {
             Past::Revision(revision) => {
                 Rows::Cluster { pages: Pages::with_values(cluster, span, revision), page: VecDeque::new() }
             }
             Past::Backup { replica, revision } => {
-                let range = KeyRange::new(span.start.clone().into(), span.range_end().into());
+                let range = span.clone();
                 let scan = Scan::new(range, revision, Collect::Rows(usize::MAX));
                 Rows::Backup { replica, scan, page: VecDeque::new() }
             }

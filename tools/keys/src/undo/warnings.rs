@@ -1,5 +1,6 @@
 //! Finds the ways in which a plan may do more, or less, than its author expects.
 
+use proto::keys::KeyRange;
 use std::collections::{BTreeMap, HashSet};
 
 use kube::{Identity, Kind};
@@ -14,7 +15,6 @@ use crate::{
     cluster::Cluster,
     error::Error,
     pages::{PAGE_KEYS_MAX, Pages},
-    window::Span,
 };
 
 /// The most pages of present values in which an encryption key is looked for. A key in use is on the first.
@@ -24,7 +24,7 @@ const CIPHERS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Warning {
-    /// `sibling`, `owner`, `encryption-key` or `shared-revision`.
+    /// `sibling`, `owner`, `encryption-key`, `limit` or `shared-revision`.
     pub id: &'static str,
     /// Escaped for a terminal.
     pub message: String,
@@ -129,7 +129,7 @@ async fn is_in_use(cluster: &Cluster, key: &[u8], cipher: &Kind) -> Result<bool,
     // As in `/registry/secrets/`, or deeper under a longer prefix.
     let resource = levels[..levels.len().saturating_sub(2).max(3).min(levels.len())].concat();
 
-    let mut pages = Pages::with_values(cluster, Span::prefix(&resource), 0);
+    let mut pages = Pages::with_values(cluster, KeyRange::prefix(&resource), 0);
     for _ in 0..PAGES_MAX {
         let page = match pages.next(PAGE_KEYS_MAX).await {
             Err(error) if error.is_denied() => break,

@@ -1,30 +1,25 @@
 //! Asks the listed hosts until it is certain whether the cluster has lost its majority.
 
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use cobra::{
-    complain,
-    exit::{Failure, bad_args},
+use crate::planner::{
+    Data, Host, Kind, Source,
+    running::{self, Listener, Occupant},
 };
-use ctl::{
-    Session,
-    planner::{
-        Data, Host, Kind, Source, refused,
-        running::{self, Listener, Occupant},
-    },
-};
+use cobra::exit::refused;
+use cobra::exit::{Failure, bad_args};
 use messages::log::{self, EntryId, Peer, Survivor};
 use notation::Url;
+use session::Session;
 use tokio::runtime::Handle;
 use units::MemberId;
 
+use super::RestoreNeed;
 use crate::{
-    hosts::{HostState, ListedHost, RETRY_INTERVAL},
+    hosts::{self, HostState, ListedHost, Poll},
     options::UnattendedOptions,
 };
+use follow::Interrupt;
 
 /// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
 const SILENCE_MIN: Duration = Duration::from_secs(35);
@@ -37,12 +32,6 @@ enum Obstacle {
     Host(String),
     /// The name of a host that is named as lost or stopped cannot be resolved.
     Lookup(String),
-}
-
-pub enum RestoreNeed {
-    Restore,
-    /// The text is the reason.
-    Nothing(&'static str),
 }
 
 pub struct QuorumCheck<'a> {
@@ -81,10 +70,13 @@ impl<'a> QuorumCheck<'a> {
 
     /// Polls the hosts until a majority is found, or every host is accounted for. Adds the running members to
     /// `sources`. Fails if name lookups keep failing.
-    pub fn wait_for_hosts(&self, sources: &mut Vec<Source>) -> Result<RestoreNeed, Failure> {
+    pub fn wait_for_hosts(
+        &self,
+        sources: &mut Vec<Source>,
+        interrupt: &Interrupt,
+    ) -> Result<RestoreNeed, Failure> {
         let mut last_resolved = Instant::now();
-        let mut reported = Vec::new();
-        loop {
+        hosts::poll(interrupt, || {
             sources.retain(|source| source.kind != Kind::Running);
             let members = running::known_members(sources);
             let mut pending = Vec::new();
@@ -92,7 +84,7 @@ impl<'a> QuorumCheck<'a> {
             for host in &self.others {
                 match Handle::current().block_on(self.ask(host, &members)) {
                     Ok(Some(survivor)) if running::has_leader(&survivor) => {
-                        return Ok(RestoreNeed::Nothing("the cluster has a quorum"));
+                        return Ok(Poll::Done(RestoreNeed::Nothing("the cluster has a quorum".into())));
                     }
                     Ok(Some(survivor)) => sources.push(Source::running(host.name, survivor)),
                     Ok(None) => {}
@@ -105,23 +97,18 @@ impl<'a> QuorumCheck<'a> {
             }
 
             if self.is_majority_in_place(sources) {
-                return Ok(RestoreNeed::Nothing("the survivors are a majority"));
+                return Ok(Poll::Done(RestoreNeed::Nothing("the survivors are a majority".into())));
             }
             if pending.is_empty() {
-                return Ok(RestoreNeed::Restore);
+                return Ok(Poll::Done(RestoreNeed::Restore));
             }
             match failed_lookup {
                 Some(reason) if last_resolved.elapsed() >= LOOKUP_FAILURE_MAX => return Err(refused(reason)),
                 Some(_) => {}
                 None => last_resolved = Instant::now(),
             }
-
-            if pending != reported {
-                complain!("Waiting until every host is accounted for. {}", pending.join("; "));
-                reported = pending;
-            }
-            thread::sleep(RETRY_INTERVAL);
-        }
+            Ok(Poll::Pending(pending))
+        })
     }
 
     /// Names a stopped survivor whose log goes beyond `own`.
@@ -166,7 +153,7 @@ impl<'a> QuorumCheck<'a> {
         match running::find_occupied(self.session, vec![url]).await {
             None => {}
             Some(Listener { occupant: Occupant::Unresolved(_), .. }) if self.is_forced => {}
-            Some(Listener { url, occupant: Occupant::Unresolved(cause), .. }) => {
+            Some(Listener { url, occupant: Occupant::Unresolved(cause) }) => {
                 return Err(Obstacle::Lookup(running::unresolved(&url, &cause)));
             }
             Some(_) => {

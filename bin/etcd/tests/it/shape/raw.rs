@@ -1,5 +1,6 @@
 //! Clients on a raw socket, which fail unless each message has its own frames or chunk.
 
+use frames::{DATA, END_HEADERS, END_STREAM, Frame, HEADERS, PREFACE, frame};
 use prost::Message;
 use serde_json::Value;
 use std::{
@@ -7,13 +8,6 @@ use std::{
     net::{Shutdown, TcpStream},
     time::Duration,
 };
-
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const SETTINGS: u8 = 4;
-const WINDOW_UPDATE: u8 = 8;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
 
 const FINAL_TEXT_FRAME: usize = 0x81;
 
@@ -52,49 +46,27 @@ pub struct Grpc(Socket);
 impl Grpc {
     pub fn call(port: u16, path: &str, more_fields: &[(&str, &str)], request: &impl Message) -> Grpc {
         let mut grpc = Grpc(Socket::connect(port));
-        grpc.0.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-        grpc.send(SETTINGS, 0, 0, &[]);
-
-        let fields = [
-            (":method", "POST"),
-            (":scheme", "http"),
-            (":authority", "a"),
-            (":path", path),
-            ("content-type", "application/grpc"),
-        ];
-        let mut block = Vec::new();
-        for (name, value) in fields.iter().chain(more_fields) {
-            block.extend(
-                [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat(),
-            );
-        }
-        grpc.send(HEADERS, END_HEADERS, 1, &block);
-
-        let length = (request.encoded_len() as u32).to_be_bytes();
-        grpc.send(DATA, 0, 1, &[&[0], &length[..], &request.encode_to_vec()].concat());
+        let fields = [&[(":authority", "a")], more_fields].concat();
+        grpc.0.write([PREFACE, &frames::settings(&[])].concat());
+        grpc.0.write(frame(HEADERS, END_HEADERS, 1, &frames::fields(path, &fields)));
+        grpc.0.write(frame(DATA, 0, 1, &frames::message(&request.encode_to_vec())));
         grpc
     }
 
     pub fn open_window(&mut self) {
         for stream in [0, 1] {
-            self.send(WINDOW_UPDATE, 0, stream, &(1u32 << 30).to_be_bytes());
+            self.0.write(frames::window_update(stream, 1 << 30));
         }
-    }
-
-    fn send(&mut self, kind: u8, flags: u8, stream: u8, payload: &[u8]) {
-        let length = (payload.len() as u32).to_be_bytes();
-        self.0.write([&length[1..], &[kind, flags, 0, 0, 0, stream], payload].concat());
     }
 
     /// Returns the next message, or else the trailers' block.
     pub fn message<M: Message + Default>(&mut self) -> Result<M, Vec<u8>> {
         let mut bytes = Vec::new();
         loop {
-            let [length, kind, flags, _stream] = [3, 1, 1, 4].map(|bytes| self.0.number(bytes));
-            let payload = self.0.bytes(length);
-            match kind as u8 {
+            let Frame { kind, flags, payload, .. } = Frame::read(&mut self.0.0).unwrap();
+            match kind {
                 DATA => bytes.extend(payload),
-                HEADERS if flags as u8 & END_STREAM != 0 => return Err(payload),
+                HEADERS if flags & END_STREAM != 0 => return Err(payload),
                 _ => {}
             }
 

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use client::{CallOptions, Client, method};
 use proto::etcdserverpb::PutRequest;
-use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
@@ -12,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
 
 use super::stats::Stats;
-use crate::signals::Signals;
+use session::Signals;
 
 /// Timeout for one put, so that a check ends if the cluster becomes unreachable.
 const PUT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -75,7 +74,6 @@ impl Run {
     async fn write(self: Arc<Self>, client: Client) -> Stats {
         let Load { puts, key_bytes, value_bytes, spread_over } = self.load;
         let mut stats = Stats::default();
-        let random = RandomState::new();
         let value = Bytes::from(vec![0; value_bytes]);
 
         loop {
@@ -88,7 +86,7 @@ impl Run {
                 sleep_until(self.started + time * (number + 1) / puts).await;
             }
 
-            let mut key = [self.prefix.as_bytes(), &random.hash_one(number).to_be_bytes()].concat();
+            let mut key = [self.prefix.as_bytes(), &fastrand::u64(..).to_be_bytes()].concat();
             key.resize(self.prefix.len() + key_bytes, 0);
             let request = PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
 

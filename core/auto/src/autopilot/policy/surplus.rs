@@ -1,8 +1,9 @@
-//! Removes the members that a cluster does not need: voters beyond its size, and a learner without a place.
+//! Removes the members that a cluster does not need: voters beyond `--quorate-cluster-size`, and a learner with no
+//! voter to replace.
 //!
-//! The size is the largest that a running voter has. So a cluster shrinks only once all of them have the smaller size,
-//! and neither a mistake on one host nor a change of leader removes a voter. A voter that waits to stop does not count:
-//! a deleted pod gets no new settings.
+//! The desired size is the largest `--quorate-cluster-size` among the running voters. So a cluster shrinks only once
+//! all of them have the smaller size, and neither a mistake on one host nor a change of leader removes a voter. The
+//! size of a voter that waits to stop is ignored, because a deleted pod gets no new settings.
 //! `tests/models/replacement.pml` checks these rules.
 //!
 //! A leader never removes itself. If it waits to stop while the cluster shrinks, it transfers the leadership.
@@ -14,10 +15,11 @@ use crate::{
 };
 use units::{MemberId, Time, quorum};
 
-/// A learner is dismissed after this many election timeouts without a place. `quorate member replace` makes one sooner.
+/// Election timeouts after which the leader removes a learner that is not needed, because the cluster has all its voters.
+/// `quorate member replace` frees a voter's place for its learner within that time.
 const IDLE_LEARNER_TIMEOUTS: u64 = 10;
 
-/// The times since which every inspection has found too many members.
+/// Tracks how long the cluster has had members that it does not need: too many voters, or a learner with no voter to replace.
 #[derive(Debug, Default)]
 pub struct Surplus {
     voters_since: Option<Time>,
@@ -25,7 +27,8 @@ pub struct Surplus {
 }
 
 impl Surplus {
-    /// Returns the removal of a running member, if one is due. Call this for every inspection.
+    /// Returns the removal of a running member that the cluster does not need, if one is due. Call this after every
+    /// poll of the cluster, because it also measures how long the surplus has lasted.
     pub fn next_step(&mut self, findings: &Findings<'_>, auto: &Auto, now: Time) -> Option<Step> {
         let lasted_ms = |since: &mut Option<Time>, holds: bool| {
             *since = holds.then(|| since.unwrap_or(now));
@@ -42,7 +45,8 @@ impl Surplus {
             return Some(Step::new(StepKind::Dismiss, idle?.member));
         }
 
-        // The wait lets the operator stop the hosts that are to go.
+        // Remove a surplus voter only after `--quorate-replace-after`. Until then, the operator can choose which voters
+        // are removed, by stopping their hosts.
         let is_due = surplus_ms? >= auto.replace_after_ms? && !findings.is_corrupt;
         if !is_due {
             return None;
@@ -61,7 +65,8 @@ impl Findings<'_> {
         self.voters().filter(|found| !found.is_stopping).filter_map(|found| found.size)
     }
 
-    /// The voter that should lead, if the leader waits to stop while the cluster shrinks. A leader never removes itself.
+    /// Returns the voter to which the leader should transfer leadership, if the leader has received a stop signal and the
+    /// cluster has more voters than it should. A leader never removes itself, so another member must lead to remove it.
     pub fn transferee(&self) -> Option<MemberId> {
         let is_due = self.voters().any(|found| found.member.id == self.leader_id && found.is_stopping)
             && self.staying_sizes().max()? < self.voters().count();
@@ -78,7 +83,7 @@ impl Findings<'_> {
         self.voters().count() > self.size(auto)
     }
 
-    /// Returns the removal of a dead or failing voter that needs no successor.
+    /// Returns the removal of a dead or failing voter, if the cluster has more voters than it should and needs no replacement.
     pub(super) fn remove_dead_surplus(&self, auto: &Auto) -> Option<Step> {
         if !self.has_surplus(auto) {
             return None;
@@ -89,8 +94,12 @@ impl Findings<'_> {
         Some(Step::new(StepKind::Shrink, dead.member))
     }
 
-    /// The voter whose name is last, as `m10` is after `m9`, but never the leader. `None` unless all voters are sound.
-    /// If a voter waits to stop, it is the one to go. It stops first, which spares its clients, unless the quorum needs it.
+    /// Chooses the running voter to remove when the cluster shrinks: the follower whose name sorts last, with `m10`
+    /// after `m9`. Returns `None` unless all voters are healthy.
+    ///
+    /// If a voter has received a stop signal and waits until stopping is safe, no other voter is chosen. That voter is
+    /// chosen only if the quorum could not survive its stop. Otherwise it stops first and is removed later, which is
+    /// gentler on its clients.
     fn last_running_voter(&self) -> Option<&Finding<'_>> {
         let is_sound = |found: &Finding<'_>| {
             found.is_current
@@ -110,7 +119,8 @@ impl Findings<'_> {
         others.max_by_key(|found| (found.member.attributes.name.len(), &found.member.attributes.name))
     }
 
-    /// The learner under `auto`, if no place is free or about to be.
+    /// Returns the learner that runs in `auto` mode if it is not needed: the cluster has all its voters, and none is
+    /// about to stop.
     fn idle_learner(&self, auto: &Auto) -> Option<&Finding<'_>> {
         let is_staying = |found: &Finding<'_>| !found.member.is_reserved();
         if self.has_place(auto) || !self.voters().all(is_staying) {

@@ -7,6 +7,7 @@ fn auto(size: usize) -> Auto {
         name: "m1".into(),
         peer_urls: urls(1),
         cluster_token: String::new(),
+        verifies_peers: true,
         size,
         replace_after_ms: Some(300_000),
         election_ms: 1000,
@@ -40,7 +41,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
         is_current: kind.is_uppercase(),
         is_starting: kind == 'l',
         is_stopping: false,
-        is_legacy: kind == 'G',
+        is_go: kind == 'G',
         size: match kind {
             'B' => Some(5),
             'G' => None,

@@ -25,7 +25,7 @@ fn old(member_id: u64, last: u64, committed: u64) -> MemberReport {
         cluster_id: OLD,
         member_id: MemberId(member_id),
         members,
-        position: Some(position),
+        position,
         ..MemberReport::default()
     }
 }
@@ -41,7 +41,7 @@ fn recovered() -> MemberReport {
         ..RecoveryPoint::default()
     };
     let lineage = Lineage { ancestors: [(OLD, Some(point))].into(), ..Lineage::default() };
-    let position = Some(Position { revision: 107, ..Position::default() });
+    let position = Position { revision: 107, ..Position::default() };
     MemberReport {
         cluster_id: NEW,
         member_id: MemberId(1),
@@ -107,7 +107,7 @@ fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
     let mut regrown = old(2, 8, 8);
     regrown.members[1..].iter_mut().for_each(|member| member.id.0 += 10);
     let mut rewritten = old(2, 8, 8);
-    rewritten.position.as_mut().unwrap().revision = 11;
+    rewritten.position.revision = 11;
     for (case, own, third, yields) in [
         ("nothing new", old(2, 10, 9), None, true),
         ("another past with other members", regrown, None, false),
@@ -194,16 +194,16 @@ fn two_recoveries_of_one_cluster_are_rivals_and_an_unrelated_cluster_is_none() {
 }
 
 #[test]
-fn after_a_recovery_by_an_earlier_release_only_a_leader_keeps_the_data() {
-    let earlier = MemberReport {
+fn after_a_recovery_without_a_point_only_a_leader_keeps_the_data() {
+    let successor = MemberReport {
         cluster_id: NEW,
         member_id: MemberId(1),
-        former_cluster_ids: vec![OLD],
+        lineage: Lineage { ancestors: [(OLD, None)].into(), ..Lineage::default() },
         ..Default::default()
     };
     for (leader, outcome) in [(0, Some(Rejoin::Recovered)), (2, None)] {
         let own = MemberReport { leader: MemberId(leader), ..old(2, 12, 12) };
-        assert_eq!(meet(&mut Rivalry::default(), &own, &[&earlier], 0), outcome);
+        assert_eq!(meet(&mut Rivalry::default(), &own, &[&successor], 0), outcome);
     }
 }
 

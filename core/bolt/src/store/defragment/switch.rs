@@ -1,14 +1,16 @@
-//! Puts a complete copy in place of the database.
+//! Replaces the database file with its complete, defragmented copy.
 //!
-//! An SMB share cannot rename over an open file, and may delete that file in the attempt. So the rename is first tried on two empty
-//! files. A running member always has readers, so it keeps its old file there. A stopped member's file can be closed first.
+//! An SMB share cannot rename over an open file, and may delete that file in the attempt. So the rename is first tried on
+//! two empty files. If that fails, a running member keeps its old file, because it always has readers. An offline
+//! defragmentation closes the file before the rename instead.
 
 use super::{Defragmentation, Progress, ReplacedFile, STEP_CHUNKS_MAX, TARGET_SUFFIX, create, ended};
 use crate::{Error, Result, Store, store::parent};
 use disk::OpenMode;
 use std::{io, mem};
 
-/// Suffix of the second file of [`rehearse`]. A member's start removes a leftover, as it does a copy.
+/// Suffix of the empty file with which a defragmentation tests whether the file system can rename over an open file. If a
+/// crash leaves it behind, the member removes it at its next start.
 const REHEARSAL_SUFFIX: &str = ".tmp";
 
 /// Fails with [`Error::NotReplaced`] if the store's file system cannot rename one open file over another.
@@ -23,13 +25,21 @@ pub(super) fn rehearse(store: &Store) -> Result<()> {
         })
     };
 
-    // Otherwise the file at `to` becomes the copy.
+    // Remove both test files if the rename fails. If it succeeds, the empty file at `to` stays, and the defragmentation
+    // copies the database into it.
     rename().inspect_err(|_| [&from, &to].into_iter().for_each(|path| _ = disk.remove_file(path)))
 }
 
 impl Defragmentation {
-    /// Renames the copy over the store's file, and lets the store use it.
+    /// Renames the complete, defragmented copy over the store's database file, and switches the store to it.
     pub(super) fn switch(&mut self, store: &mut Store) -> Result<Progress> {
+        // If the database's path names another file than the one that is open, do not overwrite it: an operator may have
+        // restored it from a backup. The member checks the path periodically, and will stop when it notices.
+        if let Err(lost) = store.check_file() {
+            self.abandon();
+            return Ok(Progress::Abandoned(Error::NotReplaced(lost.into())));
+        }
+
         let copy = mem::replace(&mut self.copy, Err(ended()))?;
         let replaced = ReplacedFile(store.reader());
 
@@ -37,7 +47,8 @@ impl Defragmentation {
         store.attempt(|store| {
             refusal = store.disk.rename(&self.target, &store.path).err();
             if refusal.is_some() {
-                // A network file system can report an error after it has changed the names.
+                // A network file system can report an error for a rename that has taken effect. So carry on with the old
+                // database file only if it is still at its path.
                 return Ok(store.check_file().map_err(io::Error::from)?);
             }
 
@@ -53,7 +64,8 @@ impl Defragmentation {
 }
 
 impl Store {
-    /// Defragments a file that has no readers, and returns the store of the new file. `on_progress` gets the size of the copy.
+    /// Defragments a file that has no readers, and returns the store of the new file. `on_progress` is called after each
+    /// step with the bytes in the new file so far.
     pub fn into_defragmented(self, mut on_progress: impl FnMut(u64)) -> Result<Store> {
         let must_close = rehearse(&self).is_err();
         let mut defragmentation = Defragmentation::of(&self, create(&self, false));
@@ -70,16 +82,23 @@ impl Store {
             }
         }
 
+        if let Err(lost) = self.check_file() {
+            defragmentation.abandon();
+            return Err(Error::NotReplaced(lost.into()));
+        }
+
         let mut copy = mem::replace(&mut defragmentation.copy, Err(ended()))?;
         copy.path.clone_from(&self.path);
         copy.options.clone_from(&self.options);
 
-        // An open file keeps its lock, so that no member can open it meanwhile.
+        // Close the old database file first only if the file system cannot rename over an open file. While the file is
+        // open, its lock keeps a member from starting on it.
         if must_close {
             drop(self);
         }
         if let Err(error) = copy.disk.rename(&defragmentation.target, &copy.path) {
-            // The copy may be all that is left if the file system has removed the old file first.
+            // Remove the defragmented copy only if the original database file still exists. A failed rename may have
+            // deleted the original, leaving the data only in the copy.
             if copy.disk.exists(&copy.path)? {
                 drop(copy);
                 defragmentation.abandon();

@@ -1,29 +1,31 @@
-//! Notices a leader whose log contradicts an entry that this node has committed.
+//! Detects a leader whose log contradicts an entry that this node has committed.
 //!
 //! Raft rules that out, unless a majority has forgotten entries, as after volumes were restored from different moments.
 //! Raft would then acknowledge the leader's entries without comparing them. Instead the node ignores that leader. If
-//! the leader needs this node, it steps down, and the others elect one of their own history. If it goes on leading, this
-//! node is the odd one. The member stops only in that last case. The server treats a snapshot that lacks the member's
-//! newest write like such a log.
+//! the leader needs this node for its quorum, it steps down, and a member with this node's log can be elected. If it
+//! keeps leading, this node's log is in the minority, and only then does the member stop. The server treats a snapshot
+//! whose keys differ from the member's in the same way.
 
 use super::Node;
 use raft::eraftpb::{Entry, Message, MessageType};
 use units::{Index, MemberId, Term};
 
-/// Election timeouts for which a leader must outlast the conflict. One without a quorum steps down within two.
+/// If a leader whose log conflicts with this node's still sends heartbeats after being ignored for this many election
+/// timeouts, it has a quorum without this node. A leader without a quorum steps down within two timeouts.
 const OUTLASTED_TIMEOUTS: usize = 3;
-/// Election timeouts for which the node gives the leader no new vote, so that another member can win.
+/// Election timeouts for which the node refuses its vote to a leader whose log conflicts, so that another member can win.
 const NO_VOTE_TIMEOUTS: usize = 10;
-/// Committed entries that a leader sends again. One would not do, since each term begins with an empty entry.
+/// The number of committed entries that a leader resends, so that a follower can compare them with its own. One would
+/// not be enough, since each term begins with an empty entry.
 pub(super) const OVERLAP_ENTRIES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conflict {
     pub leader: MemberId,
-    /// The index of a committed entry in whose place the leader has another.
+    /// The index at which this node has committed a different entry than the leader has.
     pub index: Index,
     term: Term,
-    /// Ticks since the conflict showed, and their number at the leader's last heartbeat.
+    /// Ticks since the conflict was detected, and the value of that count at the leader's last heartbeat.
     age: usize,
     age_at_heartbeat: usize,
 }
@@ -35,7 +37,8 @@ impl Conflict {
 }
 
 impl Node {
-    /// Returns the conflict with a leader that has shown a majority without this node.
+    /// Returns the conflict between this node's log and the leader's, if that leader has stayed in office while this node
+    /// ignored it. The leader then has a majority without this node.
     #[inline]
     pub fn lasting_conflict(&self) -> Option<Conflict> {
         self.doubts
@@ -43,7 +46,8 @@ impl Node {
             .filter(|conflict| conflict.age_at_heartbeat > OUTLASTED_TIMEOUTS * self.election_ticks())
     }
 
-    /// Returns true if raft must not see this validated message.
+    /// Returns true if the message must be hidden from raft, because its sender's log contradicts an entry that this
+    /// node has committed. Also detects such a conflict in an append.
     pub(super) fn ignores_for_conflict(&mut self, message: &Message) -> bool {
         let ticks = self.election_ticks();
         let leader = MemberId(message.from);
@@ -79,14 +83,15 @@ impl Node {
         }
 
         log::error!(
-            "leader-member-id":% = notation::hex(leader), term, index = committed, see = "docs/recovery.md";
+            "leader-member-id":% = notation::hex(leader), term, index = committed, see = "docs/split-brain.md";
             "the leader's log contradicts a committed entry of this member; ignoring that leader"
         );
         self.doubts.conflict = Some(Conflict { leader, index: committed, term, age: 0, age_at_heartbeat: 0 });
     }
 
-    /// Makes a leader go back a little further than a follower's first rejection asks for, so that the follower can compare
-    /// its last committed entries. Diverged logs often have the same terms. Go etcd compares nothing, and sends no commit index.
+    /// On the leader, lowers `reject_hint` in a follower's first rejection of an append, so that raft resends the
+    /// follower's last committed entries. The follower then compares their data with its own, because diverged logs often
+    /// have the same terms. A Go etcd follower compares nothing and sends no commit index, so its hint is left unchanged.
     pub(super) fn overlap_next_append(&self, response: &mut Message) {
         if response.reject
             && response.msg_type == MessageType::MsgAppendResponse
@@ -99,7 +104,8 @@ impl Node {
         }
     }
 
-    /// True if an overlap would reach an entry that differs between any two diverged logs.
+    /// True if this node could detect a diverged log when a leader resends its last [`OVERLAP_ENTRIES`] committed entries.
+    /// For that, one of those entries must be in memory, have data, and be of a term above 1.
     pub(super) fn can_compare(&self) -> bool {
         let committed = self.raw.raft.raft_log.committed;
         let overlap = committed.saturating_sub(OVERLAP_ENTRIES) + 1..=committed;
@@ -108,7 +114,7 @@ impl Node {
             .any(|own| own.term > 1 && !own.data.is_empty())
     }
 
-    /// Also finds the entries that have arrived in this turn, which are not in the store yet.
+    /// Returns the entry at `index` of the in-memory log, including raft's unstable entries, which are not in the store yet.
     fn own_entry(&self, index: Index) -> Option<&Entry> {
         let unstable = &self.raw.raft.raft_log.unstable;
         match index.0.checked_sub(unstable.offset) {
@@ -125,7 +131,7 @@ impl Node {
 
         let has_other_term = |index: u64, term: u64| match log.term(index) {
             Ok(own @ 1..) => own != term,
-            // The entry has left the memory, but its term was at most that of a later one.
+            // The local entry is compacted, but its term cannot have exceeded that of the last committed entry.
             _ => log.term(log.committed).is_ok_and(|last| last > 0 && term > last),
         };
         // Each initial member writes the entries of term 1 itself, so their data may differ.

@@ -1,13 +1,13 @@
 //! Decides when the node campaigns, and who should lead after it.
 //!
-//! **Slow disks.** Without a leader, the election timer stands still during the node's own syncs, and then allows for
-//! equally slow voters.
+//! **Slow disks.** While there is no leader, the election timer pauses during the node's own WAL syncs. The timeout is also
+//! extended, to allow for voters whose disks are equally slow.
 //!
-//! **A dead leader.** A follower with proof that its leader's process has ended forgets that leader and asks for
-//! pre-votes at once. Members that still hear the leader ignore it, so the election needs a majority with such proof. No
-//! read depends on a leader's lease. All followers learn of the death together, so each gives way to a rival with a
-//! longer log. Between equal logs, the shorter election timeout decides, and then the lower ID. A request for a pre-vote
-//! carries that timeout as an [`Extension`].
+//! **A dead leader.** A follower with proof that its leader's process has ended forgets that leader and asks for pre-votes
+//! at once. Members that still hear the leader ignore the request, so the election needs a majority with such proof. This
+//! is safe for reads, because none depends on a leader's lease. All followers learn of the death together, so each
+//! withdraws in favor of a candidate with a longer log. Between equal logs, the shorter election timeout decides, and then
+//! the lower ID. A request for a pre-vote carries that timeout as an [`Extension`].
 //!
 //! **Reluctance.** A member that would be a poor leader campaigns only after the others have had their chance. Its
 //! heartbeat responses carry its [`Reluctance`].
@@ -23,7 +23,7 @@ use raft::{
     INVALID_ID, ProgressState, StateRole,
     eraftpb::{Message, MessageType},
 };
-use seeded::Xorshift;
+use seeded::Rng;
 use std::{cmp::Reverse, collections::BTreeMap};
 use units::{Index, MemberId, Term};
 
@@ -37,10 +37,10 @@ struct RecentRequest {
     is_from_last_tick: bool,
 }
 
-/// A candidate's claim to succeed a dead leader. The greatest wins, and the fields are compared in this order.
+/// A candidate's priority in the election after a leader's death. The greatest wins, and the fields are compared in this order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// Comes first, because raft elects only a candidate whose log is up to date.
+    /// The candidate's last log entry. It is compared first, because raft elects only a candidate whose log is up to date.
     last_entry: EntryId,
     timeout_ms: Reverse<u64>,
     id: Reverse<MemberId>,
@@ -48,19 +48,23 @@ struct Rank {
 
 #[derive(Debug)]
 pub struct Election {
-    /// The minimum election timeout.
+    /// The minimum election timeout, in ticks.
     ticks: usize,
     /// The random number generator for election timeouts.
-    jitter: Xorshift,
+    jitter: Rng,
     /// The term and role for which the current election timeout was chosen.
     jitter_for: Option<(Term, StateRole)>,
-    /// Requests for a pre-vote that arrived in this tick or the last. Their senders may have noticed a death first.
+    /// Pre-vote requests that arrived in this tick or the previous one, while this node had a leader. Their senders may
+    /// have noticed the leader's death earlier than this node. If this node notices it too, it passes the requests to raft
+    /// again.
     recent_requests: BTreeMap<MemberId, RecentRequest>,
-    /// The ticks for which rivals are still compared after the leader's death.
+    /// Counts down from the moment at which this node learned of its leader's death. While it is above 0, this node
+    /// withdraws its candidacy in favor of a pre-candidate with a higher [`Rank`].
     succession_ticks: usize,
     /// The ticks for which the node neither campaigns nor votes. See [`Node::postpone_elections`].
     postponed_ticks: usize,
-    /// The configured election timeout in milliseconds, since the members' ticks may differ. 0 if it is unknown.
+    /// The configured election timeout, or 0 if it is unknown. It is in milliseconds because peers compare it with their
+    /// own, and the length of a tick may differ between members.
     timeout_ms: u64,
     pub reluctance: Reluctance,
     reluctance_of_peers: BTreeMap<MemberId, Reluctance>,
@@ -70,7 +74,7 @@ impl Election {
     pub fn new(config: &NodeConfig) -> Election {
         Election {
             ticks: config.election_ticks,
-            jitter: Xorshift::new(config.seed),
+            jitter: Rng::new(config.seed),
             jitter_for: None,
             recent_requests: BTreeMap::new(),
             succession_ticks: 0,
@@ -92,24 +96,25 @@ impl Election {
     }
 
     pub fn announced_timeout_ms(&self) -> u64 {
-        // The longest timeout ranks a reluctant member last among equal logs.
+        // A member that prefers not to lead announces the longest timeout, which ranks it last among candidates with equal logs.
         if self.reluctance == Reluctance::None { self.timeout_ms } else { u64::MAX }
     }
 }
 
 impl Node {
-    /// The minimum election timeout.
+    /// The minimum election timeout, in ticks.
     pub fn election_ticks(&self) -> usize {
         self.election.ticks
     }
 
-    /// Keeps the node from campaigning and voting for this many ticks; 0 ends that, and so does a leader. The
-    /// election timer runs, so that a short delay costs no time.
+    /// Keeps the node from campaigning and voting for this many ticks. Passing 0 ends the delay, and so does learning
+    /// of a leader. The election timer keeps running, so a short delay does not slow the election.
     pub fn postpone_elections(&mut self, ticks: usize) {
         self.election.postponed_ticks = ticks;
     }
 
-    /// Sets the timeout by which rivals are compared after a leader's death.
+    /// Sets the election timeout that this node announces in pre-vote requests. After a leader's death, the shorter
+    /// timeout wins between candidates with equal logs.
     pub fn set_election_timeout_ms(&mut self, timeout_ms: u64) {
         self.election.timeout_ms = timeout_ms;
     }
@@ -118,12 +123,13 @@ impl Node {
         self.election.reluctance = reluctance;
     }
 
-    /// The reluctance that `peer` has last reported to this leader.
+    /// How strongly `peer` prefers not to lead, as it has last reported to this leader.
     pub fn reluctance_of(&self, peer: MemberId) -> Reluctance {
         self.election.reluctance_of_peers.get(&peer).copied().unwrap_or_default()
     }
 
-    /// The voters that could take over from this leader at once: the least reluctant first, and then the longest log.
+    /// The voters that could take over from this leader at once, ordered by their willingness to lead, and then by the
+    /// longest log.
     pub fn successors(&self, reluctance_max: Reluctance) -> Vec<MemberId> {
         let raft = &self.raw.raft;
         let is_voter = |id: MemberId| id != self.id() && raft.prs().conf().voters().contains(id.0);
@@ -141,8 +147,8 @@ impl Node {
         fit.into_iter().map(|(.., id)| id).collect()
     }
 
-    /// Takes proof that the process of `peer` has ended. Without pre-votes nothing happens, because one mistaken
-    /// follower could then depose a healthy leader.
+    /// Handles proof that the process of `peer` has ended. If it was the leader, campaigns without waiting for the election
+    /// timeout. Does nothing if pre-vote is disabled, because one mistaken follower could then depose a healthy leader.
     pub fn peer_died(&mut self, peer: MemberId) {
         let raft = &self.raw.raft;
         if raft.state != StateRole::Follower || self.leader() != peer || !raft.pre_vote {
@@ -161,7 +167,7 @@ impl Node {
             self.campaign();
         }
 
-        // Raft has ignored these requests, because it still had a leader when they arrived.
+        // Replay the recent pre-vote requests. Raft has ignored them, because it still had a leader when they arrived.
         for RecentRequest { request, .. } in std::mem::take(&mut self.election.recent_requests).into_values()
         {
             if !self.withholds_vote(&request) && self.passes_election(&request) {
@@ -179,12 +185,14 @@ impl Node {
             && raft.election_elapsed < self.election.ticks / 2
     }
 
-    /// True for an election timeout after this node has had proof of its leader's death.
+    /// True during the first election timeout after this node has learned that its leader's process has ended.
     pub fn expects_successor(&self) -> bool {
         self.election.succession_ticks > 0
     }
 
-    /// Looks at a validated message. Returns false if raft must not see it now.
+    /// Records the election data in a validated message. Returns false if the message must be hidden from raft: a vote
+    /// request while this node postpones elections, or a pre-vote request from a competing candidate with a lower [`Rank`]
+    /// than this node.
     pub(super) fn passes_election(&mut self, message: &Message) -> bool {
         let raft = &self.raw.raft;
         if raft.leader_id != INVALID_ID {
@@ -220,12 +228,13 @@ impl Node {
         self.expects_successor() && raft.state == StateRole::PreCandidate && request.term == raft.term + 1
     }
 
-    /// Ends this node's own campaign if the rival comes first.
+    /// Ends this node's own campaign, and returns true, if the sender of this pre-vote request has the higher [`Rank`].
     fn gives_way_to(&mut self, request: &Message) -> bool {
         let own_ms = self.election.announced_timeout_ms();
         let rival_ms = match Extension::read(request) {
             Some(Extension::ElectionTimeoutMs(timeout_ms)) => timeout_ms,
-            // A rival that names no timeout compares only the IDs, and both must come to the same result.
+            // The other candidate announces no election timeout, so it breaks ties by member ID alone. Do the same, so that
+            // both agree on the winner.
             _ => own_ms,
         };
 
@@ -247,7 +256,8 @@ impl Node {
     pub(super) fn tick_election(&mut self) {
         let is_leaderless = self.raw.raft.leader_id == INVALID_ID;
         if self.is_barred() && self.raw.raft.election_elapsed < self.election.ticks {
-            // Raft votes only after a timeout without a leader's message.
+            // This node may not campaign, but its timer must run: raft grants votes only after a timeout without a
+            // leader's message.
             self.raw.raft.election_elapsed += 1;
         }
 
@@ -257,14 +267,14 @@ impl Node {
         }
 
         let ticks = self.election.ticks;
-        // A voter may have to finish another sync before it can begin that of its vote.
+        // Allow for two syncs on each voter: it may have to finish one in progress before it can sync its vote.
         let for_voters = if is_leaderless { 2 * self.sync_ticks() as usize } else { 0 };
         let for_others = self.election.reluctance.timeouts() * ticks;
         let raft = &mut self.raw.raft;
         let timeout =
             raft.randomized_election_timeout() + for_voters.min(SLOW_TIMEOUTS_MAX * ticks) + for_others;
 
-        // Raft's own tick would campaign at its shorter timeout, so it runs only once this one is over.
+        // Raft's tick would campaign at raft's own, shorter timeout, so call it only once the extended timeout is over.
         if raft.election_elapsed + 1 < timeout {
             raft.election_elapsed += 1;
         } else if self.election.postponed_ticks == 0 {
@@ -272,8 +282,9 @@ impl Node {
         }
     }
 
-    /// False while a received snapshot is unapplied, or while a sole voter has unpersisted entries. A sole voter wins
-    /// as soon as it campaigns, and the raft crate requires a new leader's log to be fully persisted.
+    /// True if the node may start an election. It may not while it is being repaired after data loss, while a received
+    /// snapshot is unapplied, or while it is the sole voter and has unpersisted entries. A sole voter wins as soon as it
+    /// campaigns, and the raft crate requires a new leader's log to be fully persisted.
     pub(super) fn may_campaign(&self) -> bool {
         let is_ready = !self.is_barred() && !self.awaits_snapshot();
         is_ready && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())

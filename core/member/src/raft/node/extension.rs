@@ -15,22 +15,23 @@
 //! | `MsgReadIndex` | the end of `entries[0].data` | inside the leader: the read's number, big-endian | `reads.rs` |
 //! | `MsgSnap` | `context` | `repair` marks the offer of a database | `member/without_database.rs` |
 //!
-//! The transport needs the term tag too, so [`raftpb::Message::term_tag`] reads it from etcd's type. The last two rows
-//! are no [`Extension`]: nothing reads a read's number, and an offer does not pass through raft.
+//! The transport needs the term tag of a `MsgProp` too, so [`raftpb::Message::term_tag`] reads it from etcd's message type.
+//! The last two rows have no [`Extension`] variant: the number in a `MsgReadIndex` is never read back, and a `MsgSnap`
+//! marked `repair` does not pass through raft.
 
 use bytes::Bytes;
 use proto::raftpb;
 use raft::eraftpb::{Message, MessageType};
 use units::Term;
 
-/// All that Quorate adds to one message.
+/// The data that Quorate adds to one raft message, in fields that etcd leaves unused for that message type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extension {
     /// The only term in which a proposal may be appended.
     TermTag(Term),
-    /// Ranks the candidates that ask for pre-votes after a leader's death.
+    /// The sender's election timeout, which breaks ties between the candidates that ask for pre-votes after a leader's death.
     ElectionTimeoutMs(u64),
-    /// Tells a campaign from one for the same term before a restart.
+    /// A number that identifies the candidate's process, to distinguish its campaign from one for the same term before a restart.
     CandidateProcess(u64),
     Heartbeat(Ping),
     HeartbeatResponse {
@@ -62,7 +63,7 @@ impl Extension {
         })
     }
 
-    /// The message must have the type that the module's table names.
+    /// Writes this extension into `message`, which must have the matching type from the table at the top of this module.
     #[inline]
     pub fn write(self, message: &mut impl Fields) {
         match self {
@@ -87,14 +88,16 @@ impl Extension {
     }
 }
 
-/// A leader's measurement of the round trip to a follower.
+/// The fields that a leader adds to a heartbeat: its current tick, to measure the round trip, and whether it is slow to
+/// reach a majority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ping {
     pub tick: u64,
     pub is_late: bool,
 }
 
-/// A follower's response to a [`Ping`].
+/// The fields that a follower adds to a heartbeat response: the tick from the leader's heartbeat, and, if that leader is
+/// slow to reach a majority, whether the follower reaches one quickly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Echo {
     pub tick: u64,
@@ -106,14 +109,14 @@ pub struct Echo {
 pub enum Reluctance {
     #[default]
     None,
-    /// The operator prefers the others.
+    /// The operator prefers that other members lead.
     Avoids,
-    /// Its disk or its data is in trouble.
+    /// The member has a problem with its disk or its data.
     Unfit,
 }
 
 impl Reluctance {
-    /// The election timeouts that the member waits longer than others.
+    /// The number of extra election timeouts that the member waits before it campaigns.
     pub(super) fn timeouts(self) -> usize {
         match self {
             Reluctance::None => 0,
@@ -139,13 +142,13 @@ impl Reluctance {
     }
 }
 
-/// A follower's facts by which its leader chooses between the WAL and a snapshot.
+/// Facts that a follower adds to its append responses. The leader uses them to choose between sending WAL entries and a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Remarks {
-    /// The follower has taken a snapshot, and has not yet applied what was written meanwhile. It may have acknowledged every
-    /// entry so far, and still stop taking more when its memory is full.
+    /// The follower has received a snapshot, and has not yet applied the entries that were written meanwhile. It may
+    /// have acknowledged every entry so far, and still stop accepting more when its memory is full.
     pub absorbs_snapshot: bool,
-    /// The follower has none of its last writes in memory, so entries could not show it that the leader's log has diverged.
+    /// The follower has none of its last writes in memory, so it could not detect a diverged log by comparing resent entries.
     pub cannot_compare: bool,
     /// The bytes by which the follower's database may grow until it reaches its quota.
     pub room: Option<u64>,
@@ -155,7 +158,7 @@ impl Remarks {
     const ABSORBS_SNAPSHOT: u8 = 1;
     const CANNOT_COMPARE: u8 = 2;
 
-    /// Returns `None` if there is nothing to remark, as in the usual acknowledgement.
+    /// Returns the bytes for the message's `context`, or `None` if no field is set, as in the usual acknowledgement.
     #[inline]
     fn encode(self) -> Option<Bytes> {
         let mut flags = 0;
@@ -196,8 +199,8 @@ pub fn remove_read_number(response: &mut Message) {
     context.truncate(context.len() - size_of::<u64>());
 }
 
-/// The fields that extensions use. Some extensions are written into the raft crate's message, and others after its
-/// conversion to etcd's.
+/// Setters for the message fields in which Quorate stores its own data. Both the raft crate's message and etcd's implement
+/// them, because some data is written before the conversion between the two types, and some after it.
 pub trait Fields {
     fn set_log_term(&mut self, value: u64);
     fn set_index(&mut self, value: u64);

@@ -1,6 +1,5 @@
-//! Measures how late a leader hears its majority, and finds the voters that would not be late.
-//!
-//! Each heartbeat carries a [`Ping`], and its response an [`Echo`]. Go etcd and earlier builds leave both at 0.
+//! Measures how long a leader's heartbeats take to be answered by a majority, and finds the voters that are better
+//! connected. A leader is *late* if that takes too long.
 
 use super::{
     Node,
@@ -23,11 +22,11 @@ struct Follower {
 #[derive(Debug, Default)]
 pub struct Lateness {
     now: u64,
-    /// The followers that have echoed a tick, and the term in which they have.
+    /// The followers whose heartbeat round trip was measured in `term`.
     followers: BTreeMap<MemberId, Follower>,
     term: Term,
     is_late: bool,
-    /// The ping in the last heartbeat that this node has received.
+    /// The leader's tick and its slowness flag, from the last heartbeat that this node has received.
     last_ping: Ping,
     is_well_connected: bool,
 }
@@ -76,7 +75,8 @@ impl Node {
         if is_current { self.lateness.followers.get(&id) } else { None }
     }
 
-    /// The ticks in which a majority answers this leader's heartbeats. A voter that echoes no tick counts as prompt.
+    /// The ticks that a majority takes to answer this leader's heartbeats. A voter without a measurement, such as Go
+    /// etcd, counts as 0.
     pub fn majority_delay(&self) -> u64 {
         let voters = self.raw.raft.prs().conf().voters().ids();
         let mut delays: Vec<u64> = voters
@@ -87,7 +87,7 @@ impl Node {
         delays.get(delays.len() / 2).copied().unwrap_or(0)
     }
 
-    /// Tells the followers whether this leader is late.
+    /// Sets the flag by which this leader's heartbeats tell the followers that it is slow to reach a majority.
     pub fn set_late(&mut self, is_late: bool) {
         self.lateness.is_late = is_late;
     }
@@ -96,7 +96,8 @@ impl Node {
         self.lateness.last_ping.is_late && self.hears_leader()
     }
 
-    /// Tells a late leader whether this follower reaches a majority quickly.
+    /// Sets whether this follower has fast connections to a majority. It reports this in its heartbeat responses, but only
+    /// while the leader says that it is itself slow to reach a majority.
     pub fn set_well_connected(&mut self, is_well_connected: bool) {
         self.lateness.is_well_connected = is_well_connected;
     }
@@ -105,8 +106,8 @@ impl Node {
         self.follower(peer).is_some_and(|follower| follower.is_well_connected)
     }
 
-    /// Like [`Node::transfer_leader`], but does not wait until `to` has acknowledged all entries, for which a late
-    /// leader would run out of time. The entries are on their way, and `to` loses the election if it lacks too many.
+    /// Like [`Node::transfer_leader`], but does not wait until `to` has acknowledged all entries, which could time out
+    /// on a leader with a slow network. The entries are on their way, and `to` loses the election if it lacks too many.
     pub fn transfer_leader_at_once(&mut self, to: MemberId) {
         self.raw.transfer_leader(to.0);
 

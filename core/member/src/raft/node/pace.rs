@@ -1,20 +1,21 @@
-//! The log jobs that are not durable yet, and what their ages say about the disk. Times are in ticks.
+//! Tracks the WAL writes that are not durable yet, and estimates from their ages how slow the disk is. Times are in ticks.
 
 use std::collections::VecDeque;
 use units::Index;
 
-/// A job is *outrun* once it has waited this many times as long as a majority needed to commit its entries. Among
-/// equally slow disks the factor stays below 2: a job waits for the sync in progress, and then for its own.
+/// The local disk counts as *outrun* if a WAL write is still pending after this multiple of the time that a majority took
+/// to commit the same entries. With equally slow disks the ratio stays below 2, because a write waits only for the sync in
+/// progress and then for its own.
 const OUTRUN_FACTOR: u64 = 3;
 
 #[derive(Debug)]
 struct Job {
     number: u64,
     since: u64,
-    /// The index of the job's first entry, if it has entries.
+    /// The index of the first entry in this WAL write; `None` if it has no entries.
     first_index: Option<Index>,
     committed_at: Option<u64>,
-    /// When the first other voter had stored that entry. Only a leader knows.
+    /// The tick at which another voter was first seen to have stored this write's first entry. Only a leader knows this.
     copied_at: Option<u64>,
 }
 
@@ -22,12 +23,13 @@ struct Job {
 pub struct Pace {
     jobs: VecDeque<Job>,
     now: u64,
-    /// The duration of a sync says something about the next one for this long.
+    /// The last WAL sync is used as an estimate of the disk's speed until it is this many ticks old.
     memory: u64,
-    /// How long the last finished job waited.
+    /// The ticks that the last finished WAL write took to become durable.
     last_wait: u64,
     last_finished_at: u64,
-    /// The ticks in which a job was outrun, since the last job that finished in time.
+    /// The number of ticks during which a local WAL write was still pending long after a majority had committed its
+    /// entries. A write that finishes in time resets it.
     outrun_ticks: u64,
 }
 
@@ -46,7 +48,7 @@ impl Pace {
         });
     }
 
-    /// The job with this number, and all before it, are durable.
+    /// Records that the WAL write with this number, and all before it, are durable.
     pub fn finish(&mut self, number: u64) {
         self.last_wait = self.wait();
         self.last_finished_at = self.now;
@@ -77,10 +79,11 @@ impl Pace {
         self.is_behind(|job| job.copied_at) == Some(true)
     }
 
-    /// Judges the oldest job that has entries, by the time at which others had them.
+    /// Whether the oldest pending write of entries has waited [`OUTRUN_FACTOR`] times as long as other members took to
+    /// store them. `stored_at` gives the tick at which they had. Returns `None` if no such write is pending.
     fn is_behind(&self, stored_at: fn(&Job) -> Option<u64>) -> Option<bool> {
         let job = self.jobs.iter().find(|job| job.first_index.is_some())?;
-        // Round the time of the others up, since it is often less than a tick.
+        // Round up the time that the other members took, since it is often less than a tick.
         Some(stored_at(job).is_some_and(|at| self.now - job.since >= OUTRUN_FACTOR * (at - job.since + 1)))
     }
 
@@ -96,15 +99,16 @@ impl Pace {
         self.jobs.back().map(|job| job.number)
     }
 
-    /// How long the oldest job has been waiting.
+    /// The ticks for which the oldest pending WAL write has been waiting; 0 if none is pending.
     pub fn wait(&self) -> u64 {
         self.jobs.front().map_or(0, |job| self.now - job.since)
     }
 
-    /// The whole ticks that a job takes at present.
+    /// The current duration of a WAL write, in whole ticks: the longer of the last write, if it is recent, and the
+    /// oldest pending one.
     pub fn sync_ticks(&self) -> u64 {
         let recent = if self.now - self.last_finished_at <= self.memory { self.last_wait } else { 0 };
-        // Even the fastest sync can span the boundary between two ticks.
+        // Subtract one, because even the fastest sync can span the boundary between two ticks.
         recent.max(self.wait()).saturating_sub(1)
     }
 }

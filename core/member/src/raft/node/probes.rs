@@ -9,7 +9,8 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 
-/// Maximum bytes of entries in a repeated probe, unless it needs more.
+/// Raft resends an unanswered append (a probe) after each heartbeat response. Each resend is cut to this many bytes of
+/// entries, unless the peer needs more of them to make progress.
 const REPEATED_BYTES_MAX: usize = 32 << 10;
 
 impl Node {
@@ -17,7 +18,7 @@ impl Node {
     /// megabyte each could be in flight to them.
     pub(super) fn probe_inactive_peers(&mut self) {
         let raft = &self.raw.raft;
-        // Run just before the raft crate resets `recent_active`.
+        // Act only in the last tick of an election timeout, just before the raft crate resets the peers' `recent_active` flags.
         if raft.election_elapsed + 1 < self.election_ticks() {
             return;
         }
@@ -29,8 +30,8 @@ impl Node {
         }
     }
 
-    /// True for the rejection of an entry that the peer has acknowledged since. The raft crate would go back behind that
-    /// entry, and perhaps to a snapshot (raft-rs#557).
+    /// True if the response is a stale rejection of an entry that the peer has acknowledged since. The raft crate would
+    /// rewind to before that entry, and perhaps send a snapshot (raft-rs#557).
     pub(super) fn is_late_rejection(&self, response: &Message) -> bool {
         let raft = &self.raw.raft;
         response.reject
@@ -38,17 +39,21 @@ impl Node {
             && raft.prs().get(response.from).is_some_and(|peer| response.index <= peer.matched)
     }
 
-    /// True if raft will answer this message with a probe that it has sent before.
+    /// True if this is a heartbeat response from a peer in the probe state, to which raft will react by resending an
+    /// unanswered append.
     pub(super) fn repeats_probe(&self, message: &Message) -> bool {
         let peer = || self.raw.raft.prs().get(message.from);
         message.msg_type == MessageType::MsgHeartbeatResponse
             && peer().is_some_and(|peer| peer.state == ProgressState::Probe && peer.paused)
     }
 
-    /// Shortens the probe at this position of raft's output. The peer acknowledges only what it gets.
+    /// Cuts the append that raft is resending to a peer in the probe state to about [`REPEATED_BYTES_MAX`]. `position` is
+    /// its place in raft's outgoing messages. This is safe, because the peer acknowledges only the entries that it
+    /// receives.
     ///
-    /// The probe keeps the entries of [`Node::overlap_next_append`], which the peer compares with its own. It also keeps the
-    /// first entry that the peer has not acknowledged, because only a new acknowledgement ends the probing.
+    /// The append keeps the committed entries that the peer compares with its own to detect a diverged log; see
+    /// [`Node::overlap_next_append`]. It also keeps the first entry that the peer has not acknowledged, because only a new
+    /// acknowledgement ends the probe state.
     pub(super) fn shorten_probe(&mut self, position: usize) {
         let raft = &mut self.raw.raft;
         let Some(probe) = raft.msgs.get(position).filter(|probe| probe.msg_type == MessageType::MsgAppend)

@@ -1,4 +1,5 @@
-//! Passes this member's proposals to raft, with or without a term tag ([`raftpb::Message::term_tag`]).
+//! Passes this member's proposals to raft. A proposal may carry a *term tag* ([`raftpb::Message::term_tag`]), which allows
+//! only the leader of that term to append it.
 //!
 //! Each function returns false if raft drops the whole proposal, for example because there is no leader.
 
@@ -29,7 +30,8 @@ impl Node {
         change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], Some(self.term())))
     }
 
-    /// A leader appends the entries at once. A follower passes the message on with all its fields.
+    /// Passes raft a `MsgPropose` with these entries. If `tag` is set, only the leader of that term may append them. A
+    /// leader appends the entries at once, and a follower forwards the message with all its fields.
     fn step_proposal(&mut self, entries: Vec<eraftpb::Entry>, tag: Option<Term>) -> bool {
         let raft = &mut self.raw.raft;
         let mut message = eraftpb::Message {

@@ -17,9 +17,10 @@ use units::MemberId;
 
 #[derive(Debug, Default)]
 pub struct Reads {
-    /// The results for the next poll.
+    /// The confirmed read indexes that the next [`Node::poll`] returns.
     pub results: Vec<ReadIndex>,
-    /// The number of other members' requests that this node has passed to the raft crate as their leader.
+    /// The number of peers' ReadIndex requests that this node has passed to the raft crate as the leader. It makes
+    /// their contexts unique.
     numbered: u64,
 }
 
@@ -35,7 +36,8 @@ impl Node {
         }
     }
 
-    /// Handles a well-formed request or response for which the raft crate is not needed. Returns false for all other messages.
+    /// Handles a well-formed ReadIndex request or response without the raft crate, if possible. Returns false for all
+    /// other messages.
     pub(super) fn step_read(&mut self, message: &Message) -> bool {
         let [Entry { data: Some(context), .. }] = &message.entries[..] else { return false };
         match message.r#type() {
@@ -47,7 +49,7 @@ impl Node {
         }
     }
 
-    /// Appends a number to the context of another member's validated request, if this node leads.
+    /// Makes the context of a peer's validated ReadIndex request unique by appending a number, if this node leads.
     ///
     /// The heartbeats for a read carry its context, and a majority of responses also confirms all reads that arrived before it.
     /// Go etcd may repeat a request with the same context. Late responses for the first would then confirm newer reads.
@@ -62,12 +64,14 @@ impl Node {
         }
     }
 
-    /// Answers a follower without a round of heartbeats, if it and this leader are a majority.
+    /// Answers a follower's ReadIndex request without a round of heartbeats, if that follower and this leader are a majority.
     ///
-    /// That round would show that a majority was in no later term after the read began. The leader knows this of
-    /// itself. The follower checks it when the response arrives, because it ignores messages of earlier terms.
+    /// A round of heartbeats would prove that no majority had moved to a later term when the read began. Here the leader
+    /// knows its own term, and the follower checks its own when the response arrives, because it ignores messages of
+    /// earlier terms.
     fn confirm_read(&mut self, peer: MemberId, context: &Bytes) -> bool {
-        // An entry of this term is committed, so the term is durable, and the response need not wait for the log.
+        // The response need not wait for a WAL sync: `is_majority_with` requires a committed entry of this term, so the
+        // term is durable.
         let confirms = self.is_majority_with(peer);
         if confirms {
             self.released.push(Message {
@@ -89,7 +93,8 @@ impl Node {
             && raft.prs().has_quorum(&[raft.id, peer.0].into_iter().collect())
     }
 
-    /// Takes the current leader's response, unless raft could learn a higher commit index from it.
+    /// Accepts the current leader's ReadIndex response without the raft crate. Returns false if the crate must handle
+    /// it, for example to learn a higher commit index from it.
     fn accept_read_index(&mut self, response: &Message, context: &[u8]) -> bool {
         let raft = &self.raw.raft;
         let index = response.raft_index();

@@ -1,4 +1,5 @@
-//! Makes the [`Remarks`] that a follower adds to its append responses.
+//! Builds the [`Remarks`] that a follower adds to its append responses. The leader uses them to choose between sending WAL
+//! entries and a snapshot.
 
 use super::{
     Node,
@@ -18,8 +19,9 @@ impl Node {
         Extension::AppendResponse(remarks).write(response);
     }
 
-    /// Ends [`Remarks::absorbs_snapshot`] once all is applied that the leader had committed at its previous append. Under
-    /// load, each append commits something new.
+    /// Stops reporting that this follower is catching up after a snapshot, once it has applied up to the commit index of
+    /// the leader's previous append. `commit`, from the current append, is not the target, because under load each append
+    /// commits something new.
     #[inline]
     pub(super) fn observe_leaders_commit(&mut self, commit: Index) {
         if let Some(previous) = self.returns.absorbs_until {

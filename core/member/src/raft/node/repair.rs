@@ -7,8 +7,8 @@ use messages::log::EntryId;
 use raft::eraftpb::{Message, MessageType};
 use units::{Index, MemberId, Term};
 
-/// A heartbeat that commits more entries than the log holds. A leader commits only entries that this member has
-/// acknowledged, so the log has lost some.
+/// Proof that this member's log has lost entries: a heartbeat whose commit index is beyond the log's end. A leader
+/// never sends a follower a commit index above what that follower has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostEntries {
     pub leader: MemberId,
@@ -23,18 +23,21 @@ impl Node {
         self.doubts.abstains = abstains;
     }
 
-    /// Lets the node vote only for a log whose last entry has at least this term and index. That includes its own log.
+    /// Lets the node vote only for a candidate whose last entry is at least `floor`, by term and then index. The node
+    /// does not campaign either until its own log reaches `floor`.
     pub fn set_vote_floor(&mut self, floor: EntryId) {
         self.doubts.vote_floor = floor;
     }
 
-    /// True if the node must not campaign.
+    /// True if the node must not campaign during its repair: it abstains from elections, or its log has not yet reached the
+    /// entry `vote_floor`.
     pub(super) fn is_barred(&self) -> bool {
         let has_floor = self.doubts.vote_floor != EntryId::default();
         self.doubts.abstains || has_floor && self.last_entry() < self.doubts.vote_floor
     }
 
-    /// True if raft must not see this request for a vote or a pre-vote.
+    /// True if this vote or pre-vote request must be hidden from raft, because the node abstains or the candidate's log
+    /// is too short.
     pub(super) fn withholds_vote(&self, request: &Message) -> bool {
         let last_entry = EntryId { term: Term(request.log_term), index: Index(request.index) };
         self.doubts.abstains || last_entry < self.doubts.vote_floor
@@ -45,7 +48,8 @@ impl Node {
         self.doubts.lost_entries.is_some()
     }
 
-    /// Returns the latest proof that the log has lost entries, once. The node abstains from such a proof on.
+    /// Takes the latest proof that the log has lost entries. The node stops voting and campaigning as soon as it sees
+    /// such a proof.
     pub fn take_lost_entries(&mut self) -> Option<LostEntries> {
         self.doubts.lost_entries.take()
     }
@@ -74,7 +78,7 @@ impl Node {
         if peer != self.id()
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(peer.0)
         {
-            // Raft must stay paused for a follower that `returns.rs` serves.
+            // Raft must stay paused for a follower that is catching up from the WAL or a snapshot; see `returns.rs`.
             if !is_returning {
                 progress.become_probe();
             }

@@ -1,12 +1,13 @@
-//! The *return* of a follower that is behind its leader's log in memory.
+//! Catches up a follower that needs entries older than the leader's in-memory log. Such a catch-up is called a *return*.
 //!
 //! Raft would send such a follower a snapshot. Instead the leader asks where the follower's log ends, and sends the missed
 //! entries from the WAL if it can. After a snapshot it asks again, and sends what was written meanwhile. All these are
 //! ordinary appends of committed entries, so the follower may be Go etcd. But Go replays far more slowly than it installs a
 //! snapshot, and commits once for each revoked lease. So it gets the WAL only after a snapshot.
 //!
-//! The raft crate needs every term at once, so it cannot read from a disk itself. It is made to wait for a snapshot that
-//! never ends, and still counts the acknowledgements. It takes over again when the entries reach those in memory.
+//! The raft crate needs the terms of all its entries without delay, so it cannot read entries from a disk itself. During a
+//! return, the follower's progress is therefore kept in the snapshot state, in which the crate sends no appends but still
+//! counts acknowledgements. The crate takes over again when the follower reaches the in-memory log.
 
 mod feed;
 mod peer;
@@ -26,15 +27,16 @@ use raft::{
 use std::{collections::BTreeMap, mem};
 use units::{Index, MemberId, Term};
 
-/// Election timeouts of silence after which a returning follower counts as absent again, and costs no memory.
+/// The leader abandons a follower's catch-up, and frees the memory for it, once the follower has been silent for this many
+/// election timeouts.
 const SILENT_TIMEOUTS_MAX: usize = 10;
 
-/// A follower's return, as an operator sees it.
+/// The progress of a follower that is catching up from the WAL or a snapshot, as shown to operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Return {
     pub peer: MemberId,
     pub stage: ReturnStage,
-    /// The committed entries that it has not acknowledged.
+    /// The number of committed entries that the follower has not acknowledged.
     pub missing_entries: u64,
 }
 
@@ -47,7 +49,7 @@ pub enum ReturnStage {
 }
 
 impl ReturnStage {
-    /// The value of a metric's label.
+    /// The name of this stage in a metric's label.
     pub fn label(self) -> &'static str {
         match self {
             ReturnStage::FromLog => "from_wal",
@@ -61,13 +63,13 @@ impl ReturnStage {
 #[derive(Default)]
 pub(super) struct Returns {
     files: Option<LogFiles>,
-    /// The term in which this node has led `peers`.
+    /// The term in which this node, as the leader, recorded `peers`. They are dropped when the term changes.
     term: Term,
     peers: BTreeMap<MemberId, Peer>,
     reads_begun: u64,
-    /// This node's own return from a snapshot lasts until it has applied this index; see `remarks.rs`.
+    /// Set after this node has received a snapshot: it counts as catching up until it has applied this index. See `remarks.rs`.
     pub absorbs_until: Option<Index>,
-    /// See [`Node::set_room`].
+    /// The bytes by which this member's database may grow until it reaches its quota.
     pub room: u64,
 }
 
@@ -76,7 +78,7 @@ impl Returns {
         Returns { files, ..Returns::default() }
     }
 
-    /// A snapshot has replaced this node's own log.
+    /// Records that a snapshot has replaced this node's own log, so that it reports to the leader that it is catching up.
     pub fn on_restored(&mut self) {
         self.absorbs_until = Some(Index::MAX);
     }
@@ -93,14 +95,15 @@ impl Node {
         self.returns.room = bytes;
     }
 
-    /// Takes over a follower for which raft has asked for a snapshot.
+    /// Starts the catch-up of a follower for which raft wants to send a snapshot, by asking where the follower's log ends.
     pub fn begin_return(&mut self, id: MemberId) {
         self.drop_stale_returns();
         let Some(progress) = self.led_mut(id).filter(|peer| peer.state == ProgressState::Snapshot) else {
             return;
         };
 
-        // No acknowledgement reaches this index, so raft sends no appends until the follower is handed back.
+        // Set the pending snapshot index to one that the follower can never acknowledge. Raft then sends it no appends
+        // until the catch-up ends.
         progress.become_snapshot(u64::MAX);
         self.ask(id);
     }
@@ -145,7 +148,7 @@ impl Node {
         self.returns.peers.retain(|id, _| is_current && raft.prs().get(id.0).is_some());
     }
 
-    /// Calls `act` for each follower, and forgets those whose return is over.
+    /// Calls `act` for each follower that is catching up, and forgets those that have finished.
     fn for_each_return(&mut self, mut act: impl FnMut(&mut Node, MemberId, &mut Peer)) {
         self.drop_stale_returns();
         let mut peers = mem::take(&mut self.returns.peers);
@@ -156,7 +159,7 @@ impl Node {
         self.returns.peers = peers;
     }
 
-    /// Takes note of a validated message, before raft sees it.
+    /// Updates the catch-up state from a validated message, before raft sees it.
     #[inline]
     pub(super) fn observe_return(&mut self, message: &Message) {
         match message.msg_type {
@@ -192,10 +195,10 @@ impl Node {
             peer.silent_ticks += 1;
             let is_absent = peer.silent_ticks >= SILENT_TIMEOUTS_MAX * election_ticks;
             match &mut peer.step {
-                // The transport reports the end of each transfer.
+                // A snapshot transfer needs no timeout here, because the transport reports its end.
                 Step::Transferring => peer.silent_ticks = 0,
                 Step::InRaft if is_absent => *peer = Peer::default(),
-                // Raft asks for a snapshot again when it hears the follower.
+                // Abandon the catch-up. Raft asks for a snapshot again when it next hears from the follower.
                 _ if is_absent => node.resume_probing(id, peer, Index::ZERO),
                 Step::Asking { .. } => node.send_question(id, node.last_entry()),
                 Step::Sending(sending) => {
@@ -208,14 +211,16 @@ impl Node {
         });
     }
 
-    /// True if [`Node::advance_returns`] should be called again at once.
+    /// True if entries read from the WAL are ready to send to a lagging follower, so that [`Node::advance_returns`] should
+    /// be called again at once.
     #[inline]
     pub fn has_wal_entries_to_send(&self) -> bool {
         let can_send = |peer: &Peer| matches!(&peer.step, Step::Sending(sending) if sending.feed.can_send());
         self.has_returns() && self.returns.peers.values().any(can_send)
     }
 
-    /// Sends each follower one message, and returns the jobs that read more. Call it before the log in memory is trimmed.
+    /// Sends at most one append to each follower that is catching up, and returns the jobs that read more of the WAL.
+    /// Call it before the in-memory log is trimmed.
     pub fn advance_returns(&mut self, policy: WalPolicy) -> Vec<LogRead> {
         let mut reads = Vec::new();
         self.for_each_return(|node, id, peer| reads.extend(node.advance_return(id, peer, policy)));
@@ -272,7 +277,7 @@ impl Node {
         }
     }
 
-    /// Takes the result of a job from [`Node::advance_returns`]. Its follower may be gone.
+    /// Handles the result of a WAL read from [`Node::advance_returns`]. It is dropped if its follower's catch-up has ended.
     pub fn log_read(&mut self, chunk: LogChunk) {
         for peer in self.returns.peers.values_mut() {
             let Step::Sending(sending) = &mut peer.step else { continue };
@@ -292,18 +297,19 @@ impl Node {
         }
     }
 
-    /// Hands the follower back to raft, which does not know whether it has the entry at `index`.
+    /// Hands the follower back to raft in the probe state, so that raft checks whether it has the entry at `index`.
     fn resume_probing(&mut self, id: MemberId, peer: &mut Peer, index: Index) {
         peer.step = Step::InRaft;
         let index = index.min(self.last_index());
         if let Some(progress) = self.led_mut(id) {
-            // Coming from the snapshot state, raft probes after the snapshot's index rather than after `matched`.
+            // Go through the snapshot state, because raft then probes after the snapshot's index, here `index`, rather than
+            // after `matched`.
             progress.become_snapshot(index.0);
             progress.become_probe();
         }
     }
 
-    /// Hands the follower back to raft, which goes on after the entry at `sent`.
+    /// Hands the follower back to raft in the replicate state, continuing after the entry at `sent`.
     fn resume_replicating(&mut self, id: MemberId, peer: &mut Peer, sent: Index) {
         peer.step = Step::InRaft;
         if let Some(progress) = self.led_mut(id) {
@@ -311,7 +317,7 @@ impl Node {
             progress.optimistic_update(sent.0);
         }
 
-        // Raft would wait for the next acknowledgement, and the entries might have left the memory by then.
+        // Send the remaining entries at once. Raft would wait for the next acknowledgement, and they might be compacted by then.
         let last = self.last_index();
         while self
             .led_mut(id)
@@ -321,7 +327,7 @@ impl Node {
         }
     }
 
-    /// Begins a return anew, because the follower has lost its log. Returns false if raft serves that follower.
+    /// Restarts the catch-up of a follower that has lost its log. Returns false if raft replicates to that follower as usual.
     pub(super) fn restart_return(&mut self, id: MemberId) -> bool {
         self.drop_stale_returns();
 
@@ -333,7 +339,7 @@ impl Node {
         true
     }
 
-    /// Records that the snapshot at `index` goes to a follower that awaits one. Returns false if it does not.
+    /// Records that the snapshot at `index` is being sent to a follower. Returns false if that follower does not need a snapshot.
     pub fn begin_transfer(&mut self, id: MemberId, index: Index) -> bool {
         self.drop_stale_returns();
         let Some(peer) = self.returns.peers.get_mut(&id) else { return false };
@@ -346,7 +352,8 @@ impl Node {
         true
     }
 
-    /// Records the end of a transfer, which may also be an offer or of an earlier term.
+    /// Records the end of a snapshot transfer. The transfer may have begun in an earlier term, or have replaced a
+    /// corrupted database without raft's knowledge.
     pub fn report_snapshot(&mut self, id: MemberId, delivered: bool) {
         self.drop_stale_returns();
 
@@ -358,7 +365,8 @@ impl Node {
                 );
             }
             Some(peer @ Peer { step: Step::Transferring | Step::NeedsSnapshot(_), .. }) => {
-                // If the follower has acknowledged the snapshot, only the transfer's response was lost.
+                // Forget the snapshot if its transfer has failed, unless the follower has acknowledged it. In that case the
+                // snapshot arrived, and only the response to the transfer was lost.
                 let matched =
                     self.raw.raft.prs().get(id.0).map_or(Index::ZERO, |progress| Index(progress.matched));
                 peer.snapshot.take_if(|index| !delivered && matched < *index);
@@ -368,7 +376,8 @@ impl Node {
         }
     }
 
-    /// The entries after this index should stay in memory, so that a running read of the WAL connects to them.
+    /// Returns the lowest index at which a running WAL read for a follower ends. The entries after it should stay in
+    /// memory, so that there is no gap between the entries read and the in-memory log.
     pub fn read_limit(&self) -> Option<Index> {
         let limit = |peer: &Peer| match &peer.step {
             Step::Sending(sending) => match sending.reading {
@@ -380,10 +389,10 @@ impl Node {
         self.returns.peers.values().filter_map(limit).min()
     }
 
-    /// The first entry of the WAL that the receiver of a snapshot may still need.
+    /// The oldest WAL entry that a follower may still need to catch up after its snapshot; `None` if there is no such follower.
     pub fn needed_by_receivers(&self) -> Option<Index> {
         let needed = |(id, peer): (&MemberId, &Peer)| {
-            // Go etcd tells no commit index. It is served from its last acknowledged entry.
+            // Go etcd reports no commit index, so use its last acknowledged entry.
             let progress = self.progress_of(*id)?;
             let known =
                 Index(if progress.committed_index > 0 { progress.committed_index } else { progress.matched });
@@ -393,7 +402,7 @@ impl Node {
         self.returns.peers.iter().filter_map(needed).min()
     }
 
-    /// True if this node leads, and the follower is not known to have all entries that have left the memory.
+    /// True if this node leads, and the follower may need entries that are compacted out of the in-memory log.
     pub fn is_behind_memory(&self, id: MemberId) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader

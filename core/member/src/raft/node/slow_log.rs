@@ -1,12 +1,13 @@
 //! Keeps a slow log from delaying this member's clients.
 //!
 //! An entry is committed once any majority has stored it, but the raft crate hands out only entries that the local log
-//! has too. While that log is slow, the node hands out the others itself. These rules keep that safe:
+//! has too. While that log is slow, the node itself hands out the committed entries that are not durable here yet.
+//! These rules keep that safe:
 //!
 //! - Raft still counts and acknowledges the local copy only when it is durable.
 //! - The database never gets ahead of the log: the member keeps a batch until [`Node::persisted_index`] covers it.
 //! - A membership change waits for the log, and so do the entries after it.
-//! - Raft learns of an applied entry, and the window drops it, only when it is durable.
+//! - Raft learns of an applied entry, and the in-memory log drops it, only when it is durable.
 //! - Entries that are not durable count towards the limits on uncommitted and unapplied bytes.
 //!
 //! `tests/models/elections.pml` and `tests/models/slow_log.pml` check these rules.
@@ -20,7 +21,7 @@ use raft::{
 use units::Index;
 
 impl Node {
-    /// The last entry that the local log has durably.
+    /// The index of the last entry that is durable in the local WAL.
     pub fn persisted_index(&self) -> Index {
         Index(self.raw.raft.raft_log.persisted)
     }
@@ -35,13 +36,16 @@ impl Node {
         self.pace.sync_ticks()
     }
 
-    /// For how long the other members have been committing entries several times as fast as this log stores them.
+    /// The number of ticks for which this member's WAL writes have lagged far behind the other members, which commit the
+    /// same entries several times sooner.
     pub fn outrun_ticks(&self) -> u64 {
         self.pace.outrun_ticks()
     }
 
-    /// True if a voter needs this leader's snapshot, while another stores entries several times as fast as this log. A hung disk
-    /// sends no snapshot, so there may be no majority that could outrun it.
+    /// True if this leader's slow disk may be keeping a voter from catching up: one voter waits for a snapshot, and another
+    /// voter stores entries several times sooner than the leader does. A leader with a hung disk sends no snapshot. The
+    /// others may then be unable to commit without it, so [`Node::outrun_ticks`], which measures their commits, would not
+    /// show the problem.
     pub fn holds_back_a_voter(&self) -> bool {
         self.pace.is_outrun_by_one_voter()
             && self.led_voters().any(|peer| peer.state == ProgressState::Snapshot)
@@ -60,7 +64,7 @@ impl Node {
         raft.prs().iter().filter(move |(id, _)| is_led(**id)).map(|(_, peer)| peer)
     }
 
-    /// Everything up to `index` is applied.
+    /// Records that all entries up to `index` are applied.
     pub fn applied(&mut self, index: Index) {
         self.applied = index;
         self.report_applied();
@@ -78,12 +82,13 @@ impl Node {
         }
     }
 
-    /// Lets the log catch up with the applied entries, for good.
+    /// Permanently stops applying entries before they are durable in the local WAL, so that the WAL can catch up before
+    /// a shutdown.
     pub fn stop_applying_early(&mut self) {
         self.applies_early = false;
     }
 
-    /// The next committed entry, if it may be applied before the local log has it.
+    /// Returns the next committed entry, if it may be applied before it is durable in the local WAL.
     pub(super) fn early_entry(&self) -> Option<&Entry> {
         let waits_for_log = (self.persisted_index()..self.commit()).contains(&self.handed);
         if !waits_for_log
@@ -95,11 +100,11 @@ impl Node {
             return None;
         }
 
-        // A membership change waits for the log.
+        // A membership change is never applied before it is durable in the local WAL.
         self.raw.store().entry(self.handed + 1).filter(|entry| entry.entry_type == EntryType::EntryNormal)
     }
 
-    /// Adds the committed entries that the log does not have yet.
+    /// Adds to `committed` the committed entries that may be applied before they are durable in the local WAL.
     pub(super) fn hand_out_early(&mut self, committed: &mut Vec<raftpb::Entry>) {
         while let Some(entry) = self.early_entry() {
             committed.push(convert::entry_out(convert::clone_entry(entry)));
@@ -107,7 +112,7 @@ impl Node {
         }
     }
 
-    /// Converts the entries that the raft crate hands out, without those that were handed out early.
+    /// Converts the committed entries from the raft crate, and skips those that [`Node::hand_out_early`] has already returned.
     pub(super) fn hand_out(&mut self, entries: Vec<Entry>) -> Vec<raftpb::Entry> {
         let early = entries.partition_point(|entry| Index(entry.index) <= self.handed);
         self.handed = entries.last().map_or(Index::ZERO, |entry| Index(entry.index)).max(self.handed);

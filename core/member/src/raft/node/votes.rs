@@ -1,11 +1,12 @@
 //! Decides which votes a candidate counts, and when.
 //!
-//! A vote request leaves while the candidate's own vote is being synced, so an election takes one sync instead of two.
-//! The answers count only once that vote is durable.
+//! A candidate sends its vote requests while its own vote is still being synced, so an election takes one sync instead of
+//! two. The responses count only once its own vote is durable.
 //!
 //! After a power cut, a candidate may therefore campaign for the same term again. A vote from the first campaign must not
-//! count then: its voter may have lost its log meanwhile, and been admitted to the earlier term. So a request has the number of
-//! its process as an [`Extension`], and the vote repeats it. Go etcd and earlier builds do not, and their votes count.
+//! count then: the voter may have lost its log meanwhile, and been readmitted to the cluster in the earlier term. So a
+//! request carries a number that identifies the candidate's process, as an [`Extension`], and the vote repeats it. Go etcd
+//! does not repeat the number, and its votes always count.
 //!
 //! `tests/models/elections.pml`, `tests/models/barrier.pml` and `tests/models/replacement.pml` check these rules.
 
@@ -19,7 +20,7 @@ use units::{MemberId, Term};
 
 #[derive(Debug)]
 pub struct Votes {
-    /// The number of this process, which is never 0.
+    /// A number that distinguishes this process from earlier runs of the member. Vote requests carry it, and it is never 0.
     pub process: u64,
     /// The latest vote of each voter that arrived before this candidate's own vote was durable.
     early: BTreeMap<MemberId, Message>,
@@ -35,7 +36,8 @@ impl Votes {
     }
 }
 
-/// The number that the response must repeat, if the message is a vote request.
+/// If the message is a vote request, returns the number that identifies this run of the candidate's process. The response
+/// must repeat it, so that a restarted candidate can discard votes for its earlier run.
 pub fn asking_process(message: &Message) -> Option<u64> {
     if message.msg_type == MessageType::MsgRequestVote
         && let Some(Extension::CandidateProcess(process)) = Extension::read(message)
@@ -46,7 +48,8 @@ pub fn asking_process(message: &Message) -> Option<u64> {
 }
 
 impl Node {
-    /// Returns false if raft must not see this validated vote. An early one is kept for [`Node::count_early_votes`].
+    /// Returns whether raft may count this vote response at once. A vote that arrives before the candidate's own vote
+    /// is durable is kept for [`Node::count_early_votes`].
     pub(super) fn counts_vote_now(&mut self, vote: &Message) -> bool {
         if self.ignores_votes() || self.votes.answers_earlier_process(vote) {
             return false;
@@ -67,7 +70,7 @@ impl Node {
         raft.state == StateRole::Candidate && self.term() == term && is_syncing
     }
 
-    /// Counts the votes that have waited for this candidate's own.
+    /// Passes raft the votes that arrived early, once this candidate's own vote is durable.
     pub(super) fn count_early_votes(&mut self) {
         if self.votes.early.is_empty() || self.is_syncing_own_vote(self.term()) {
             return;
@@ -81,17 +84,19 @@ impl Node {
         }
     }
 
-    /// Vote requests leave only after the entries are persisted, so a response before that is stale or forged. A
-    /// non-voter ignores all vote responses, because it must not win an election.
+    /// True if vote responses must be ignored. A candidate sends vote requests only after its entries are persisted, so a
+    /// response before that is stale or forged. Also, a node must not win an election if it is not a voter, or is being
+    /// repaired after data loss.
     pub(super) fn ignores_votes(&self) -> bool {
         !self.has_persisted_all() || !self.raw.raft.promotable() || self.is_barred()
     }
 
-    /// Takes the commit index from a vote request.
+    /// Lets the raft crate raise this node's commit index to the one in a candidate's vote request.
     ///
-    /// A member's log may contain a promotion without the member knowing that the entry is committed. If it also has
-    /// the longest log, it rejects every candidate. But it cannot win either: as the learner it never campaigns, and
-    /// as a voter it does not ask the new one. A cluster that needs both then stays without a leader.
+    /// A member's log may contain a learner's promotion without the member knowing that the entry is committed. If it
+    /// also has the longest log, it rejects every candidate. But it cannot win either: if it is the promoted learner,
+    /// it never campaigns, and if it is a voter, it does not ask the promoted member for its vote. A cluster that needs
+    /// the votes of both then stays without a leader.
     ///
     /// The raft crate adopts a candidate's commit index only if `commit_term` is set, and etcd's messages lack that
     /// field. This function fills it in from the local log. That is safe if the local log contains the candidate's last

@@ -6,7 +6,7 @@ use proto::raftpb;
 use units::{Index, Term};
 
 impl Node {
-    /// Forgets the durable log entries up to `index`. Raft asks to send `snapshot` to peers behind that.
+    /// Drops the durable entries up to `index` from memory. For a peer that needs them, raft then asks to send `snapshot`.
     pub fn compact(&mut self, index: Index, snapshot: &raftpb::Snapshot) {
         let index = index.min(self.persisted_index());
         self.raw.mut_store().set_snapshot(snapshot);

@@ -1,7 +1,8 @@
-//! The record of a restore: the data that it has kept, and the data that the operator has seen and given up.
+//! The record that a restore leaves: which data it has kept, and which data the operator was shown and chose to discard.
 //!
-//! It is a row of the database, so it reaches every later member and snapshot, even through Go etcd. Each restore adds
-//! the records of its sources to its own. Old members compare their data with it before they give that up.
+//! The record is a row of the database, so it reaches every later member and snapshot, even through Go etcd. Each restore
+//! also copies the records that earlier restores left in its sources. A member of the old cluster compares its data with
+//! the record before it discards that data.
 
 use messages::log::{EntryId, Peer, Survivor};
 use serde::{Deserialize, Serialize};
@@ -9,17 +10,19 @@ use units::MemberId;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Origin {
-    /// The data that was restored.
+    /// The IDs, last entry and revision of the data that was restored.
     pub point: RecoveryPoint,
     /// The members of the old cluster.
     pub members: Vec<Peer>,
-    /// The other sources, and the points of earlier restores. The oldest come first.
+    /// The other sources of data that this restore has examined, and the sources recorded by earlier restores. The oldest
+    /// come first.
     #[serde(default)]
     pub others: Vec<RecoveryPoint>,
-    /// False if the operator may have gone back on purpose.
+    /// False if the restore may have been a deliberate rollback, which discarded newer writes.
     #[serde(default)]
     pub is_newest: bool,
-    /// True if the data may be of an abandoned past. A member's shorter log then does not show that it is merely behind.
+    /// True if no member has confirmed that the restored data is the cluster's latest history, so it may be from before a
+    /// rollback. An old member with a shorter log is then not necessarily just behind.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unconfirmed: bool,
 }
@@ -30,36 +33,38 @@ impl Origin {
     }
 }
 
-/// The part that a source has in the restored data.
+/// What a restore has done with the writes of one of its sources: a member's data or a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
     #[default]
     Kept,
-    /// It has continued the restored data, and its later writes were given up.
+    /// The source contains the restored data and later writes. The restore has discarded those later writes.
     Later,
-    /// It has another past, or one that could not be compared, and was given up.
+    /// The source's history has diverged from the restored data, or could not be compared with it. The restore has discarded it.
     Other,
 }
 
-/// The end of one source's history. Earlier releases have stored only the first five fields.
+/// Where the history of one restore source (a member's data or a backup) ends. Stored JSON may have only the first five fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RecoveryPoint {
-    /// The IDs of the source's cluster and member; 0 if it does not tell them.
+    /// The cluster ID and member ID of the restore source; 0 if the source does not record them.
     pub cluster_id: u64,
     pub member_id: MemberId,
     pub last: EntryId,
-    /// The revision after the last entry, and the revision at which the restored cluster began.
+    /// `old_revision` is the source's revision after its last entry. `revision` is the one at which the restored cluster began.
     pub old_revision: i64,
     pub revision: i64,
-    /// The revision to which an earlier restore had raised the source, or 0.
+    /// If this data itself comes from an earlier restore, the revision to which that restore bumped it; otherwise 0.
     pub first_revision: i64,
     pub member_ids: Vec<MemberId>,
-    /// Their number has no bound, so they are not stored.
+    /// The IDs of the members that were removed from the cluster. They are not serialized, because the list can grow
+    /// without bound.
     #[serde(skip)]
     pub removed_ids: Vec<MemberId>,
-    /// A hash of the data that no compaction changes. A running member tells none.
+    /// A hash of the current keys, lease IDs and auth state, which compaction does not change. `None` for a member that was
+    /// running, since it reports no hash.
     pub digest: Option<u64>,
     pub fate: Fate,
 }
@@ -76,13 +81,15 @@ impl RecoveryPoint {
         }
     }
 
-    /// True if a majority of `member_ids` are members at this point. One is not enough: after `--force-new-cluster`, or a
-    /// second `etcdutl snapshot restore` with the same flags, two histories share the IDs of the cluster and of one member.
+    /// True if more than half of the given `member_ids` are in this record's member list. One shared member would not prove
+    /// a common history: after `--force-new-cluster`, or a second `etcdutl snapshot restore` with the same flags, two
+    /// different histories share the cluster ID and one member ID.
     pub fn knows(&self, member_ids: &[MemberId]) -> bool {
         2 * member_ids.iter().filter(|id| self.member_ids.contains(id)).count() > member_ids.len()
     }
 
-    /// True if the source has gone through this revision. A restore skips revisions, which another past may have used.
+    /// True if `revision` lies between this data's last restore and its end. Lower revisions do not count, because a
+    /// restore skips revisions, which a different history may have used.
     pub fn spans(&self, revision: i64) -> bool {
         (self.first_revision..=self.old_revision).contains(&revision)
     }

@@ -1,15 +1,15 @@
 //! Reads what is left of a cluster: a stopped member's files, or a database alone. Nothing is changed.
 
-mod keys;
-
-pub use keys::Likeness;
-
 use super::{Error, ORIGIN_KEY, Origin, RecoveryPoint, is_unfinished, survivor};
-use crate::restart::{self, Layout, choose_snapshot, consistent_index, implied_commit, restored};
-use backend::{Bucket, ReadTx, View};
+use crate::{
+    comparison::{Continuity, Indexed, Writes},
+    restart::{self, Layout, ahead, choose_snapshot, consistent_index, implied_commit, restored},
+};
+use backend::{Bucket, Committer, ReadTx};
 use disk::Disk;
 use messages::log::{EntryId, Survivor};
 use proto::raftpb;
+use sha2::{Digest, Sha256};
 use state::{State, Stop};
 use std::{
     path::{Path, PathBuf},
@@ -24,12 +24,16 @@ const CACHE_BYTES: usize = 16 << 20;
 /// A database, with the whole log after it applied in memory.
 #[derive(Debug)]
 pub struct Remains {
-    /// A database alone does not tell the IDs of its cluster and its member, which are 0 then.
+    /// The IDs, log position and membership of this data. A database without a WAL does not record its cluster ID and
+    /// member ID, so they are 0 then.
     pub survivor: Survivor,
     pub state: State,
-    /// The number of refused entries that an older Go etcd would have applied. A Go member does not record its release.
+    /// The number of WAL entries that failed a permission check in this replay, but that an older Go etcd release would
+    /// have applied. The member may have applied them, since Go etcd does not record which release it ran.
     pub disputed: u64,
-    view: View,
+    /// The reason why the member would not start on these files, although they can be read.
+    pub flaw: Option<restart::Error>,
+    pub writes: Writes,
     /// The highest term that the member has seen.
     pub(super) term: Term,
     /// The file on which `state` is based: the backend, or a received database that was not yet installed.
@@ -40,7 +44,8 @@ pub struct Remains {
 
 impl Remains {
     pub fn origin(&self) -> Option<Origin> {
-        // A salvaged database lists no members, and may have lost what its record vouches for.
+        // A database written by `quorate salvage` lists no members. Ignore its record of an earlier restore, because it may
+        // have lost some of the data that the record describes.
         if self.survivor.members.is_empty() {
             return None;
         }
@@ -48,20 +53,47 @@ impl Remains {
         let row = self.state.read_tx().get(Bucket::Meta.name(), ORIGIN_KEY).ok()??;
         let mut origin: Origin = serde_json::from_slice(&row).ok()?;
 
-        // A record of an earlier release lists the members only in `origin.members`.
+        // The stored record of a restore may have the old cluster's members only in `origin.members`. Fill in their IDs
+        // from there.
         if origin.point.member_ids.is_empty() {
             origin.point.member_ids = origin.members.iter().map(|peer| peer.id).collect();
         }
         Some(origin)
     }
 
-    /// Describes the end of this data. It reads every key.
+    pub fn keys(&self) -> Indexed<'_> {
+        Indexed { writes: &self.writes, mvcc: self.state.mvcc() }
+    }
+
+    pub fn contains(&self, older: &Remains) -> bool {
+        self.keys().continuity(&older.writes) == Continuity::Contained
+    }
+
+    /// Hashes the current keys, the IDs of the leases, and the state of authentication. Restores store the result.
+    fn digest(&self) -> backend::Result<u64> {
+        let mut hash = Sha256::new();
+        self.keys().hash_keys(&mut hash)?;
+
+        let mut leases: Vec<i64> = self.state.leases().iter().map(|lease| lease.id).collect();
+        leases.sort_unstable();
+        for id in leases {
+            hash.update(id.to_be_bytes());
+        }
+
+        hash.update(self.state.auth().revision().to_be_bytes());
+        hash.update([u8::from(self.state.auth().is_enabled())]);
+
+        Ok(u64::from_be_bytes(*hash.finalize().first_chunk().expect("it has 32 bytes")))
+    }
+
+    /// Returns where this data's history ends (last entry, revision and members), with a hash of its contents. This reads
+    /// every key.
     pub fn point(&self) -> Result<RecoveryPoint, Error> {
         let members = self.state.members();
         let old_revision = self.state.revision();
         Ok(RecoveryPoint {
             old_revision,
-            // The row with which a restore raises the revision counts as a key without a name.
+            // A restore bumps the revision by writing an empty row, which the key index lists under the empty key.
             first_revision: self.state.mvcc().row(b"", old_revision).map_or(0, |row| row.main),
             member_ids: members.iter().map(|member| member.id).collect(),
             removed_ids: members.removed().collect(),
@@ -71,26 +103,47 @@ impl Remains {
     }
 }
 
-/// Reads a snapshot or a database file. The checksum at a snapshot's end is left to the caller.
+/// Reads a snapshot file or a database file. Does not verify the checksum at the end of a snapshot file: the caller must do that.
 pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<Remains, Error> {
     let read_tx = read_database(disk, path)?;
-    // Any `replay_from` but 0 keeps the member rows of etcd 3.5.
-    let options = state::Options { replay_from: Index(1), learners_max: usize::MAX, ..Default::default() };
-    let mut state = State::open(read_tx.clone(), options)?;
+    let mut state = open_without_log(read_tx.clone())?;
 
     let last = EntryId { term: state.consistent_term(), index: state.consistent_index() };
     let survivor = Survivor { last, commit: last.index, ..survivor::from_state(&state, std::iter::empty()) };
-    // etcd 3.4 stores no term.
+    // A database of etcd 3.4 stores no term, so use at least term 1.
     let term = last.term.max(EntryId::FIRST.term);
     Ok(Remains {
         survivor,
-        view: state.view(),
+        writes: Writes::of(&mut state),
         state,
         disputed: 0,
+        flaw: None,
         term,
         database: path.to_owned(),
         _lock: read_tx,
     })
+}
+
+fn open_without_log(read_tx: ReadTx) -> Result<State, restart::Error> {
+    // With `replay_from` 0, the members stored in an etcd 3.5 database would be dropped, to be replayed from the log. Any
+    // other value keeps them.
+    let options = state::Options { replay_from: Index(1), learners_max: usize::MAX, ..Default::default() };
+    Ok(State::open(read_tx, options)?)
+}
+
+/// Applies `entries`, committed or not, to a database that no member will run on again.
+pub(in crate::restart) fn apply_to_database(
+    disk: &dyn Disk,
+    layout: &Layout,
+    committer: &mut Committer,
+    entries: &[raftpb::Entry],
+) -> Result<(), restart::Error> {
+    let mut state = open_without_log(committer.reader())?;
+    apply(&mut state, entries, &apply_context(disk, layout))?;
+    if let Some(batch) = state.seal() {
+        committer.commit(&batch)?;
+    }
+    Ok(())
 }
 
 pub(super) fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Error> {
@@ -110,7 +163,7 @@ pub(super) fn check_unused(disk: &dyn Disk, layout: &Layout) -> Result<(), Error
     Ok(())
 }
 
-/// Reads a stopped member. It applies entries, and needs a stack of [`state::STACK_BYTES`].
+/// Reads a stopped member's database, and applies its WAL in memory. The thread needs a stack of [`state::STACK_BYTES`] for that.
 pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Error> {
     check_unused(&**disk, layout)?;
     if !Wal::exists(&**disk, &layout.wal_dir)? {
@@ -128,8 +181,10 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
         read_tx = read_database(&**disk, &database)?;
     }
 
-    let wal::Replay { metadata, hard_state, mut entries, end, .. } =
-        Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
+    let replay = Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
+    let is_foreign = !backend.is_last_commit_checksummed();
+    let flaw = ahead::judge(&**disk, layout, &read_tx, is_foreign, &snapshot, &replay).err();
+    let wal::Replay { metadata, hard_state, mut entries, end, .. } = replay;
     let options = state::Options {
         replay_from: snapshot.raft_index(),
         v2_store,
@@ -138,7 +193,8 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     };
     let mut state = State::open(read_tx, options)?;
 
-    // Go etcd may apply an entry before logging it. The log may then end early, or with entries that were overruled.
+    // Go etcd may apply an entry before logging it. The WAL may then end before the applied index, or end with entries that
+    // a later leader has overwritten. Drop such entries.
     let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };
     if entries.iter().any(|entry| entry.raft_index() == applied.index && entry.raft_term() < applied.term) {
         entries.retain(|entry| entry.raft_index() < applied.index);
@@ -147,6 +203,8 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     let (term, index) = entries
         .last()
         .map_or((snapshot.raft_term(), snapshot.raft_index()), |e| (e.raft_term(), e.raft_index()));
+    let has_other_voters = state.members().voters().any(|voter| voter.id != metadata.member_id());
+    let flaw = flaw.or(ahead::check_applied(index, applied.index, has_other_voters, &end).err());
     let last = EntryId { term: term.max(applied.term), index: index.max(applied.index) };
     if hard_state.commit_index() > last.index {
         let needed = hard_state.commit_index();
@@ -158,7 +216,7 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     let context = apply_context(&**disk, layout);
     let mut disputed = apply(&mut state, committed, &context)?;
 
-    // A survivor reports its revision and members as of the commit index, so describe it before the rest is applied.
+    // `Survivor` has the revision and members as of the commit index, so build it before the uncommitted entries are applied.
     let survivor = Survivor {
         cluster_id: metadata.cluster_id(),
         member_id: metadata.member_id(),
@@ -168,19 +226,16 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     };
     disputed += apply(&mut state, rest, &context)?;
 
-    let remains = Remains {
-        survivor,
-        view: state.view(),
-        state,
-        disputed,
-        term: hard_state.raft_term().max(last.term),
-        database,
-        _lock: backend,
-    };
+    let writes = Writes::of(&mut state);
+    let term = hard_state.raft_term().max(last.term);
+    check_own_log(Remains { survivor, writes, state, disputed, flaw, term, database, _lock: backend })
+}
 
-    // A restore with a wrong `--wal-dir` leaves the old log beside the new database.
+/// Fails if the WAL belongs to a member that the restored database does not know. That happens when a restore with a wrong
+/// `--wal-dir` has left the old WAL beside the new database.
+fn check_own_log(remains: Remains) -> Result<Remains, Error> {
     let members = remains.state.members();
-    let id = metadata.member_id();
+    let id = remains.survivor.member_id;
     if remains.origin().is_some() && members.get(id).is_none() && !members.is_removed(id) {
         return Err(Error::OtherLog);
     }
@@ -190,15 +245,20 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
 fn apply_context(disk: &dyn Disk, layout: &Layout) -> state::Context {
     let note = restart::checks_note::read(disk, layout);
     state::Context {
-        // The note outlives a return to Go etcd, which may have logged the last entries.
+        // The file with the stored permission checks may be out of date: it remains after a rollback to Go etcd, which may
+        // have logged the last entries.
         are_checks_in_doubt: true,
         apply_checks: note.unwrap_or_default().checks,
         ..Default::default()
     }
 }
 
-/// Returns the number of disputed entries that were refused.
-fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<u64, Error> {
+/// Applies `entries`. Returns how many of them failed a permission check that they would have passed in an older etcd release.
+fn apply(
+    state: &mut State,
+    entries: &[raftpb::Entry],
+    context: &state::Context,
+) -> Result<u64, restart::Error> {
     let mut disputed = 0;
     for entry in entries {
         let applied = match state.try_apply(entry, context, usize::MAX) {
@@ -211,7 +271,7 @@ fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context)
             }
         };
 
-        // No client will read these ranges, so release the revision that they pin.
+        // No client will read the results of this transaction's range requests, so release the revision that is pinned for them.
         if let Ok(state::Reply::Deferred(ranges)) = applied.result {
             state.discard_deferred(&ranges);
         }

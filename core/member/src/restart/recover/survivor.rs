@@ -25,7 +25,8 @@ pub fn describe_running(cluster_id: u64, member_id: MemberId, node: &Node, state
     }
 }
 
-/// Fills in the fields that follow from the state and the entries after it.
+/// Builds a [`Survivor`] with the revision, members and alarms from `state`, and the pending membership changes from the
+/// `unapplied` entries. The other fields have their defaults.
 pub(super) fn from_state(state: &State, unapplied: impl Iterator<Item = raftpb::Entry>) -> Survivor {
     let peer = |member: &Member| Peer {
         id: member.id,
@@ -52,7 +53,7 @@ pub(super) fn from_state(state: &State, unapplied: impl Iterator<Item = raftpb::
             && let Ok(Change::Add(member)) = Change::read(&change)
             && survivor.peer(member.id).is_none()
         {
-            // The addition is not known to be committed.
+            // List the added member as a non-voter, because the entry that adds it is not known to be committed.
             survivor.members.push(Peer { is_voter: false, ..peer(&member) });
         }
     }

@@ -11,7 +11,7 @@
 
 use super::Origin;
 use crate::restart::{
-    DIRECTORIES_SYNCED, Layout, damaged,
+    DIRECTORIES_SYNCED, Layout, damaged, earlier_cluster,
     markers::{self, OnRestore, RECOVERED_AT, RECOVERED_FROM, REPLACED},
 };
 use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
@@ -22,9 +22,11 @@ use std::{
 };
 
 const STAGING: &str = "recovering.tmp";
-/// Sorts after all segments and claims to begin at index 0, so every reader of the log opens it.
+/// The name of the directory that blocks the WAL while a restore swaps files. It looks like a segment that sorts after all
+/// others and begins at index 0, so every reader of the WAL tries to open it, and fails.
 const FENCE: &str = "ffffffffffffffff-0000000000000000.wal";
-/// The file in the fence that names the directory for the old data. [`finish`] locks it.
+/// The name of a file that a restore stages with the new WAL. It contains the name of the directory to which the old data
+/// moves. [`finish`] locks this file.
 const ASIDE_NAME: &str = "aside-name";
 /// Bytes copied at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -36,21 +38,23 @@ const PAGE_BYTES: usize = 4096;
 pub(super) struct Paths {
     layout: Layout,
     member: PathBuf,
-    /// The parent of all directories with old data.
+    /// The directory under which each restore keeps the data that it has replaced.
     pub aside: PathBuf,
-    /// Holds the new `snap` and the new markers, and a copy of the old log under `old`.
+    /// The staging directory for the new `snap` directory and the new marker files. It also holds a copy of the old WAL,
+    /// under `old`.
     pub staging: PathBuf,
-    /// Holds the new `wal` and [`ASIDE_NAME`].
+    /// The staging directory for the new WAL, and for the file that names the directory to which the old data moves.
     pub wal_staging: PathBuf,
     fence: PathBuf,
 }
 
-/// True if a recovery is committed, but its files are not all in place.
+/// True if a restore has passed its commit point, but has not yet moved all its files into place.
 pub fn is_unfinished(disk: &dyn Disk, layout: &Layout) -> io::Result<bool> {
     disk.exists(&layout.wal_dir.join(FENCE))
 }
 
-/// Completes a committed recovery, if there is one. Call this before reading a member's files.
+/// Moves the remaining files into place if a restore was interrupted after its commit point. Call this before reading a
+/// member's files.
 pub fn finish(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     if is_unfinished(disk, layout)? { Paths::new(layout).finish(disk, Vec::new()) } else { Ok(()) }
 }
@@ -74,7 +78,8 @@ impl Paths {
         disk.create_dir_all(&self.layout.snap_dir)?;
         disk.create_dir_all(&self.layout.wal_dir)?;
 
-        // This rename proves before the commit that directories can be moved between `member` and `aside`.
+        // Create the staging directory in `aside` and rename it into `member`. This proves, before the restore is
+        // committed, that directories can be moved between the two.
         disk.create_dir_all(&self.aside.join(STAGING))?;
         rename(disk, &self.aside.join(STAGING), &self.staging)?;
 
@@ -90,8 +95,8 @@ impl Paths {
         remove(disk, &self.wal_staging)
     }
 
-    /// Copies the old log, records the old clusters, and makes the staging directories durable. Returns the
-    /// directory that will keep the old data.
+    /// Copies the old WAL to the staging directory, writes the marker files that name the old clusters, and makes the
+    /// staging directories durable. Returns the directory that will keep the old data.
     pub fn seal(&self, disk: &dyn Disk, origin: Option<&Origin>, stem: &str) -> io::Result<PathBuf> {
         let old_wal = self.staging.join("old/member/wal");
         disk.create_dir_all(&old_wal)?;
@@ -99,14 +104,15 @@ impl Paths {
             copy_by(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name), read_what_is_left)?;
         }
 
-        // The old data needs the kept markers too, because some decide how its log is replayed.
+        // Copy the marker files to the old data, even those that also stay in place, because some decide how its WAL is replayed.
         for name in markers::treated(&[OnRestore::Rewritten, OnRestore::SetAside, OnRestore::Kept]) {
             if disk.exists(&self.member.join(name))? {
                 copy_by(disk, &self.member.join(name), &old_wal.with_file_name(name), read_what_is_left)?;
             }
         }
 
-        // A join that is repeated has the same member ID.
+        // Find an unused name for the old data's directory. `stem` is already taken if a join is repeated with the same
+        // member ID.
         let mut name = stem.to_owned();
         while disk.exists(&self.aside.join(&name))? {
             name += "+";
@@ -126,7 +132,7 @@ impl Paths {
         write(disk, &self.staging.join(RECOVERED_FROM), &ids)?;
         write(disk, &self.staging.join(RECOVERED_AT), &points)?;
 
-        // The directories of the member may be new too.
+        // Sync the member's own directories and their ancestors too, because the restore may just have created them.
         disk::ancestors::sync(disk, &self.layout.wal_dir, DIRECTORIES_SYNCED)?;
         disk::ancestors::sync(disk, &self.layout.snap_dir, DIRECTORIES_SYNCED)?;
         let staged = old_wal.ancestors().take_while(|dir| dir.starts_with(&self.staging));
@@ -137,7 +143,8 @@ impl Paths {
         Ok(self.aside.join(name))
     }
 
-    /// `old_files` are the locked files of the old data. They are closed once the fence keeps other processes out.
+    /// Commits the restore with one rename, and moves the new files into place. `old_files` hold the locks on the old data.
+    /// They are closed after the rename, which from then on keeps other processes from opening the WAL.
     pub fn commit(&self, disk: &dyn Disk, old_files: Vec<Arc<dyn File>>) -> io::Result<()> {
         disk.rename(&self.wal_staging, &self.fence)?;
         self.finish(disk, old_files)
@@ -153,7 +160,7 @@ impl Paths {
         }
         drop(old_files);
 
-        // Make the commit durable, and any step that a killed process has left unsynced.
+        // Sync the rename that has committed the restore, and any step that a killed process has left unsynced.
         for dir in [wal_dir, &self.member, &self.staging, &self.aside] {
             disk.sync_dir(dir)?;
         }
@@ -168,7 +175,7 @@ impl Paths {
             if !disk.exists(&aside.join("member/snap"))? {
                 rename(disk, snap_dir, &aside.join("member/snap"))?;
             }
-            // A member that was started in between has created the directory again.
+            // If the member was started after an interrupted run had moved `snap_dir` away, it has created that directory again.
             remove(disk, snap_dir)?;
             rename(disk, &self.staging.join("snap"), snap_dir)?;
         }
@@ -181,7 +188,7 @@ impl Paths {
 
         // The new log has a single segment.
         if let Some(new) = segments(disk, &self.fence.join("wal"))?.pop() {
-            // `seal` has copied the old segments, and the copies are in `aside` by now.
+            // Delete the old WAL segments. `seal` has copied them, and the copies are in the directory `aside` by now.
             for copied in segments(disk, wal_dir)? {
                 disk.remove_file(&wal_dir.join(copied))?;
             }
@@ -193,9 +200,10 @@ impl Paths {
         for name in markers::treated(&[OnRestore::SetAside, OnRestore::Deleted]) {
             disk::small_file::remove(disk, &self.member.join(name))?;
         }
+        earlier_cluster::forget(disk, &self.layout)?;
         damaged::remove_scratch(disk, &self.layout)?;
 
-        // One rename removes the fence, so that no start finds it half deleted.
+        // Rename the directory that blocks the WAL before deleting it, so that a starting member never finds it half deleted.
         drop(name_file);
         rename(disk, &self.fence, &self.wal_staging)?;
         self.remove_staging(disk)
@@ -212,7 +220,7 @@ pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     copy_by(disk, from, to, |file, chunk, offset| file.read_at(chunk, offset))
 }
 
-/// Reads zeroes in place of bad sectors, which are a usual reason for a restore.
+/// Reads from `file` like `read_at`, but fills unreadable pages with zeroes. Bad sectors are a common reason for a restore.
 fn read_what_is_left(file: &dyn File, chunk: &mut [u8], offset: u64) -> io::Result<usize> {
     match file.read_at(chunk, offset) {
         Err(error) if disk::error::is_unreadable(&error) => {}

@@ -1,14 +1,14 @@
-//! The keys that have changed since the last compaction, as a hash finds them.
+//! The table in which a HashKV computation records the newest row of each key that has changed since the last compaction.
 //!
-//! A member may compute several hashes at once, and nearly all its keys may have changed. So an entry has only 16 bytes, however long its
-//! key is, and the table grows in parts. A key is held as a digest of 100 bits. The digest has a random secret, so nobody can choose two
-//! keys that share one.
+//! A member may compute several hashes at once, and nearly all its keys may have changed. So an entry has only 16
+//! bytes, however long its key is, and the table is split into shards that grow separately. A key is represented by a
+//! 100-bit digest. The digest is keyed with a random secret, so a client cannot choose two keys that collide.
 
 use crate::{Error, row::KeyValueRef};
 use rustc_hash::FxHashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// Four bits of a digest select the part.
+/// The number of shards of the table. Four bits of a key's digest select its shard.
 const PARTS: usize = 16;
 
 /// The newest row of a key up to the hashed revision.
@@ -17,10 +17,12 @@ pub(super) struct Newest(u32);
 
 impl Newest {
     pub const TOMBSTONE: Newest = Newest(u32::MAX - 1);
-    /// The key is deleted at exactly that revision. It has nothing kept, even if the same transaction puts it again.
+    /// The key was deleted at exactly the hashed revision. The hash treats all its rows as superseded, even if the same
+    /// transaction puts the key again.
     pub const FINAL_TOMBSTONE: Newest = Newest(u32::MAX);
 
-    /// The put that follows `position` other rows of the first pass.
+    /// Refers to a put by its `position`: the number of rows that come before it in the hash's scan of recently changed
+    /// keys.
     pub fn put(position: u64) -> Newest {
         let put = u32::try_from(position).ok().map(Newest).filter(|put| put.is_put());
         put.expect("the index of so many rows fits into no memory")
@@ -38,7 +40,8 @@ pub(super) struct Changed {
 }
 
 impl Changed {
-    /// Records the next row of the key that is encoded in `row`.
+    /// Records `newest` as the newest row of the user key in `row`, an encoded `KeyValue`. A
+    /// [`Newest::FINAL_TOMBSTONE`] is never overwritten.
     pub fn insert(&mut self, row: &[u8], newest: Newest) -> Result<(), Error> {
         let (part, digest) = self.digest(row)?;
         let known = self.parts[part].entry(digest).or_insert(newest);
@@ -80,7 +83,8 @@ mod tests {
     fn a_key_takes_at_most_40_bytes_and_the_table_grows_in_small_parts() {
         let mut changed = Changed::default();
         let mut writer = RowWriter::default();
-        // The parts have just doubled at this size.
+        // With this many keys, each shard of the table has just doubled its capacity, which is the worst case for memory per
+        // key.
         let keys = PARTS * 1900;
         for n in 0..keys {
             changed.insert(&writer.tombstone(format!("{n:0200}").as_bytes()), Newest::put(n as u64)).unwrap();

@@ -1,16 +1,18 @@
-//! The rows that are passed to the index builder at once.
+//! A batch of rows that is sorted by user key before it is added to the index at startup.
 //!
-//! Rows come in the order of their revisions, so each would lead to another part of an index that is far larger than the processor's
-//! cache. A batch is therefore sorted by key first. The rows of one key keep their order.
+//! The database yields rows in revision order. In that order, each row would touch a different part of an index that is
+//! far larger than the CPU cache. The sort is stable: the rows of one key stay in revision order.
 
 use crate::versions::KeyState;
 use prefetch_index::prefetch_index;
 
-/// Keys that are equal up to this many bytes are compared whole, which bounds the depth of the sort.
+/// Rows are sorted by eight bytes of their keys at a time, recursively. Keys that share a prefix of this many bytes are
+/// compared whole instead, which bounds the recursion depth.
 const PREFIX_BYTES_MAX: usize = 256;
-/// So few keys are compared whole, because another pass would cost more.
+/// Rows are sorted by eight bytes of their keys at a time. If at most this many rows are still tied, their whole keys
+/// are compared instead, which costs less than another pass.
 const COMPARED_ROWS_MAX: usize = 4;
-/// A row's key is prefetched this many rows ahead, and the row itself twice as many.
+/// While iterating over sorted rows, a row's key is prefetched this many rows ahead, and the `Row` itself twice as far ahead.
 const PREFETCH_ROWS: usize = 4;
 
 #[derive(Debug, Default)]
@@ -30,7 +32,7 @@ struct Row {
 }
 
 impl Batch {
-    /// The batch must stay below 2 GiB.
+    /// Appends a row. The batch must stay below 2 GiB, because it stores 32-bit offsets.
     pub fn push(&mut self, key: &[u8], state: KeyState, lease: i64) {
         self.rows.push(Row { key_start: self.keys.len() as u32, key_len: key.len() as u32, state, lease });
         self.keys.extend_from_slice(key);
@@ -46,7 +48,8 @@ impl Batch {
         Sorted { order: order.into_iter().map(|(_, row)| row).collect(), batch: self }
     }
 
-    /// Sorts rows whose keys are equal up to `offset`. Each has room for its next eight bytes, which compare faster than whole keys.
+    /// Sorts rows whose keys are equal in their first `offset` bytes. Each item is a scratch `u64` and a row index. The
+    /// function fills the `u64` with the key's next eight bytes, because integers compare faster than whole keys.
     fn sort(&self, rows: &mut [(u64, u32)], offset: usize) {
         let mut has_more = false;
         for (word, row) in rows.iter_mut() {
@@ -78,7 +81,7 @@ pub(super) struct Sorted {
 }
 
 impl Sorted {
-    /// Each row's key, state and lease.
+    /// Iterates over the rows in key order, yielding each row's user key, key state and lease ID.
     pub fn rows(&self) -> impl Iterator<Item = (&[u8], (KeyState, i64))> {
         let Batch { keys, rows } = &self.batch;
         let ahead = |at: usize| self.order.get(at).map_or(0, |row| *row as usize);

@@ -1,7 +1,8 @@
 //! Serves lagging watchers from history, one short pass at a time.
 //!
-//! A pass serves every watcher whose next revision it has read, so watchers that meet go on together. The choice of
-//! where a pass begins rotates among three rules ([`Rule`]), because each of them alone lets some watcher starve.
+//! A *pass* reads a span of past revisions from the database. It serves every watcher whose next revision lies in that span,
+//! so watchers that reach the same revision share their later passes. Three rules ([`Rule`]) take turns to choose the
+//! revision at which a pass begins, because any single rule would starve some watcher.
 
 use super::{Hub, PASS_QUEUED_BYTES_MAX, WATCHERS_PER_SLICE, Watcher, WatcherState};
 use crate::{
@@ -14,28 +15,32 @@ use crate::{
 use backend::Buffer;
 use std::{
     collections::{BTreeSet, VecDeque},
-    ops::Range,
+    ops::{Range, RangeInclusive},
     sync::Arc,
 };
 
-/// Maximum number of watchers that a pass serves in one turn, a few milliseconds of work. A short pass ends then.
+/// Maximum number of lagging watchers that are served in one turn of the main loop, a few milliseconds of work. Any further
+/// watchers wait until history is read again, unless the read has returned very many changes ([`History::is_long`]).
 const WATCHERS_PER_TURN_MAX: usize = 2048;
 
-/// A long pass is costly to repeat, so it serves this many watchers, in several turns.
+/// Maximum number of lagging watchers served from one read of history that has returned very many changes
+/// ([`History::is_long`]). Such a read is costly to repeat, so its result is used over several turns of the main loop.
 const WATCHERS_PER_LONG_PASS_MAX: usize = 32 << 10;
 
-/// Limit on the matches between watchers and changes that one turn examines, about a millisecond of work.
+/// Maximum number of (watcher, change) pairs that catching up examines in one turn of the main loop, about a millisecond of work.
 const MATCHES_PER_TURN_MAX: usize = 1 << 19;
 
 #[derive(Clone, Copy, Debug, Default)]
 enum Rule {
-    /// The watcher nearest to the head. A lock, or a watch that follows a list, needs only one such pass.
+    /// Read history for the watcher that is closest to the current revision. A lock's watcher, or a watch that follows
+    /// a list, then catches up after a single read.
     #[default]
     Nearest,
-    /// The stream that has waited longest. It makes progress however many other streams fall behind.
+    /// Read history for the stream that has waited longest, so that each stream makes progress however many others lag.
     LongestWaiting,
-    /// The next watcher of a sweep from the furthest one to the head. The watchers that the sweep reaches join it. A new
-    /// watcher that starts behind the sweep waits for the next one.
+    /// Move through history in a *sweep*: successive reads go from the revision of the watcher furthest behind up to the
+    /// current revision. Each lagging watcher is served once the sweep reaches its revision. A new watcher whose start
+    /// revision the sweep has already passed waits for the next sweep.
     Sweep,
 }
 
@@ -44,14 +49,14 @@ enum Stage {
     #[default]
     Idle,
     Reading,
-    /// The pass is long, and needs another turn.
+    /// A long piece of history has been read, and more watchers are served from it in the next turn of the main loop.
     Serving(Serving),
 }
 
 #[derive(Debug)]
 struct Serving {
     history: Box<History>,
-    /// The watchers that are still to be served.
+    /// The keys in `Hub::watchers` of the watchers that are still to be served from `history`.
     keys: VecDeque<usize>,
     previous_rows: Option<Arc<Vec<PreviousRow>>>,
 }
@@ -60,7 +65,8 @@ struct Serving {
 pub(super) struct Passes {
     rule: Rule,
     stage: Stage,
-    /// The revisions that the sweep has yet to cover. It ends at the head of its start, or it could follow writes for ever.
+    /// The revisions that the current oldest-to-newest sweep through history ([`Rule::Sweep`]) has yet to read. The end is
+    /// fixed when the sweep begins, because continuous writes could otherwise keep it from ever finishing.
     sweep: Range<i64>,
 }
 
@@ -75,7 +81,8 @@ impl Hub {
         }
     }
 
-    /// Does a slice of work for lagging watchers. The caller reads a returned pass, and then calls [`Hub::caught_up`].
+    /// Does a bounded amount of work for lagging watchers. If it returns a job, the caller must run [`CatchUp::read`]
+    /// and pass the result to [`Hub::caught_up`].
     pub fn catch_up(&mut self, mvcc: &Mvcc, buffer: &mut Buffer) -> Option<CatchUp> {
         if !self.may_catch_up() {
             return None;
@@ -89,13 +96,19 @@ impl Hub {
             if !self.settle_one(mvcc) {
                 let (from, stream) = self.choose_start(mvcc.revision())?;
                 self.passes.stage = Stage::Reading;
-                return Some(CatchUp { from, to: mvcc.revision(), stream, next_key: self.next_key });
+                let mut pass =
+                    CatchUp { from, to: mvcc.revision(), only: None, stream, next_key: self.next_key };
+                let waiting = self.lagging(stream, from..=pass.to).take(WATCHERS_PER_TURN_MAX);
+                pass.narrow_to(waiting.map(|key| &self.watchers[&key].selection.range), mvcc);
+                return Some(pass);
             }
         }
         None
     }
 
-    /// Handles a lagging watcher whose next revision is compacted, or has yet to be written. False if there is none.
+    /// Handles one lagging watcher for which no history needs to be read. If its next revision is compacted, it gets a
+    /// "compacted" response. If that revision is still in the future, the watcher becomes synced. Returns false if there is
+    /// no such watcher.
     fn settle_one(&mut self, mvcc: &Mvcc) -> bool {
         let revision = mvcc.revision();
         let compact_revision = mvcc.compact_revision();
@@ -154,13 +167,19 @@ impl Hub {
 
         let revisions = start..=end - 1;
         let first_of = |id| Some((self.streams[&id].lagging(revisions.clone()).next()?.revision, id));
-        self.behind.streams_at(&revisions).take(1).chain(self.behind.spread()).filter_map(first_of).min()
+        self.behind
+            .streams_at(revisions.clone())
+            .take(1)
+            .chain(self.behind.spread())
+            .filter_map(first_of)
+            .min()
     }
 
-    /// Completes a pass. Watchers that have now seen the store's revision become synced.
+    /// Queues events for lagging watchers from the history that [`CatchUp::read`] has loaded. Watchers that reach the
+    /// store's current revision become synced.
     pub fn caught_up(&mut self, history: Box<History>, mvcc: &Mvcc, buffer: &mut Buffer) {
         self.passes.stage = Stage::Idle;
-        if history.pass.from == self.passes.sweep.start {
+        if history.pass.from == self.passes.sweep.start && history.pass.only.is_none() {
             self.passes.sweep.start = history.next;
         }
 
@@ -173,8 +192,10 @@ impl Hub {
         let mut changes = Changes::new(&history.changes, mvcc, buffer);
         changes.view = Some(history.view.clone());
         changes.previous_rows = previous_rows.clone();
+        changes.is_sparse = history.pass.only.is_some();
 
-        // The first watcher is served whatever the turn has queued, so that every pass makes progress.
+        // Leave room for at least one more byte of events, even if the hub's queue is full, so that every read of history
+        // serves at least one watcher.
         let queued_max = self.queued + self.room().clamp(1, PASS_QUEUED_BYTES_MAX);
         let mut examined = 0;
         for _ in 0..WATCHERS_PER_TURN_MAX {
@@ -187,8 +208,9 @@ impl Hub {
             if matches.is_empty() || (has_time && !lacks_previous) {
                 examined += self.serve(key, matches, &mut changes, history, mvcc.revision());
             } else if history.is_long() {
-                // A long pass is costly to repeat, so it continues in the next turn. A short one leaves the watcher to
-                // a later pass.
+                // This watcher cannot be served in this turn of the main loop. The loaded history is long and costly to read
+                // again, so keep it and serve the watcher in the next turn. (If it were short, the watcher would wait for a
+                // later read.)
                 keys.push_front(key);
                 if lacks_previous {
                     *previous_rows = history.find_previous_rows(mvcc);
@@ -202,24 +224,28 @@ impl Hub {
         }
     }
 
-    /// The keys of the watchers that a pass can serve, those of its own stream first.
+    /// The keys of the lagging watchers that `history` can serve.
     fn watchers_of(&self, history: &History) -> VecDeque<usize> {
-        let revisions = history.pass.from..=history.next - 1;
-        let mut seen = BTreeSet::new();
-
-        std::iter::once(history.pass.stream)
-            .chain(self.behind.streams_at(&revisions))
-            .chain(self.behind.spread())
-            .filter(|id| seen.insert(*id))
-            .filter_map(|id| self.streams.get(&id).filter(|stream| !stream.is_blocked()))
-            .flat_map(|stream| stream.lagging(revisions.clone()))
+        self.lagging(history.pass.stream, history.pass.from..=history.next - 1)
             .take(if history.is_long() { WATCHERS_PER_LONG_PASS_MAX } else { WATCHERS_PER_TURN_MAX })
-            .map(|position| position.key)
-            .filter(|key| *key < history.pass.next_key)
+            .filter(|key| *key < history.pass.next_key && history.covers(&self.watchers[key].selection.range))
             .collect()
     }
 
-    /// Moves a watcher through a pass, as far as its stream has room. Returns the number of matches that it has examined.
+    /// The keys of the lagging watchers whose next revision is among `revisions`. Those of the stream `first` come first.
+    fn lagging(&self, first: StreamId, revisions: RangeInclusive<i64>) -> impl Iterator<Item = usize> {
+        let mut seen = BTreeSet::new();
+        std::iter::once(first)
+            .chain(self.behind.streams_at(revisions.clone()))
+            .chain(self.behind.spread())
+            .filter(move |id| seen.insert(*id))
+            .filter_map(|id| self.streams.get(&id).filter(|stream| !stream.is_blocked()))
+            .flat_map(move |stream| stream.lagging(revisions.clone()))
+            .map(|position| position.key)
+    }
+
+    /// Queues one watcher's events from `history`, as many as its stream's limit allows, and advances the watcher.
+    /// `matches` are the indexes of the changes in its key range. Returns how many of them were examined.
     fn serve(
         &mut self,
         key: usize,
@@ -233,8 +259,9 @@ impl Hub {
         let limit = if self.is_memory_short { stream.paced_bytes } else { QUEUED_BYTES_MAX };
         let room = if stream.is_blocked() { 0 } else { stream.room(self.epoch, limit) };
 
-        // Only the fixed limit skips a watcher. If the pace did, the watchers of one stream would end at different
-        // revisions, and each would need its own passes.
+        // Skip the watcher only if its stream has reached the normal limit on queued bytes, not the lower limit that applies
+        // while memory is short. Otherwise the watchers of one stream would end up at different revisions, and each would
+        // need its own reads of history.
         if stream.room(self.epoch, QUEUED_BYTES_MAX) == 0 && !matches.is_empty() && !history.is_long() {
             return 0;
         }
@@ -243,22 +270,25 @@ impl Hub {
         let (events, next) = select(watcher, matches, changes, room, history.next);
         if let Some(events) = events {
             self.queued += stream.queue(self.epoch, &events);
-            // Clients resume after the header's revision, so it must not be the store's.
+            // Put into the response header the last revision that this watcher has been served, not the store's current
+            // revision, because clients resume a watch after the header's revision.
             self.out.push(watcher.receive(events, next - 1));
         }
 
-        // A pass that serves all watchers of a stream counts as its turn. Otherwise, streams that share their passes
-        // would stay in line ahead of those that still wait.
+        // If all lagging watchers of the stream have been served, move it to the back of the queue of streams that wait for
+        // history. Otherwise a stream that has benefited from another stream's read would stay ahead of streams that have
+        // got nothing yet.
         if stream.lags_only_at(next) {
             self.behind.move_to_back(stream);
         }
-        watcher.next = next;
+        watcher.advance_to(next);
         watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
         matches.len()
     }
 }
 
-/// Returns about `room` bytes of the watcher's events, and its next revision after them. Stored events need no room.
+/// Returns about `room` bytes of the watcher's events among `changes`, and the watcher's next revision after them (`end` if none
+/// are left). If `room` is 0 or the events are many, returns all of them as `Events::Stored`, which holds no rows in memory.
 fn select(
     watcher: &Watcher,
     matches: &[usize],
@@ -272,7 +302,7 @@ fn select(
         return (None, end);
     }
 
-    // The changes of a range deletion are in key order already. The sort then takes linear time.
+    // Sort the changes from key order into revision order. For a range delete the two orders agree, and `sort` takes linear time.
     indexes.sort();
     if room == 0 || indexes.len() > LOADED_EVENTS_MAX {
         return (changes.stored(&watcher.selection, indexes.into_iter()), end);
@@ -280,10 +310,12 @@ fn select(
 
     let (taken, left) = indexes.split_at(count_within(room, &indexes, changes.all));
     let next = left.first().map_or(end, |index| changes.all[*index].revision.main);
-    (changes.events(&watcher.selection, taken.iter().copied()), next)
+    let (events, rest) = changes.events(&watcher.selection, taken.iter().copied());
+    (events, rest.unwrap_or(next))
 }
 
-/// Counts the changes of the whole revisions that begin within `room` bytes.
+/// How many of the changes at `indexes` to send within `room` bytes. A revision is never split, so the last one may
+/// exceed `room`.
 fn count_within(room: usize, indexes: &[usize], changes: &[Change]) -> usize {
     let mut count = 0;
     let mut bytes = 0;

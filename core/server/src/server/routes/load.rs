@@ -1,23 +1,60 @@
-//! The handlers of the routes that show what fills and loads a member. Keys travel as Go's string literals.
+//! The handlers of `/quorate/top`, `/quorate/limits` and `/quorate/usage`, which show a member's request load and what fills
+//! its database. Keys are written as Go string literals.
 
-use super::{RouteReply, RouteRequest, Server};
+use super::{RouteReply, RouteRequest, Server, denial};
 use api::usage::Progress;
 use call::{
     HttpResponse,
     http::{json, text_error},
 };
-use messages::usage::{Done, PREFIX_BYTES_MAX, Running};
+use messages::{
+    limits::{self, RULES_MAX},
+    usage::{Done, PREFIX_BYTES_MAX, Running},
+};
 use mvcc::Tally;
 use notation::{path::query_values, quote, unquote};
+use proto::{keys::KeyRange, method::Role};
 
-/// Limits the groups in a response, which the main loop encodes.
+/// Maximum number of key prefixes in a response of `/quorate/usage`. The main loop encodes the response, so it must be small.
 const GROUPS_MAX: usize = 1000;
 
 pub(super) fn top(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(json(&server.api.activity(&server.member, server.now)))
 }
 
-/// Begins a walk, or polls one. The status is 202 until the result is ready.
+pub(super) fn limits(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let literal = query_values(&request.http.query, "prefix").pop();
+    let Some(scope) = literal.map_or(Some(Vec::new()), |literal| unquote(literal.as_bytes())) else {
+        return RouteReply::Now(text_error(400, "the only parameter is prefix=\"PREFIX\""));
+    };
+    let allowed = server.with_api(|api, cx| match &scope[..] {
+        [] => api.check_role(Role::Root, request.origin, request.http, cx),
+        prefix => api.check_write(&KeyRange::prefix(prefix), request.origin, request.http, cx),
+    });
+    if let Err(status) = allowed {
+        return RouteReply::Now(denial(&status));
+    }
+
+    let Server { member, api, upkeep, .. } = server;
+    let state = member.state();
+    let (uses, omitted) = state.limits().fullest(&scope, RULES_MAX);
+    RouteReply::Now(json(&limits::Report {
+        member_id: member.settings().member_id,
+        revision: state.revision(),
+        rules: state.limits().rules(&scope),
+        uses,
+        omitted,
+        ignored: if scope.is_empty() { state.limits().ignored() } else { Vec::new() },
+        refuses_new_folders: api.refuses_new_folders(member),
+        quota_bytes: member.settings().quota_bytes,
+        compacts: member.compacts_automatically()
+            || upkeep.space().reclaims()
+            || state.mvcc().compact_revision() > 0,
+    }))
+}
+
+/// Handles `/quorate/usage`. Starts a background scan that sums the database's space by key prefix, or polls a running
+/// scan if the parameter `walk` gives its ID. The HTTP status is 202 until the result is ready.
 pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     let value = |name| query_values(&request.http.query, name).pop();
     let number = |name| value(name)?.parse::<usize>().ok().filter(|number| *number > 0);

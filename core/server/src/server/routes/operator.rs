@@ -1,4 +1,5 @@
-//! The handlers of the routes for operators: stop reservations, notes on members, rivals, settings, and the end of the log.
+//! The handlers of the `/quorate/` routes for operators: permission to stop a member, the members' status notes, split
+//! brain, settings, and the position of the raft log.
 
 use super::{Port, RouteReply, RouteRequest, Server};
 use auto::Verdict;
@@ -16,10 +17,11 @@ use messages::{
 };
 use notation::path::query_values;
 
-/// Describes the member for `quorate restore`. Only the client port, which also shows the command line, names the
-/// directories.
+/// Describes the member and its raft log for `quorate restore`. The paths of the data and WAL directories are shown only to
+/// `root` on the client port. `quorate restore` can do without them: it uses them only to print a complete command line.
 pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
-    let shown = |dir: &Option<String>| if request.port == Port::Client { dir.clone() } else { None };
+    let shows_directories = request.port == Port::Client && server.is_root(request.origin, request.http);
+    let shown = |dir: &Option<String>| if shows_directories { dir.clone() } else { None };
     let member = &server.member;
     let process = server.upkeep.process();
     let settings = member.settings();
@@ -55,7 +57,8 @@ pub(super) fn rivals(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(json(&server.autopilot.sides(&server.member)))
 }
 
-/// Keeps the local cluster. The query must name it, because a load balancer may lead to either side.
+/// Resolves a split brain in favor of the local cluster. The query must name that cluster's ID, because a load balancer
+/// may have sent the request to either cluster.
 pub(super) fn keep(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     let own = server.member.settings().cluster_id;
     let named = request.http.query.strip_prefix("cluster=").and_then(|id| u64::from_str_radix(id, 16).ok());
@@ -93,7 +96,7 @@ pub(super) fn release(server: &mut Server, request: &RouteRequest<'_>) -> RouteR
     })
 }
 
-/// Builds the response to a client whose request has waited for the leader's verdict on `action`.
+/// Builds the HTTP response for a client that has asked whether a member may stop. `verdict` is the leader's answer to `action`.
 pub fn verdict_response(action: StopAction, verdict: Verdict) -> HttpResponse {
     let (status, reason) = match verdict {
         Verdict::Yes(reason) => (200, reason),
@@ -103,13 +106,14 @@ pub fn verdict_response(action: StopAction, verdict: Verdict) -> HttpResponse {
     HttpResponse { status, ..json(&Answer::new(action, status == 200, reason)) }
 }
 
-/// Returns the member and the action, or `None` if the query has any other part. A mistyped query must not get a yes that
-/// is meant for the local member or for another action.
+/// Parses the query parameters `member` and `action`. Returns `None` if the query contains anything else, because a
+/// mistyped parameter would otherwise fall back to its default, and the client would get an approval for the local member
+/// or for another action.
 fn parse_stop_query(query: &str) -> Option<(Option<String>, StopAction)> {
     let name = query_values(query, "member").pop();
     let action = query_values(query, "action").pop();
 
-    // An unknown, repeated or empty parameter makes the two counts differ.
+    // Count all parameters, and the recognized ones. The counts differ if a parameter is unknown, repeated or empty.
     let parts = if query.is_empty() { 0 } else { query.split('&').count() };
     let known_parts = name.iter().chain(&action).filter(|value| !value.is_empty()).count();
     if parts != known_parts {

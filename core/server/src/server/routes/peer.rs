@@ -1,4 +1,5 @@
-//! The handlers of the routes for other members and for newcomers.
+//! The handlers of the `/quorate/` routes on the peer port. Other members call them, and so do hosts without data that
+//! want to join the cluster.
 
 use super::{RouteReply, RouteRequest, Server};
 use auto::protocol::{self, StopQuery};

@@ -15,7 +15,7 @@ pub const NOBODY: MemberId = MemberId::NONE;
 /// Responses to `GET /members/hashkv` by member ID. `None` if there was no usable response.
 pub type PeerHashes = BTreeMap<MemberId, Option<HashKv>>;
 
-/// The input that a round needs next.
+/// The input that a running corruption check needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Query {
     /// This member's hash at its current revision.
@@ -26,12 +26,12 @@ pub enum Query {
     Read,
 }
 
-/// The result of one step of a round.
+/// The result of one step of a corruption check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     Next(Query),
-    /// The round is over. `corrupt` lists the members that need an alarm. `checked` counts the peers (periodic round)
-    /// or the compactions (compaction round) that were compared.
+    /// The corruption check has finished. `corrupt` lists the members that need a CORRUPT alarm. `checked` counts what
+    /// was compared: peers in a periodic check, or compactions in a compaction hash check.
     Over {
         corrupt: Vec<MemberId>,
         checked: usize,
@@ -47,20 +47,21 @@ pub enum Kind {
 
 #[derive(Debug)]
 enum Round {
-    /// Waits for the local hash before querying the peers.
+    /// A periodic corruption check waits for this member's own hash, before it asks the peers for theirs.
     First,
     Peers(HashKv),
     Reading(HashKv, PeerHashes),
-    /// Waits for the second local hash, taken after the peers responded.
+    /// A periodic corruption check has the first local hash and the peers' hashes, and waits for a second local hash.
     Second(HashKv, PeerHashes),
-    /// `left` holds the compaction hashes still to compare, newest first. `checked` counts those compared.
+    /// A compaction hash check. `left` holds this member's compaction hashes that are still to be compared with the
+    /// peers', newest first. `checked` counts those already compared.
     Compactions {
         left: Vec<CompactionHash>,
         checked: usize,
     },
 }
 
-/// Intervals between rounds. `None` disables that kind of check.
+/// The intervals of etcd's periodic check and of its compaction hash check. `None` disables that check.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Intervals {
     pub periodic_ms: Option<u64>,
@@ -91,8 +92,8 @@ impl Rounds {
         }
     }
 
-    /// Starts a round if one is due and this member is the leader of a cluster with several members. `compactions` are
-    /// the hashes of this member's recent compactions.
+    /// Starts a corruption check if one is due and this member is the leader of a cluster with several members.
+    /// `compactions` are the hashes of this member's recent compactions.
     pub fn poll(&mut self, now: Time, leads_others: bool, compactions: &[CompactionHash]) -> Option<Query> {
         let due = |interval: Option<u64>, next: &mut Time| {
             let due = interval.is_some() && now >= *next;
@@ -102,8 +103,9 @@ impl Rounds {
             due
         };
 
-        // Leave the timers alone while a round runs, so that a check that becomes due meanwhile runs afterwards.
-        // Otherwise, if both kinds of check had the same interval, one kind would never run.
+        // Leave the timers alone while a corruption check runs, so that one that becomes due meanwhile runs afterwards.
+        // Otherwise, if the periodic check and the compaction hash check had the same interval, one of them would never
+        // run.
         if self.round.is_some() {
             return None;
         }
@@ -127,7 +129,7 @@ impl Rounds {
         Some(Query::PeerHashes { revision })
     }
 
-    /// Aborts the round because its next input is unavailable.
+    /// Aborts the running corruption check, because the hash or the linearizable read that it needs next is unavailable.
     pub fn give_up(&mut self) {
         self.round = None;
     }
@@ -164,7 +166,7 @@ impl Rounds {
         }
     }
 
-    /// Continues a periodic round after its linearizable read has been confirmed.
+    /// Continues a periodic corruption check after its linearizable read has succeeded.
     pub fn read(&mut self) -> Option<Step> {
         match self.round.take()? {
             Round::Reading(first, peers) => {
@@ -178,8 +180,9 @@ impl Rounds {
         }
     }
 
-    /// Compares the hash of the newest compaction in `left` with the peers' hashes. The round ends if a hash differs or
-    /// all peers agree. If a peer's hash is missing or covers other revisions, the next older compaction is tried.
+    /// Compares this member's hash of the newest compaction in `left` with the peers' hashes. The corruption check ends
+    /// if a hash differs or all peers agree. If a peer's hash is missing or covers other revisions, the next older
+    /// compaction is tried.
     fn compare(&mut self, mut left: Vec<CompactionHash>, checked: usize, peers: &PeerHashes) -> Step {
         let over = |corrupt| Step::Over { corrupt, checked, kind: Kind::Compaction };
         let own = left.remove(0);
@@ -211,8 +214,8 @@ impl Rounds {
     }
 }
 
-/// Returns the first corrupt member that a periodic round finds. `first` and `second` are the local hashes from before
-/// and after the round's linearizable read.
+/// Returns the first corrupt member that a periodic corruption check finds. `first` and `second` are this member's
+/// hashes, taken before and after it asked the peers for theirs and made a linearizable read.
 ///
 /// The local member is corrupt if both cover the same revisions but differ. A peer is corrupt if its hash differs from
 /// `first` for the same revisions, or if its current or compact revision is ahead of `second`.
@@ -253,7 +256,7 @@ mod tests {
         CompactionHash { hash, revision, compact_revision: revision - 10 }
     }
 
-    /// Runs a periodic round and returns the corrupt members.
+    /// Runs a periodic corruption check and returns the corrupt members.
     fn periodic(first: HashKv, second: HashKv, peers: PeerHashes) -> Vec<MemberId> {
         let mut checks =
             Rounds::new(MemberId(1), Intervals { periodic_ms: Some(100), compaction_ms: None }, Time::ZERO);

@@ -1,7 +1,7 @@
-//! Asks the other members which process they find at this member's registered peer URLs, and answers that question.
+//! Asks the other members which process they reach at this member's registered peer URLs, and answers the same question for them.
 //!
-//! Many hosts resolve their own name to themselves. A copy of such a host finds itself at the member's URL, while
-//! everyone else finds the original. An address leads to the same host from everywhere, so only names need this check.
+//! Many hosts resolve their own name to themselves. A clone of such a host finds itself at the member's URL, while everyone
+//! else finds the original. An IP address leads to the same host from everywhere, so only DNS names need this check.
 
 use super::{PAUSE_TIMEOUTS, Responder};
 use crate::{
@@ -19,16 +19,19 @@ use std::{
 };
 use units::{Term, Time};
 
-/// Maximum number of questions that a member answers at once. Each peer asks one at a time.
+/// Maximum number of requests that this member handles at once in which a peer asks which process answers at that peer's
+/// URLs. Each peer sends one at a time.
 const QUESTIONS_MAX: usize = 32;
 
-/// Asks the peers to check this member's URLs.
+/// Asks the peers which process they reach at this member's registered peer URLs. If they reach another process with this
+/// member's ID, this process runs on a copy of the member's disk.
 #[derive(Debug, Default)]
 pub struct IndirectCheck {
     in_flight: BTreeSet<u64>,
     next_at: Time,
     pub state: CheckState,
-    /// True if the process that the last check has found has another cluster token.
+    /// True if the process that a peer last reached at this member's registered peer URLs has a different
+    /// `--initial-cluster-token` than this process.
     pub has_other_cluster_token: bool,
 }
 
@@ -36,7 +39,8 @@ fn is_name(url: &str) -> bool {
     Url::parse(url).is_ok_and(|url| !url.scheme().is_unix() && url.host().parse::<IpAddr>().is_err())
 }
 
-/// Whether the member has peers, and is registered under a name. `None` while its state does not list it.
+/// True if the peers must be asked which process they reach at this member's URLs: the member has peers, and one of its
+/// registered peer URLs has a DNS name. `None` while the member is missing from the local membership.
 pub fn is_needed(member: &Member) -> Option<bool> {
     let members = member.state().members();
     let own = members.get(member.settings().member_id)?;
@@ -44,7 +48,8 @@ pub fn is_needed(member: &Member) -> Option<bool> {
 }
 
 impl IndirectCheck {
-    /// A member that has never taken part in an election does not wait for the first check.
+    /// A member that has never taken part in an election starts in the state `Clear`. Unlike other members, it joins raft
+    /// without waiting for its peers to confirm that no other process has its ID.
     pub fn new(member: &Member) -> IndirectCheck {
         let state =
             if member.consensus().status().term <= Term(1) { CheckState::Clear } else { CheckState::Pending };
@@ -77,7 +82,8 @@ impl IndirectCheck {
         }
     }
 
-    /// The first peer that finds a process decides.
+    /// Handles a peer's answer to the question which process it reaches at this member's URLs. The first answer that
+    /// names a process with this member's ID counts, and the remaining answers are ignored.
     pub fn on_response(&mut self, token: u64, response: &Response, process: &Process, cx: &Context<'_>) {
         if !self.in_flight.remove(&token) {
             return;
@@ -101,22 +107,25 @@ impl IndirectCheck {
     }
 }
 
-/// Checks the URLs of other members for them.
+/// On a peer's request, finds out which process answers at that peer's registered URLs, and relays the process's status.
 #[derive(Debug, Default)]
 pub struct Relay {
-    /// The questions that wait, by the token of this member's request.
+    /// The peers' requests that this member has yet to answer. For each, it has sent a status request to that peer's
+    /// registered URLs, and the token of that status request is the key.
     waiting: BTreeMap<u64, RequestId>,
 }
 
 impl Relay {
-    /// Queues the response, at once or when the member in question has answered.
+    /// Handles a peer's request to find out which process answers at a member's registered URLs, by sending a status
+    /// request there. Responds at once with 503 if that member is unknown, or if too many such requests are in flight.
     pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, cx: &Context<'_>, out: &mut Outputs) {
         let asked = serde_json::from_slice::<Sighting>(&request.body).ok();
         let asked = asked.and_then(|query| cx.member.state().members().get(query.member_id));
 
         match asked {
             Some(member) if self.waiting.len() < QUESTIONS_MAX => {
-                // The asking member waits for a whole election timeout.
+                // The peer waits one election timeout for this member's answer. Give the status request only half of
+                // that, so that the answer reaches the peer in time.
                 let timeout_ms = cx.member.settings().election_ms / 2;
                 let token = status::get(&member.peer_urls, process::PATH, timeout_ms, cx, out);
                 self.waiting.insert(token, id);

@@ -1,7 +1,7 @@
 //! `--resolver-prefix`: proxies discover each other through keys under a prefix, in the format of etcd's `endpoints`
 //! package. Each key is attached to a lease, so a dead proxy drops out.
 
-use super::{host_name, member};
+use super::member;
 use crate::l7::{store::Store, upstream::Upstream};
 use bytes::Bytes;
 use client::{CallOptions, Error, lease::KeepAlive, method, prefix_range_end, watch::Watcher};
@@ -130,7 +130,7 @@ impl Registry {
 
 /// Returns the JSON value that registers this proxy at `url`.
 fn describe(url: &str) -> String {
-    let metadata = json!({ "name": host_name() }).to_string();
+    let metadata = json!({ "name": platform::host_name() }).to_string();
     // Formatted directly to keep the field order of Go's struct.
     format!("{{\"Op\":0,\"Addr\":{},\"Metadata\":{}}}", Value::from(url), Value::from(metadata))
 }
@@ -156,7 +156,10 @@ mod tests {
         );
         let kv = KeyValue { key: "k".into(), value: value.into(), ..KeyValue::default() };
         let (_, member) = entry(&kv).unwrap();
-        assert_eq!((member.name, member.client_ur_ls), (host_name(), vec!["http://a:1".to_owned()]));
+        assert_eq!(
+            (member.name, member.client_ur_ls),
+            (platform::host_name(), vec!["http://a:1".to_owned()])
+        );
         let other = KeyValue { value: "x".into(), ..kv };
         assert_eq!(entry(&other), None);
     }

@@ -5,20 +5,22 @@
 //!
 //! A write through this proxy invalidates the responses whose key range overlaps the written keys. A read enters the
 //! interval tree before it is sent, so a write also invalidates the reads in flight, whose responses are then not cached.
-//! Writes that bypass the proxy invalidate nothing. A response for a fixed revision stays valid until that revision is
-//! compacted.
+//! The proxy learns nothing of other writes, of expired leases or of changed permissions, so no response is served for longer
+//! than [`AGE_MAX`].
 //!
 //! The cache copies all that it keeps, because a slice of a request or of a header would keep a larger buffer alive.
 
-use crate::l7::keys::Keys;
+use crate::l7::store::AGE_MAX;
 use bytes::Bytes;
 use intervals::{End, Interval, Intervals};
 use prost::Message;
 use proto::etcdserverpb::RangeRequest;
+use proto::keys::KeyRange;
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Mutex, MutexGuard, PoisonError},
 };
+use tokio::time::Instant;
 
 /// Limit on the number of cached responses, as in etcd's proxy.
 const ENTRIES_MAX: usize = 2048;
@@ -33,16 +35,8 @@ pub struct Query<'a> {
     /// The cache key: the encoded request.
     id: Bytes,
     token: Option<&'a [u8]>,
-    keys: Keys,
-    /// The revision to read at. Zero or a negative value means the current revision.
-    revision: i64,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub enum Lookup {
-    Hit(Bytes),
-    Compacted,
-    Miss,
+    keys: KeyRange,
+    began: Instant,
 }
 
 /// A read in flight. If it is dropped before [`Read::finish`], nothing of it stays in the cache.
@@ -50,11 +44,11 @@ pub enum Lookup {
 pub struct Read<'a> {
     cache: &'a Cache,
     query: Query<'a>,
-    /// The read's place in `Inner::intervals`; `None` for a fixed revision.
+    /// The read's place in `Inner::intervals`; `None` once it has finished.
     place: Option<(Interval, Reader)>,
 }
 
-/// A read of the current revision that no write has invalidated.
+/// A read that no write has invalidated.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Reader {
     /// The value of `Inner::clock` when the read began.
@@ -77,16 +71,15 @@ struct Inner {
     /// The sum of `Entry::bytes`.
     bytes: usize,
     bytes_max: usize,
-    /// The highest revision that was compacted through this proxy.
-    compacted: i64,
 }
 
 #[derive(Debug)]
 struct Entry {
     response: Bytes,
     token: Option<Box<[u8]>>,
-    /// The entry's place in `Inner::intervals`; `None` for a fixed revision.
-    interval: Option<Interval>,
+    /// The entry's place in `Inner::intervals`.
+    interval: Interval,
+    expires: Instant,
     /// The value of `Inner::clock` when this entry was last inserted or hit.
     used: u64,
     /// All the memory that this entry keeps alive.
@@ -95,9 +88,9 @@ struct Entry {
 
 impl<'a> Query<'a> {
     /// The query ignores `serializable`, so that a linearizable read fills the cache too.
-    pub fn new(request: &RangeRequest, token: Option<&'a [u8]>) -> Query<'a> {
+    pub fn new(request: &RangeRequest, token: Option<&'a [u8]>, began: Instant) -> Query<'a> {
         let id = exact(RangeRequest { serializable: true, ..request.clone() }.encode_to_vec());
-        Query { id, token, keys: Keys::of(&request.key, &request.range_end), revision: request.revision }
+        Query { id, token, keys: KeyRange::new(request.key.clone(), request.range_end.clone()), began }
     }
 }
 
@@ -112,29 +105,21 @@ impl Cache {
         Cache(Mutex::new(Inner { bytes_max, ..Inner::default() }))
     }
 
-    pub fn get(&self, query: &Query) -> Lookup {
-        let mut inner = self.lock();
-        if inner.is_compacted(query.revision) {
-            inner.remove(&query.id);
-            return Lookup::Compacted;
-        }
-        inner.touch(query).map_or(Lookup::Miss, Lookup::Hit)
+    pub fn get(&self, query: &Query) -> Option<Bytes> {
+        self.lock().touch(query)
     }
 
     /// Registers a read. Call it before the request is sent.
     pub fn begin_read<'a>(&'a self, query: Query<'a>) -> Read<'a> {
-        let place = (query.revision <= 0).then(|| {
-            let interval = interval(&query.keys.detached());
-            let mut inner = self.lock();
-            let reader = Reader::InFlight(inner.tick());
-            inner.intervals.insert(interval.clone(), reader.clone());
-            (interval, reader)
-        });
-        Read { cache: self, query, place }
+        let interval = interval(&query.keys.detached());
+        let mut inner = self.lock();
+        let reader = Reader::InFlight(inner.tick());
+        inner.intervals.insert(interval.clone(), reader.clone());
+        Read { cache: self, query, place: Some((interval, reader)) }
     }
 
-    /// Invalidates the responses and the reads in flight that overlap `keys`, except those for a fixed revision.
-    pub fn invalidate(&self, keys: &Keys) {
+    /// Invalidates the responses and the reads in flight that overlap `keys`.
+    pub fn invalidate(&self, keys: &KeyRange) {
         let written = interval(keys);
         let mut stale = Vec::new();
         let mut inner = self.lock();
@@ -150,11 +135,6 @@ impl Cache {
         }
     }
 
-    pub fn compact(&self, revision: i64) {
-        let mut inner = self.lock();
-        inner.compacted = inner.compacted.max(revision);
-    }
-
     pub fn len(&self) -> usize {
         self.lock().entries.len()
     }
@@ -168,21 +148,18 @@ impl Read<'_> {
     /// Caches the encoded response if it is still valid, and returns it.
     pub fn finish(mut self, response: Vec<u8>) -> Bytes {
         let response = exact(response);
-        let Query { id, token, keys, revision } = &self.query;
+        let Query { id, token, keys, began } = &self.query;
         let token_bytes = token.map_or(0, <[u8]>::len);
         let bytes = BOOKKEEPING_BYTES + id.len() + token_bytes + interval_bytes(keys) + response.len();
 
-        let place = self.place.take();
+        let (interval, reader) = self.place.take().expect("a read finishes once");
         let mut inner = self.cache.lock();
-        let is_valid = match &place {
-            Some((interval, reader)) => inner.intervals.remove(interval, reader),
-            None => !inner.is_compacted(*revision),
-        };
+        let is_valid = inner.intervals.remove(&interval, &reader);
         if is_valid && bytes <= inner.bytes_max {
             let token = token.map(Box::from);
-            let interval = place.map(|(interval, _)| interval);
             let used = inner.tick();
-            inner.insert(id, Entry { response: response.clone(), token, interval, used, bytes });
+            let expires = *began + AGE_MAX;
+            inner.insert(id, Entry { response: response.clone(), token, interval, expires, used, bytes });
         }
         response
     }
@@ -202,13 +179,13 @@ impl Inner {
         self.clock
     }
 
-    fn is_compacted(&self, revision: i64) -> bool {
-        revision > 0 && revision < self.compacted
-    }
-
     fn touch(&mut self, query: &Query) -> Option<Bytes> {
         let now = self.tick();
-        let entry = self.entries.get_mut(&query.id).filter(|entry| entry.belongs_to(query.token))?;
+        let entry = self.entries.get_mut(&query.id)?;
+        if query.began >= entry.expires || !entry.belongs_to(query.token) {
+            return None;
+        }
+
         let id = self.uses.remove(&entry.used)?;
         entry.used = now;
         self.uses.insert(now, id);
@@ -217,9 +194,7 @@ impl Inner {
 
     fn insert(&mut self, id: &Bytes, entry: Entry) {
         self.remove(id);
-        if let Some(interval) = &entry.interval {
-            self.intervals.insert(interval.clone(), Reader::Cached(id.clone()));
-        }
+        self.intervals.insert(entry.interval.clone(), Reader::Cached(id.clone()));
         self.bytes += entry.bytes;
         self.uses.insert(entry.used, id.clone());
         self.entries.insert(id.clone(), entry);
@@ -234,9 +209,7 @@ impl Inner {
         let Some((id, entry)) = self.entries.remove_entry(id) else { return };
         self.uses.remove(&entry.used);
         self.bytes -= entry.bytes;
-        if let Some(interval) = &entry.interval {
-            self.intervals.remove(interval, &Reader::Cached(id));
-        }
+        self.intervals.remove(&entry.interval, &Reader::Cached(id));
     }
 }
 
@@ -248,18 +221,13 @@ impl Entry {
     }
 }
 
-fn interval(keys: &Keys) -> Interval {
-    let end = match keys.end.as_ref() {
-        b"" => End::Before([&keys.key[..], b"\0"].concat().into()),
-        b"\0" => End::Open,
-        _ => End::Before(keys.end.clone()),
-    };
-    Interval { start: keys.key.clone(), end }
+fn interval(keys: &KeyRange) -> Interval {
+    Interval { start: keys.key.clone(), end: keys.end_key().map_or(End::Open, End::Before) }
 }
 
 /// Returns the bytes of two copies of an interval. The tree may keep the copy of an earlier read beside the entry's own.
-fn interval_bytes(keys: &Keys) -> usize {
-    let end_bytes = if keys.end.is_empty() { keys.key.len() + 1 } else { keys.end.len() };
+fn interval_bytes(keys: &KeyRange) -> usize {
+    let end_bytes = if keys.range_end().is_empty() { keys.key.len() + 1 } else { keys.range_end().len() };
     2 * (keys.key.len() + end_bytes)
 }
 
@@ -272,6 +240,7 @@ fn exact(bytes: Vec<u8>) -> Bytes {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::{sync::LazyLock, time::Duration};
 
     const TOKENS: [Option<&[u8]>; 4] = [None, Some(b""), Some(b"ab"), Some(b"ac")];
 
@@ -279,12 +248,18 @@ mod tests {
         RangeRequest { key: key.into(), range_end: end.into(), revision, ..RangeRequest::default() }
     }
 
+    /// The time stands still for these queries.
+    fn query<'a>(request: &RangeRequest, token: Option<&'a [u8]>) -> Query<'a> {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        Query::new(request, token, *START)
+    }
+
     fn keep(cache: &Cache, request: &RangeRequest, token: Option<&[u8]>) {
-        cache.begin_read(Query::new(request, token)).finish(b"x".into());
+        cache.begin_read(query(request, token)).finish(b"x".into());
     }
 
     fn has(cache: &Cache, request: &RangeRequest, token: Option<&[u8]>) -> bool {
-        cache.get(&Query::new(request, token)) == Lookup::Hit("x".into())
+        cache.get(&query(request, token)) == Some("x".into())
     }
 
     #[test]
@@ -295,6 +270,18 @@ mod tests {
             keep(&cache, &request, owner);
             assert_eq!(TOKENS.map(|token| has(&cache, &request, token)), TOKENS.map(|token| token == owner));
             assert_eq!(cache.len(), 1);
+        }
+    }
+
+    #[test]
+    fn an_entry_expires_a_second_after_its_read_began_however_often_it_is_used() {
+        let cache = Cache::default();
+        for revision in [0, 5] {
+            let request = request("a", "", revision);
+            keep(&cache, &request, None);
+            let start = query(&request, None).began;
+            let hits = [0, 999, 1000].map(|ms| Query::new(&request, None, start + Duration::from_millis(ms)));
+            assert_eq!(hits.map(|query| cache.get(&query).is_some()), [true, true, false]);
         }
     }
 
@@ -345,8 +332,7 @@ mod tests {
         /// Finishes a read in flight with a response of this size, or cancels it.
         End(prop::sample::Index, Option<usize>),
         Get(RangeRequest, Option<&'static [u8]>),
-        Write(Keys),
-        Compact(i64),
+        Write(KeyRange),
     }
 
     /// A read in the model, which finds everything by linear search.
@@ -359,7 +345,7 @@ mod tests {
 
     impl Modelled {
         fn bytes(&self) -> usize {
-            let Query { id, keys, .. } = Query::new(&self.request, None);
+            let Query { id, keys, .. } = query(&self.request, None);
             let token = self.token.unwrap_or_default();
             BOOKKEEPING_BYTES + id.len() + token.len() + interval_bytes(&keys) + self.response.len()
         }
@@ -379,8 +365,7 @@ mod tests {
             40 => read().prop_map(|(request, token)| Step::Begin(request, token)),
             40 => end.prop_map(|(index, size)| Step::End(index, size)),
             80 => read().prop_map(|(request, token)| Step::Get(request, token)),
-            10 => range().prop_map(|(key, end)| Step::Write(Keys { key: key.into(), end: end.into() })),
-            1 => (0..4i64).prop_map(Step::Compact),
+            10 => range().prop_map(|(key, end)| Step::Write(KeyRange::new(key.into(), end.into()))),
         ]
     }
 
@@ -396,11 +381,10 @@ mod tests {
             let mut in_flight: Vec<(Read, Modelled)> = Vec::new();
             // The least recently used entry comes first.
             let mut entries: Vec<Modelled> = Vec::new();
-            let mut compacted = 0;
             for (number, step) in steps.into_iter().enumerate() {
                 match step {
                     Step::Begin(request, token) => {
-                        let read = cache.begin_read(Query::new(&request, token));
+                        let read = cache.begin_read(query(&request, token));
                         in_flight.push((read, Modelled { request, token, response: Vec::new(), is_valid: true }));
                     }
                     Step::End(..) if in_flight.is_empty() => {}
@@ -409,7 +393,7 @@ mod tests {
                         let (read, mut new) = in_flight.remove(index.index(in_flight.len()));
                         new.response = [&number.to_be_bytes()[..], &vec![0; size]].concat();
                         prop_assert_eq!(&read.finish(new.response.clone()), &new.response);
-                        if new.is_valid && !(1..compacted).contains(&new.request.revision) && new.bytes() <= bytes_max {
+                        if new.is_valid && new.bytes() <= bytes_max {
                             entries.retain(|entry| entry.request != new.request);
                             entries.push(new);
                         }
@@ -419,32 +403,25 @@ mod tests {
                     }
                     Step::Get(request, token) => {
                         let found = entries.iter().position(|entry| entry.request == request && entry.token == token);
-                        let mut expected = Lookup::Miss;
-                        if (1..compacted).contains(&request.revision) {
-                            entries.retain(|entry| entry.request != request);
-                            expected = Lookup::Compacted;
-                        } else if let Some(at) = found {
-                            expected = Lookup::Hit(entries[at].response.clone().into());
+                        let mut expected = None;
+                        if let Some(at) = found {
+                            expected = Some(entries[at].response.clone().into());
                             entries[at..].rotate_left(1);
                         }
-                        prop_assert_eq!(cache.get(&Query::new(&request, token)), expected);
+                        prop_assert_eq!(cache.get(&query(&request, token)), expected);
                     }
                     Step::Write(keys) => {
                         cache.invalidate(&keys);
                         for read in in_flight.iter_mut().map(|(_, read)| read).chain(&mut entries) {
-                            let RangeRequest { key, range_end, revision, .. } = &read.request;
-                            read.is_valid &= *revision > 0 || !keys.overlap(&Keys::of(key, range_end));
+                            let RangeRequest { key, range_end, .. } = &read.request;
+                            read.is_valid &= !keys.overlaps(&KeyRange::new(key.clone(), range_end.clone()));
                         }
                         entries.retain(|entry| entry.is_valid);
-                    }
-                    Step::Compact(revision) => {
-                        cache.compact(revision);
-                        compacted = revision.max(compacted);
                     }
                 }
 
                 let reads = in_flight.iter().map(|(_, read)| read).chain(&entries);
-                let intervals = reads.filter(|read| read.is_valid && read.request.revision <= 0).count();
+                let intervals = reads.filter(|read| read.is_valid).count();
                 let inner = cache.lock();
                 let mut readers = 0;
                 let all = Interval { start: Bytes::new(), end: End::Open };

@@ -36,7 +36,7 @@ impl Renewals {
     /// Starts the worker task, and must therefore be called within a tokio runtime.
     pub fn new(upstream: Arc<Upstream>, token: Option<AsciiMetadataValue>) -> Renewals {
         let (queue, incoming) = mpsc::channel(QUEUED_MAX);
-        let client = upstream.client().with_token(token);
+        let client = upstream.client_for_stream(token);
         let mut _worker = tokio::task::JoinSet::new();
         _worker.spawn(Worker { client, incoming, order: VecDeque::new(), pending: HashMap::new() }.run());
         Renewals { queue, _worker }

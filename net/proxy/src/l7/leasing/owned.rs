@@ -4,11 +4,12 @@
 //! during that read. After releasing a key, the proxy waits for [`PAUSE`] before it claims the key again.
 //!
 //! Only the cluster can check permissions. A cached value therefore records the token of the read that fetched it, and
-//! is served only to callers with the same token.
+//! is served only to callers with the same token, for at most [`AGE_MAX`].
 
-use crate::l7::keys::Keys;
+use crate::l7::store::AGE_MAX;
 use bytes::Bytes;
 use proto::etcdserverpb::RangeResponse;
+use proto::keys::KeyRange;
 use std::{
     collections::{HashMap, HashSet},
     sync::{Mutex, MutexGuard, PoisonError},
@@ -35,7 +36,7 @@ struct Inner {
     /// The total size of the cached keys and values.
     bytes: usize,
     /// The key ranges of each write in flight, by the write's number.
-    writes: HashMap<u64, Vec<Keys>>,
+    writes: HashMap<u64, Vec<KeyRange>>,
     /// The owned keys that a failed or abandoned write may still change. They are not cached until they are released.
     doubtful: HashSet<Bytes>,
     /// When each recently released key was released.
@@ -52,6 +53,7 @@ enum Value {
         response: RangeResponse,
         bytes: usize,
         token: Token,
+        expires: Instant,
     },
 }
 
@@ -69,9 +71,12 @@ pub enum Read<'a> {
 }
 
 impl Owned {
-    pub fn read(&self, key: &Bytes, token: &Token) -> Read<'_> {
+    pub fn read(&self, key: &Bytes, token: &Token, now: Instant) -> Read<'_> {
         let mut inner = self.lock();
         match inner.values.get(key) {
+            Some(Value::Cached { expires, .. }) if now >= *expires => {
+                inner.evict(&KeyRange::one(key.clone()))
+            }
             Some(Value::Cached { response, token: known, .. }) if known == token => {
                 return Read::Cached(response.clone());
             }
@@ -79,10 +84,9 @@ impl Owned {
             None => {}
         }
 
-        let now = Instant::now();
         inner.released.retain(|_, since| now.duration_since(*since) < PAUSE);
-        let keys = Keys::one(key);
-        let written = inner.writes.values().flatten().any(|write| write.overlap(&keys));
+        let keys = KeyRange::one(key.clone());
+        let written = inner.writes.values().flatten().any(|write| write.overlaps(&keys));
         let full = inner.revisions.len().max(inner.values.len()) >= KEYS_MAX || inner.bytes >= BYTES_MAX;
         if written || full || inner.doubtful.contains(key) || inner.released.contains_key(key) {
             return Read::Forward;
@@ -90,11 +94,17 @@ impl Owned {
 
         let number = inner.number();
         inner.values.insert(key.clone(), Value::Pending(number));
-        Read::Fill(CacheFill { owned: self, key: key.clone(), token: token.clone(), number })
+        Read::Fill(CacheFill {
+            owned: self,
+            key: key.clone(),
+            token: token.clone(),
+            number,
+            expires: now + AGE_MAX,
+        })
     }
 
     /// Evicts the values of `keys`, and keeps them uncached until the guard is dropped.
-    pub fn write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
+    pub fn write(&self, keys: Vec<KeyRange>) -> WriteGuard<'_> {
         let mut inner = self.lock();
         for keys in &keys {
             inner.evict(keys);
@@ -117,7 +127,7 @@ impl Owned {
     /// Releases a key because another proxy has requested it.
     pub fn release(&self, key: &Bytes) {
         let mut inner = self.lock();
-        inner.evict(&Keys::one(key));
+        inner.evict(&KeyRange::one(key.clone()));
         inner.revisions.remove(key);
         inner.doubtful.remove(key);
         inner.released.insert(key.clone(), Instant::now());
@@ -143,7 +153,7 @@ impl Inner {
         self.numbers
     }
 
-    fn evict(&mut self, keys: &Keys) {
+    fn evict(&mut self, keys: &KeyRange) {
         let bytes = &mut self.bytes;
         let mut gone = |value: &Value| {
             if let Value::Cached { bytes: held, .. } = value {
@@ -151,7 +161,7 @@ impl Inner {
             }
         };
 
-        if keys.end.is_empty() {
+        if keys.range_end().is_empty() {
             if let Some(value) = self.values.remove(&keys.key) {
                 gone(&value);
             }
@@ -159,7 +169,7 @@ impl Inner {
         }
 
         self.values.retain(|key, value| {
-            let stays = !keys.overlap(&Keys::one(key));
+            let stays = !keys.contains(key);
             if !stays {
                 gone(value);
             }
@@ -175,6 +185,7 @@ pub struct CacheFill<'a> {
     key: Bytes,
     token: Token,
     number: u64,
+    expires: Instant,
 }
 
 impl CacheFill<'_> {
@@ -185,9 +196,10 @@ impl CacheFill<'_> {
         if matches!(inner.values.get(&self.key), Some(Value::Pending(number)) if *number == self.number) {
             let bytes = response.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
             inner.bytes += bytes;
-            inner
-                .values
-                .insert(self.key.clone(), Value::Cached { response, bytes, token: self.token.clone() });
+            inner.values.insert(
+                self.key.clone(),
+                Value::Cached { response, bytes, token: self.token.clone(), expires: self.expires },
+            );
         }
     }
 }
@@ -217,7 +229,7 @@ impl Drop for WriteGuard<'_> {
         if let Some(written) = writes.remove(&self.number)
             && self.may_be_applied
         {
-            let is_written = |key: &&Bytes| written.iter().any(|keys| keys.overlap(&Keys::one(key)));
+            let is_written = |key: &&Bytes| written.iter().any(|keys| keys.contains(key));
             doubtful.extend(revisions.keys().filter(is_written).cloned());
         }
     }
@@ -226,28 +238,38 @@ impl Drop for WriteGuard<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::LazyLock;
 
     const KEY: Bytes = Bytes::from_static(b"k");
+    /// The time stands still for the reads of these tests.
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
     fn fill(owned: &Owned) -> CacheFill<'_> {
-        match owned.read(&KEY, &None) {
+        match owned.read(&KEY, &None, *START) {
             Read::Fill(fill) => fill,
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
+    fn a_value_is_read_again_after_a_second() {
+        let owned = Owned::default();
+        fill(&owned).complete(RangeResponse::default());
+        assert!(matches!(owned.read(&KEY, &None, *START + AGE_MAX), Read::Fill(_)));
+    }
+
+    #[test]
     fn a_value_is_cached_until_a_write_begins() {
         let owned = Owned::default();
         fill(&owned).complete(RangeResponse { count: 1, ..RangeResponse::default() });
-        assert!(matches!(owned.read(&KEY, &None), Read::Cached(response) if response.count == 1));
+        assert!(matches!(owned.read(&KEY, &None, *START), Read::Cached(response) if response.count == 1));
         let other_token = Some(AsciiMetadataValue::from_static("token"));
         assert!(
-            matches!(owned.read(&KEY, &other_token), Read::Forward),
+            matches!(owned.read(&KEY, &other_token, *START), Read::Forward),
             "only the cluster can check another token"
         );
-        let write = owned.write(vec![Keys { key: "a".into(), end: "z".into() }]);
-        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
+        let write = owned.write(vec![KeyRange::new("a".into(), "z".into())]);
+        assert!(matches!(owned.read(&KEY, &None, *START), Read::Forward));
         drop(write);
         drop(fill(&owned));
     }
@@ -256,21 +278,21 @@ mod tests {
     fn a_read_that_overlaps_a_write_is_not_cached() {
         let owned = Owned::default();
         let fill = fill(&owned);
-        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
-        drop(owned.write(vec![Keys::one(&KEY)]));
+        assert!(matches!(owned.read(&KEY, &None, *START), Read::Forward));
+        drop(owned.write(vec![KeyRange::one(KEY)]));
         fill.complete(RangeResponse::default());
-        assert!(matches!(owned.read(&KEY, &None), Read::Fill(_)));
+        assert!(matches!(owned.read(&KEY, &None, *START), Read::Fill(_)));
     }
 
     #[test]
     fn a_key_is_not_cached_while_an_abandoned_write_may_change_it() {
         let owned = Owned::default();
         owned.own(KEY, 5);
-        drop(owned.write(vec![Keys::one(&KEY)]));
+        drop(owned.write(vec![KeyRange::one(KEY)]));
         drop(fill(&owned));
 
-        owned.write(vec![Keys::one(&KEY)]).may_be_applied = true;
-        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
+        owned.write(vec![KeyRange::one(KEY)]).may_be_applied = true;
+        assert!(matches!(owned.read(&KEY, &None, *START), Read::Forward));
         owned.clear();
         drop(fill(&owned));
     }
@@ -282,6 +304,6 @@ mod tests {
         assert_eq!(owned.revision(&KEY), 5);
         owned.release(&KEY);
         assert_eq!(owned.revision(&KEY), 0);
-        assert!(matches!(owned.read(&KEY, &None), Read::Forward));
+        assert!(matches!(owned.read(&KEY, &None, *START), Read::Forward));
     }
 }

@@ -2,9 +2,9 @@
 //! release them. The session ends when the lease is lost or the watch ends.
 
 use super::{Leasing, REVOKE, compare, op};
-use crate::l7::keys::Keys;
 use bytes::Bytes;
 use client::{CallOptions, Error, lease::KeepAlive, method, watch::Watcher};
+use proto::keys::KeyRange;
 use proto::{
     etcdserverpb::{
         DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, TxnRequest, WatchCreateRequest,
@@ -102,7 +102,7 @@ async fn handle_revocations(leasing: &Leasing, lease: i64, events: Vec<Event>) -
         let delete = DeleteRangeRequest { key: kv.key.clone(), ..DeleteRangeRequest::default() };
         let same = TargetUnion::ModRevision(kv.mod_revision);
         let request = TxnRequest {
-            compare: vec![compare(Keys::one(&kv.key), CompareResult::Equal, same)],
+            compare: vec![compare(KeyRange::one(kv.key.clone()), CompareResult::Equal, same)],
             success: vec![op(Request::RequestDeleteRange(delete))],
             failure: vec![],
         };

@@ -1,4 +1,4 @@
-//! A broadcast is one upstream watch that feeds several client watchers of the same key range.
+//! A broadcast is one upstream watch that feeds several client watchers of the same key range and token.
 //!
 //! A watcher can join a broadcast that has not passed the watcher's next revision, and skips the events before that. It
 //! never joins one that is catching up from further back, which would delay it. After each notification, a broadcast's
@@ -7,8 +7,8 @@
 //! A watcher whose client is too slow pauses: it leaves its broadcast, and holds only its next revision. It then
 //! [catches up](super::catch_up), and joins or starts a broadcast again. As on a member, only a compaction ends it.
 //!
-//! The upstream watch uses the token of the watcher that has started it. If it ends for a reason that concerns only some
-//! watchers, such as that token or a compaction, the others start anew.
+//! Only watchers with the same token share a broadcast, because only a member knows when a token loses its permission. If a
+//! compaction ends the upstream watch, the watchers that it does not concern start anew.
 
 use super::{
     feed::Feeds,
@@ -27,8 +27,11 @@ use std::{
 };
 use tonic::Status;
 
-/// How many of a range's nearest broadcasts are considered for a watcher. The others would rarely fit.
+/// How many of a topic's nearest broadcasts are considered for a watcher. The others would rarely fit.
 const CANDIDATES_MAX: usize = 8;
+
+/// The key range and the token that a broadcast's watchers have in common.
+type Topic = (Range, Token);
 
 /// Identifies a watcher: the ID of its client's stream, and its watch ID.
 type Key = (u64, i64);
@@ -38,8 +41,8 @@ pub struct Broadcasts(Arc<Mutex<Table>>);
 pub struct Table {
     feeds: Feeds,
     broadcasts: HashMap<WatchNumber, Broadcast>,
-    /// The range, the `next_revision` and the number of each broadcast.
-    positions: BTreeSet<(Range, i64, WatchNumber)>,
+    /// The topic, the `next_revision` and the number of each broadcast.
+    positions: BTreeSet<(Topic, i64, WatchNumber)>,
     places: BTreeMap<Key, Place>,
     next_number: WatchNumber,
 }
@@ -59,8 +62,7 @@ pub enum CaughtUp {
 }
 
 struct Broadcast {
-    range: Range,
-    token: Token,
+    topic: Topic,
     /// The first revision that has not been delivered. It is 0 while a watch from the current revision is being created.
     next_revision: i64,
     /// The member's revision when it created the watch.
@@ -103,15 +105,16 @@ impl Broadcasts {
 impl Table {
     /// Adds a watcher to a suitable broadcast, or starts a new one for it.
     pub fn add(&mut self, mut watcher: Watcher) {
+        let topic = (watcher.range.clone(), watcher.stream.token.clone());
         let first = watcher.next_revision;
-        if let Some(number) = self.find(&watcher.range, first, |_, other| other.is_ready_for(first)) {
+        if let Some(number) = self.find(&topic, first, |_, other| other.is_ready_for(first)) {
             watcher.confirm(None);
             return self.attach(number, watcher);
         }
 
         let start = if matches!(watcher.phase, Phase::FromNow(_)) { 0 } else { first };
-        let starting = self.find(&watcher.range, start, |_, other| other.next_revision == start);
-        let number = starting.unwrap_or_else(|| self.start(&watcher, start));
+        let starting = self.find(&topic, start, |_, other| other.next_revision == start);
+        let number = starting.unwrap_or_else(|| self.start(topic, start));
         self.attach(number, watcher);
     }
 
@@ -154,6 +157,13 @@ impl Table {
         CaughtUp::Yes
     }
 
+    /// Records that a paused watcher has all its events up to `revision`.
+    pub fn note_progress(&mut self, stream: u64, id: i64, revision: i64) {
+        if let Some(Place::Paused(watcher)) = self.places.get_mut(&(stream, id)) {
+            watcher.reported_revision = revision;
+        }
+    }
+
     /// Returns a paused watcher to a broadcast, unless its client has cancelled it.
     pub fn resume(&mut self, stream: u64, id: i64) {
         match self.places.remove(&(stream, id)) {
@@ -162,35 +172,29 @@ impl Table {
         }
     }
 
-    /// Returns the nearest broadcast of `range` that has not passed `revision`, and `fits`.
+    /// Returns the nearest broadcast of `topic` that has not passed `revision`, and `fits`.
     fn find(
         &self,
-        range: &Range,
+        topic: &Topic,
         revision: i64,
         fits: impl Fn(WatchNumber, &Broadcast) -> bool,
     ) -> Option<WatchNumber> {
         let earlier =
-            self.positions.range((range.clone(), 0, 0)..=(range.clone(), revision, WatchNumber::MAX));
+            self.positions.range((topic.clone(), 0, 0)..=(topic.clone(), revision, WatchNumber::MAX));
         let mut nearest = earlier.rev().take(CANDIDATES_MAX).map(|(_, _, number)| *number);
         nearest.find(|number| fits(*number, &self.broadcasts[number]))
     }
 
-    fn start(&mut self, watcher: &Watcher, start_revision: i64) -> WatchNumber {
+    fn start(&mut self, topic: Topic, start_revision: i64) -> WatchNumber {
         let number = self.next_number;
         self.next_number += 1;
 
-        let range = watcher.range.clone();
-        let token = watcher.stream.token.clone();
-        self.feeds.start(&token, number, range.clone(), start_revision);
+        let (range, token) = &topic;
+        self.feeds.start(token, number, range.clone(), start_revision);
 
-        self.positions.insert((range.clone(), start_revision, number));
-        let broadcast = Broadcast {
-            range,
-            token,
-            next_revision: start_revision,
-            created_at: None,
-            watchers: BTreeMap::new(),
-        };
+        self.positions.insert((topic.clone(), start_revision, number));
+        let broadcast =
+            Broadcast { topic, next_revision: start_revision, created_at: None, watchers: BTreeMap::new() };
         self.broadcasts.insert(number, broadcast);
         metrics::WATCHERS_COALESCING.add(-1);
         number
@@ -199,8 +203,9 @@ impl Table {
     /// Ends a broadcast and its upstream watch. The caller must give each of its watchers a new place.
     fn stop(&mut self, number: WatchNumber) -> Broadcast {
         let broadcast = self.broadcasts.remove(&number).expect("the broadcast exists");
-        self.positions.remove(&(broadcast.range.clone(), broadcast.next_revision, number));
-        self.feeds.stop(&broadcast.token, number);
+        self.positions.remove(&(broadcast.topic.clone(), broadcast.next_revision, number));
+        let (_, token) = &broadcast.topic;
+        self.feeds.stop(token, number);
         metrics::WATCHERS_COALESCING.add(1 - broadcast.watchers.len() as i64);
         broadcast
     }
@@ -231,11 +236,11 @@ impl Table {
 
         // Events may follow the creation of a watch from an explicit revision, even if they are older.
         if !notification.created || broadcast.next_revision == 0 {
-            self.positions.remove(&(broadcast.range.clone(), broadcast.next_revision, number));
+            self.positions.remove(&(broadcast.topic.clone(), broadcast.next_revision, number));
             broadcast.next_revision = broadcast.next_revision.max(notification.header.revision + 1);
-            self.positions.insert((broadcast.range.clone(), broadcast.next_revision, number));
+            self.positions.insert((broadcast.topic.clone(), broadcast.next_revision, number));
         }
-        metrics::EVENTS_COALESCING.add(broadcast.watchers.len() as i64 - 1);
+        metrics::EVENTS_COALESCING.add(broadcast.watchers.len().saturating_sub(1) as u64);
 
         if notification.created {
             broadcast.created_at = Some(notification.header.revision);
@@ -268,7 +273,7 @@ impl Table {
                 && target.is_ready_for(source.next_revision)
                 && target.watchers.len() >= source.watchers.len()
         };
-        let Some(target) = self.find(&source.range, source.next_revision, fits) else { return };
+        let Some(target) = self.find(&source.topic, source.next_revision, fits) else { return };
 
         let source = self.stop(number);
         for mut watcher in source.watchers.into_values() {
@@ -277,15 +282,31 @@ impl Table {
         }
     }
 
+    /// Tells each watcher of a stream that is about to end where to resume. Its last event may be compacted.
+    fn report_progress(&self, stream: u64) {
+        for (key, place) in self.places.range((stream, 0)..=(stream, i64::MAX)) {
+            match place {
+                Place::Broadcast(number) => self.broadcasts[number].watchers[key].report_progress(),
+                Place::Paused(watcher) => watcher.report_progress(),
+                Place::Ended(_) => {}
+            }
+        }
+    }
+
     /// Handles the end of an upstream watch.
     fn end(&mut self, number: WatchNumber, last: &Notification) {
-        let Broadcast { token, watchers, .. } = self.stop(number);
-        for (key, mut watcher) in watchers {
-            let is_spared = match last.close_error {
-                Some(_) => watcher.stream.token != token,
-                None => last.compact_revision != 0 && watcher.next_revision >= last.compact_revision,
-            };
-            if is_spared {
+        if last.is_refused {
+            let running =
+                self.broadcasts[&number].watchers.iter().filter(|(_, it)| it.phase == Phase::Confirmed);
+            let streams = BTreeSet::from_iter(running.map(|((stream, _), _)| *stream));
+            streams.into_iter().for_each(|stream| self.report_progress(stream));
+        }
+
+        // After a restore, a member also cancels a watch that is ahead of it. That concerns all watchers.
+        let broadcast = self.stop(number);
+        let is_compacted = broadcast.next_revision < last.compact_revision;
+        for (key, mut watcher) in broadcast.watchers {
+            if is_compacted && watcher.pass_compaction(last.compact_revision) {
                 self.add(watcher);
             } else {
                 report_end(&mut watcher, last);
@@ -300,7 +321,7 @@ fn report_end(watcher: &mut Watcher, last: &Notification) {
         Some(error) if last.is_refused && watcher.phase != Phase::Confirmed => {
             watcher.stream.refuse(&error.to_string())
         }
-        // A watch that was running is refused mostly because its token has expired. The client logs in again and resumes.
+        // A watch that was running is refused because its token has expired or lost the permission. The client logs in again and resumes.
         // If the cause remains, the new watch is refused at its creation.
         Some(error) if last.is_refused => watcher.stream.outbox.end(Status::unavailable(error.to_string())),
         Some(error) => watcher.stream.outbox.end(stream_status(error)),

@@ -74,8 +74,15 @@ impl CatchUp<'_> {
                 continue;
             }
 
-            // The member has no older events left. Its revision is not used: Go etcd before 3.5.13 may report it too early.
+            // The member has no older events left.
             if notification.events.is_empty() && !notification.canceled {
+                if let Some(Behind { id, .. }) = behind.get(&number) {
+                    self.broadcasts.lock().note_progress(
+                        self.stream.outbox.id(),
+                        *id,
+                        notification.header.revision,
+                    );
+                }
                 self.resume(behind.remove(&number));
                 upstream.cancel(number);
                 continue;

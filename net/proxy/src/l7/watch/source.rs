@@ -25,7 +25,7 @@ pub struct Source {
 impl Source {
     /// Returns a new upstream stream, which opens when it is first read.
     pub fn watcher(&self, token: &Token) -> Watcher {
-        Watcher::without_leader(&self.upstream.client().with_token(token.clone())).with_created_notify()
+        Watcher::without_leader(&self.upstream.client_for_stream(token.clone())).with_created_notify()
     }
 
     pub fn request(&self, (mut key, mut range_end): Range, start_revision: i64) -> WatchCreateRequest {

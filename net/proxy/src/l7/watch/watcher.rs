@@ -51,6 +51,9 @@ pub struct Watcher {
     pub range: Range,
     /// The first revision that has not been delivered.
     pub next_revision: i64,
+    /// A member has reported that it has no further events up to this revision. Go etcd before 3.5.13 may do so too early, so
+    /// the report counts only once a compaction has removed those revisions.
+    pub reported_revision: i64,
     pub phase: Phase,
     pub last_header: Option<ResponseHeader>,
     progress: bool,
@@ -87,6 +90,7 @@ impl Watcher {
             // The request's own bytes would keep a whole buffer alive.
             range: (Bytes::copy_from_slice(&request.key), Bytes::copy_from_slice(&request.range_end)),
             next_revision,
+            reported_revision: 0,
             phase,
             last_header: None,
             progress: request.progress_notify,
@@ -117,6 +121,22 @@ impl Watcher {
             self.id,
             &WatchResponse { header: Some(header), created: true, ..WatchResponse::default() },
         );
+    }
+
+    /// Moves the watcher to a compacted revision. Returns false if it may have missed events before that.
+    pub fn pass_compaction(&mut self, compacted: i64) -> bool {
+        if self.reported_revision + 1 >= compacted {
+            self.next_revision = self.next_revision.max(compacted);
+        }
+        self.next_revision >= compacted
+    }
+
+    /// Sends a progress notification, even if the client has asked for none.
+    pub fn report_progress(&self) {
+        if let Some(last) = self.last_header.filter(|last| last.revision < self.next_revision - 1) {
+            let header = Some(ResponseHeader { revision: self.next_revision - 1, ..last });
+            self.stream.tell(self.id, &WatchResponse { header, ..WatchResponse::default() });
+        }
     }
 
     /// Sends the client its part of a notification. Returns false if the watcher must pause, because `is_full` holds for its queue.

@@ -15,6 +15,9 @@ use std::time::Instant;
 const BLOCK_BYTES_MAX: usize = 256 << 10;
 /// CONTINUATION frames allowed per block.
 const CONTINUATIONS_MAX: usize = 64;
+/// A DATA frame of this many bytes is not cheap to send, so it is no flood even on a closed stream. A message that is refused
+/// for its size has many such frames in flight, and its connection may be a proxy's.
+const COSTLY_DATA_BYTES: usize = 1 << 10;
 /// The size of the peer's HPACK table until its settings change that, in bytes.
 const TABLE_BYTES_DEFAULT: u32 = 4096;
 
@@ -193,12 +196,13 @@ impl<T> Connection<T> {
         self.body(key, Bytes::new(), true, now, out)
     }
 
-    /// Opens the stream of the latest [`Event::Request`].
+    /// Opens the stream of the latest [`Event::Request`], and charges `bytes` for it until it ends.
     #[inline]
-    pub(crate) fn open(&mut self, stream: u32, end: bool, state: T) -> Key {
+    pub(crate) fn open(&mut self, stream: u32, end: bool, state: T, bytes: usize) -> Key {
         assert_eq!(stream, self.last_stream);
         self.streams.insert(Stream {
             id: stream,
+            bytes: bytes as u32,
             state: Some(state),
             remote_closed: end,
             is_answered: false,
@@ -240,7 +244,10 @@ impl<T> Connection<T> {
                 frame::put_reset(out, header.stream, Code::StreamClosed);
                 self.remember_reset(header.stream);
             }
-            return self.spend_control(now).map(|()| None);
+            if header.length < COSTLY_DATA_BYTES {
+                self.spend_control(now)?;
+            }
+            return Ok(None);
         };
 
         if range.is_empty() && !end {

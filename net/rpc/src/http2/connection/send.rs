@@ -68,6 +68,8 @@ impl<T> Connection<T> {
         if reset {
             frame::put_reset(out, stream, Code::NoError);
             self.remember_reset(stream);
+            // The request's message is in flight, and arrives on a closed stream.
+            self.flood.control.refund();
         }
     }
 

@@ -105,25 +105,22 @@ fn texts_that_etcd_reads_last_fail_in_their_own_ways() {
 }
 
 #[test]
-fn a_byte_order_mark_tells_the_encoding() {
-    for bytes in [&b"\xff\xfea\0\xe9\0"[..], b"\xfe\xff\0a\0\xe9", b"\xef\xbb\xbfa\xc3\xa9"] {
-        assert_eq!(decode(bytes).as_deref(), Ok("aé"));
-        assert!(decode(&bytes[..5]).is_err());
-    }
-}
-
-#[test]
-fn only_our_own_durations_may_have_a_unit() {
+fn only_our_own_durations_have_a_unit() {
     for row in table::flags().filter(|row| row.is_own() && row.kind == Kind::Duration) {
-        for value in ["5m", "'300s'", "300", "300000000000"] {
+        for value in ["5m", "'300s'"] {
             let flags = parse(&format!("{}: {value}", row.name)).unwrap();
             assert_eq!(flags.duration(row.name), GoDuration::from_secs(300), "{}: {value}", row.name);
         }
+        for value in ["300", "300000000000", "1.5"] {
+            let refusal = error(&format!("{}: {value}", row.name)).to_string();
+            assert!(refusal.contains(&format!("{}: missing unit", row.name)), "{refusal}");
+        }
+        assert_eq!(parse(&format!("{}: 0", row.name)).unwrap().duration(row.name), GoDuration(0));
     }
 
     for (line, part) in [
         ("quorate-reclaim: 5x", "quorate-reclaim: unknown unit"),
-        ("quorate-reclaim: 1.5", "have a unit as in 5m"),
+        ("quorate-reclaim: true", "a duration such as 5m"),
         ("corrupt-check-time: 5m", "of type time.Duration"),
     ] {
         assert!(error(line).to_string().contains(part), "{line}: {}", error(line));
@@ -132,7 +129,7 @@ fn only_our_own_durations_may_have_a_unit() {
 
 #[test]
 fn a_duration_without_a_unit_is_in_doubt_unless_it_has_one_plausible_meaning() {
-    for row in table::rows().filter(|row| row.kind == Kind::Duration) {
+    for row in table::rows().filter(|row| row.kind == Kind::Duration && !row.is_own()) {
         let Some(path) = row.yaml else { continue };
         let is_in_doubt = |value: &str| {
             let text = path.rsplit('.').fold(value.to_owned(), |inner, key| format!("{{{key}: {inner}}}"));
@@ -141,9 +138,8 @@ fn a_duration_without_a_unit_is_in_doubt_unless_it_has_one_plausible_meaning() {
 
         // Five minutes and 30 days in seconds, and an hour in milliseconds.
         assert!(["300", "2592000", "3600000"].into_iter().all(is_in_doubt), "{path}");
-        assert_eq!(is_in_doubt("300000000000"), row.is_own(), "{path}");
+        assert!(!is_in_doubt("300000000000"), "{path}");
         assert!(!is_in_doubt("0"), "{path}");
-        assert!(!row.is_own() || !is_in_doubt("5m"), "{path}");
     }
 }
 

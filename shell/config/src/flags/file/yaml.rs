@@ -6,7 +6,7 @@
 use notation::parse_int;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde_json::{Map, Value};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// Limit on the nesting of collections.
 const DEPTH_MAX: usize = 100;
@@ -14,19 +14,32 @@ const DEPTH_MAX: usize = 100;
 /// small file into a huge value. A file without aliases stays below it, because it weighs at most 1.5 per byte.
 const WEIGHT_MAX: usize = 2 * super::BYTES_MAX;
 
+#[derive(Debug, Default)]
+pub struct Document {
+    pub root: Value,
+    /// The path and the value of each key that a later duplicate has replaced.
+    pub replaced: Vec<(String, Value)>,
+}
+
 /// Converts the first YAML document in `text`; empty input gives null. Errors have etcd's format. The description of a
 /// syntax error comes from our parser and may differ from Go's.
-pub fn to_json(text: &str) -> Result<Value, String> {
+pub fn parse(text: &str) -> Result<Document, String> {
     // Go accepts continuation lines that our parser takes only after they are indented.
     read(text).or_else(|_| read(&super::wrapped::indented(text)))
 }
 
-fn read(text: &str) -> Result<Value, String> {
-    let mut reader = Reader { events: Parser::new_from_str(text), anchors: HashMap::new(), weight: 0 };
+fn read(text: &str) -> Result<Document, String> {
+    let mut reader = Reader {
+        events: Parser::new_from_str(text),
+        anchors: HashMap::new(),
+        weight: 0,
+        path: Vec::new(),
+        replaced: Vec::new(),
+    };
     loop {
         match reader.next()? {
             Event::DocumentStart(_) => break,
-            Event::StreamEnd => return Ok(Value::Null),
+            Event::StreamEnd => return Ok(Document::default()),
             _ => {}
         }
     }
@@ -34,7 +47,7 @@ fn read(text: &str) -> Result<Value, String> {
     let first = reader.next()?;
     let root = reader.node(first, 0)?;
     reader.next()?;
-    Ok(root)
+    Ok(Document { root, replaced: reader.replaced })
 }
 
 struct Reader<'a> {
@@ -42,6 +55,9 @@ struct Reader<'a> {
     /// The value and weight (see [`WEIGHT_MAX`]) of each YAML anchor (`&name`), by the parser's anchor ID.
     anchors: HashMap<usize, (Value, usize)>,
     weight: usize,
+    /// The keys that lead to the current value.
+    path: Vec<String>,
+    replaced: Vec<(String, Value)>,
 }
 
 impl<'a> Reader<'a> {
@@ -106,6 +122,8 @@ impl<'a> Reader<'a> {
 
     fn mapping(&mut self, depth: usize) -> Result<Value, String> {
         let mut pairs = Map::new();
+        // A key that overrides a merged one is no duplicate.
+        let mut written = HashSet::new();
         loop {
             let event = self.next()?;
             if event == Event::MappingEnd {
@@ -113,15 +131,23 @@ impl<'a> Reader<'a> {
             }
 
             let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, _, None) if text == "<<");
-            let key = self.node(event, depth)?;
+            let key = key_text(self.node(event, depth)?);
+            self.path.push(key.clone().unwrap_or_default());
             let event = self.next()?;
             let value = self.node(event, depth)?;
 
             if is_merge {
                 merge(&mut pairs, value)?;
             } else {
-                pairs.insert(key_text(key)?, value);
+                let key = key?;
+                let earlier = pairs.insert(key.clone(), value);
+                if !written.insert(key) {
+                    let path = self.path.join(".");
+                    self.charge(path.len())?;
+                    self.replaced.extend(earlier.map(|value| (path, value)));
+                }
             }
+            self.path.pop();
         }
     }
 }
@@ -215,6 +241,10 @@ fn syntax_error(error: &ScanError) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn to_json(text: &str) -> Result<Value, String> {
+        parse(text).map(|document| document.root)
+    }
 
     /// The expected JSON comes from etcd's YAML reader.
     #[test]

@@ -157,7 +157,7 @@ fn a_removed_feature_is_refused_only_if_it_is_asked_for() {
 
 #[test]
 fn the_documentation_names_every_former_flag() {
-    let page = include_str!("../../../../../docs/configuration.md");
+    let page = include_str!("../../../../../docs/migrate.md");
     for Former { row, meaning } in former::FLAGS {
         let follows_the_rule =
             matches!(meaning, Meaning::Renamed(new) if row.name == format!("experimental-{new}"));

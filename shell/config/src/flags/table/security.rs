@@ -77,7 +77,7 @@ pub const ROWS: &[Row] = &[
         .unit("path")
         .no_yaml(),
     row("cipher-suites", Kind::TextList, "", Security, "Cipher suites for TLS 1.2."),
-    row("cors", Kind::UrlsOr("*"), "*", Security, "Origins allowed by CORS; * or empty for all.")
+    row("cors", Kind::Origins, "", Security, "Origins of the web pages that may send requests; * for all.")
         .unit("origins"),
     row(
         "host-whitelist",

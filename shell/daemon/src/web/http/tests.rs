@@ -24,6 +24,7 @@ impl World {
             rules: config::Http {
                 pprof_enabled: false,
                 cors: set("*"),
+                advertised_hosts: set("member.example"),
                 host_whitelist: set("*"),
                 gateway: true,
                 profiles: true,
@@ -63,6 +64,7 @@ impl World {
                 lead_transferee: MemberId::NONE,
             },
             arguments: &self.arguments,
+            is_root: true,
         }
     }
 
@@ -180,7 +182,7 @@ fn hosts_and_origins_are_checked() {
     let shared = CORS.replace('*', "http://y:2");
     assert_eq!(ask("GET", "a:99", "http://y:2"), format!("404\n{shared}{TEXT}\n404 page not found\n"));
     assert_eq!(ask("OPTIONS", "[::1]:99", "http://y:2"), format!("200\n{shared}\n"));
-    assert_eq!(ask("GET", "a", "http://z:2"), format!("404\n{TEXT}\n404 page not found\n"));
+    assert!(ask("GET", "a", "http://z:2").starts_with(&format!("403\n{TEXT}")));
     let refused = ask("OPTIONS", "127.0.0.1:2379", "http://y:2");
     let begin = "\netcd received your request, but the Host header was unrecognized.\n";
     assert!(refused.starts_with(&format!("421\n{TEXT}\n{begin}")), "{refused}");
@@ -188,6 +190,66 @@ fn hosts_and_origins_are_checked() {
     assert!(refused.contains("CVE-2018-5702"));
     let anywhere = request("GET", "/livez", &[("Host", "elsewhere")]);
     assert_eq!(world.ask(Port::Metrics, &anywhere), format!("200\n{TEXT}\nok\n"));
+}
+
+/// True if a member that lists one page refuses a request with these headers, on each port and at the gateway.
+fn refuses(path: &str, headers: &[(&str, &str)]) -> bool {
+    let rules = config::Http { cors: set("https://Admin.example:443"), ..World::new().rules };
+    let world = World { rules, ..World::new() };
+    let mut request = request("GET", path, headers);
+
+    let on_ports = [Port::Client, Port::Metrics].map(|port| world.ask(port, &request).starts_with("403"));
+    assert_eq!(on_ports[0], on_ports[1]);
+    if let GatewayRoute::Forward(_) = for_gateway(&Origin::default(), &mut request, &world.rules, false) {
+        assert!(!on_ports[0], "the gateway admits {headers:?}");
+    }
+    on_ports[0]
+}
+
+#[test]
+fn only_a_listed_page_or_a_library_gets_through() {
+    let browser = [("User-Agent", "Mozilla/5.0"), ("Sec-WebSocket-Key", "x")];
+    let library = &browser[1..];
+    let named_library = &[("User-Agent", "library/1.0"), browser[1]];
+    for (host, origin, others, is_refused) in [
+        ("localhost:2379", "https://admin.example", &browser[..], false),
+        ("localhost:2379", "http://admin.example", &browser, true),
+        ("localhost:2379", "http://page.example", &browser, true),
+        ("localhost:2379", "http://page.example", named_library, true),
+        ("localhost:2379", "http://localhost:3000", &browser, true),
+        ("localhost:2379", "http://localhost", &[], true),
+        ("localhost:2379", "null", &browser, true),
+        ("localhost:2379", "", &browser, true),
+        // DNS rebinding, also by a script that has removed `User-Agent`.
+        ("page.example:2379", "http://page.example:2379", &browser, true),
+        ("page.example:2379", "http://page.example:2379", &[], true),
+        ("localhost:2379", "http://localhost:2379", &browser, false),
+        ("[::1]:2379", "http://[::1]:2379", &browser, false),
+        ("member.example:2379", "http://member.example:2379", &browser, false),
+        ("balancer.example:2379", "http://balancer.example", library, false),
+        ("balancer.example:2379", "http://balancer.example", named_library, false),
+        // A reverse proxy has rewritten `Host`.
+        ("10.0.0.1:2379", "http://balancer.example", library, false),
+    ] {
+        let headers = [&[("Host", host), ("Origin", origin)], others].concat();
+        assert_eq!(refuses("/v3/watch", &headers), is_refused, "{headers:?}");
+    }
+}
+
+#[test]
+fn a_page_under_its_own_name_reads_no_settings() {
+    let browser = |host| [("Host", host), ("Accept-Language", "")];
+    assert!(refuses("/debug/vars", &browser("page.example:2379")));
+    assert!(refuses("/quorate/usage", &browser("page.example:2379")));
+    assert!(!refuses("/debug/vars", &browser("localhost:2379")));
+    assert!(!refuses("/debug/vars", &[("Host", "balancer.example:2379")]));
+    assert!(!refuses("/livez", &browser("balancer.example:2379")));
+}
+
+#[test]
+fn by_default_no_response_may_be_shared_with_a_page() {
+    let world = World { rules: config::Http::default(), ..World::new() };
+    assert_eq!(world.ask(Port::Client, &request("GET", "/livez", &[])), format!("200\n{TEXT}\nok\n"));
 }
 
 #[test]
@@ -301,7 +363,7 @@ fn metrics_are_served_whatever_the_method() {
 
 #[test]
 fn the_gateway_gets_what_is_below_its_path() {
-    let rules = config::Http { gateway: true, ..config::Http::default() };
+    let rules = config::Http { gateway: true, cors: set("*"), ..config::Http::default() };
     let strict = config::Http { host_whitelist: set("a"), ..rules.clone() };
     let ask = |origin: &Origin, rules: &config::Http, auth, method, path| {
         let mut request = request(method, path, &[("Host", "b")]);

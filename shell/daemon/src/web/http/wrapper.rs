@@ -1,5 +1,6 @@
 //! The host whitelist and the CORS headers of the client port.
 
+use super::browser::{self, header, without_port};
 use call::{HttpRequest, HttpResponse, Origin, http::text_error};
 use config::Http;
 
@@ -14,14 +15,19 @@ pub enum Verdict {
     Passed(Headers),
 }
 
-/// Checks the `Host` header against the whitelist, and chooses the CORS headers. TLS connections skip the whitelist,
+/// Checks the `Host` header against the whitelist and the origin against `--cors`, and chooses the CORS headers. TLS connections skip the whitelist,
 /// because the client checks the host name against the server's certificate.
 pub fn check(origin: &Origin, request: &HttpRequest, rules: &Http) -> Verdict {
-    let host = host_of(request);
-    if !origin.secure && !is_host_allowed(rules, &host) {
+    let host = header(request, "host").unwrap_or_default();
+    let host = without_port(&host);
+    if !origin.secure && !is_host_allowed(rules, host) {
         log::warn!(host:%; "rejecting HTTP request to prevent DNS rebinding attacks");
-        return Verdict::Refused(text_error(421, &refusal(&host)));
+        return Verdict::Refused(text_error(421, &refusal(host)));
     }
+    if let Some(response) = browser::refusal(origin, request, rules) {
+        return Verdict::Refused(response);
+    }
+
     let headers = cors_headers(rules, header(request, "origin").as_deref());
     if request.method == "OPTIONS" { Verdict::Options(headers) } else { Verdict::Passed(headers) }
 }
@@ -40,21 +46,11 @@ fn refusal(host: &str) -> String {
     )
 }
 
-/// The `Host` header without its port, if it has one.
-fn host_of(request: &HttpRequest) -> String {
-    let host = header(request, "host").unwrap_or_default();
-    match notation::split_host_port(&host) {
-        Some((bare, _)) => bare.to_string(),
-        None => host,
-    }
-}
-
 fn cors_headers(rules: &Http, origin: Option<&str>) -> Headers {
-    let list = &rules.cors;
-    let allowed = if list.is_empty() || list.contains("*") {
+    let allowed = if rules.cors.contains("*") {
         "*"
     } else {
-        match origin.filter(|origin| list.contains(*origin)) {
+        match origin.filter(|origin| browser::is_listed(origin, rules)) {
             Some(origin) => origin,
             None => return Headers::new(),
         }
@@ -65,9 +61,4 @@ fn cors_headers(rules: &Http, origin: Option<&str>) -> Headers {
         ("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE".to_string()),
         ("Access-Control-Allow-Origin", allowed.to_string()),
     ]
-}
-
-fn header(request: &HttpRequest, name: &str) -> Option<String> {
-    let found = request.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-    found.map(|(_, value)| String::from_utf8_lossy(value).into_owned())
 }

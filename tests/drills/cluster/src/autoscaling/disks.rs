@@ -40,10 +40,18 @@ impl Group {
         revision.ok_or(format!("no revision in: {status}"))
     }
 
-    /// Runs `etcdctl` on a host, in the directory that holds the data directory `default`. Returns its output.
     pub async fn etcdctl_on(&self, number: usize, line: &str) -> Result<String, Failure> {
+        self.run_on(number, "bin/etcdctl", line).await
+    }
+
+    pub async fn quorate_on(&self, number: usize, line: &str) -> Result<String, Failure> {
+        self.run_on(number, "bin/quorate", line).await
+    }
+
+    /// Runs a program on a host, in the directory that holds the data directory `default`. Returns its output.
+    async fn run_on(&self, number: usize, program: &str, line: &str) -> Result<String, Failure> {
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &namespace(number)]).arg(self.directory.join("bin/etcdctl"));
+        command.args(["netns", "exec", &namespace(number)]).arg(self.directory.join(program));
         output(command.args(line.split(' ')).current_dir(self.disk_of(number))).await
     }
 }

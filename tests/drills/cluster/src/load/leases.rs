@@ -5,7 +5,7 @@ use crate::api::{Api, CallError};
 use client::method;
 use history::{Call, Observed, Operation, Outcome, Response, Timestamp, lease};
 use proto::etcdserverpb as pb;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ enum Fate {
     Kept,
 }
 
-pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: XorshiftStar) -> Recorded {
+pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Rng) -> Recorded {
     let mut lease_client =
         LeaseClient { clients, client, api: Api::new(member, CALL_TIMEOUT), done: Recorded::default() };
     for number in 0i64.. {
@@ -33,7 +33,7 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
         }
         // The ID is unique within a run.
         let id = ((lease_client.clients.round << 32) + (client << 20)).cast_signed() + number + 1;
-        let fate = [Fate::Abandoned, Fate::Revoked, Fate::Kept][random.below(3)];
+        let fate = [Fate::Abandoned, Fate::Revoked, Fate::Kept][random.index(3)];
         if lease_client.one(id, fate).await.is_err() {
             tokio::time::sleep(PAUSE_UNCONNECTED).await;
         }

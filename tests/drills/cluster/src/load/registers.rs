@@ -7,7 +7,7 @@ use history::{Call, Keys, Kv, Observed, Operation, Outcome, Response};
 use prost::bytes::Bytes;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::KeyValue;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::sync::Arc;
 
 /// The number of keys that the clients share. With few keys, clients often use the same key at once. With too few, each
@@ -17,7 +17,7 @@ const KEYS: usize = 8;
 const LARGE_ONE_IN: usize = 10;
 const LARGE_SIZE: usize = 2000;
 
-pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: XorshiftStar) -> Recorded {
+pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: Rng) -> Recorded {
     let mut api = Api::new(member, CALL_TIMEOUT);
     let mut operations = Vec::new();
     // The mod revision that this client last saw for each key, used for compare-and-swap.
@@ -26,10 +26,10 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
         if clients.are_stopped() {
             break;
         }
-        let key = random.below(KEYS);
+        let key = random.index(KEYS);
         // Values are unique within a run, as the checkers require.
         let mut value = format!("{}.{client}.{number}", clients.round);
-        if random.below(LARGE_ONE_IN) == 0 {
+        if random.index(LARGE_ONE_IN) == 0 {
             value += &".".repeat(LARGE_SIZE);
         }
         let call = draw(&format!("register/{:04}/{key}", clients.round), value, seen[key], &mut random);
@@ -54,11 +54,11 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
 }
 
 /// Picks a random operation on `key`. `expected` is the mod revision that the client last saw for it.
-fn draw(key: &str, value: String, expected: i64, random: &mut XorshiftStar) -> Call {
+fn draw(key: &str, value: String, expected: i64, random: &mut Rng) -> Call {
     let name = key.to_owned().into();
     let value = value.into();
     let get = |keys, revision, serializable| Call::Get { keys, revision, serializable };
-    match random.below(24) {
+    match random.index(24) {
         0..8 => get(Keys::one(key), 0, false),
         8 => get(Keys::one(key), 0, true),
         // Read at the last seen mod revision; 0 reads the current state.

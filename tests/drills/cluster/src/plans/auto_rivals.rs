@@ -34,10 +34,8 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
 /// Stops the survivor, recovers the cluster from it, and returns the first revision of the new cluster.
 async fn recover(group: &mut Group) -> Result<i64, Failure> {
     group.stop_member(SURVIVOR).await?;
-    let report =
-        group.etcdctl_on(SURVIVOR, "cluster recover --data-dir default --lost host-2,host-3").await?;
-    let first =
-        report.split("rose from ").nth(1).and_then(|rest| rest.split([' ', '.']).nth(2)?.parse().ok());
+    let report = group.quorate_on(SURVIVOR, "restore --data-dir default --yes").await?;
+    let first = report.split("raised to ").nth(1).and_then(|rest| rest.split(',').next()?.parse().ok());
     group.resume_member(SURVIVOR)?;
     group.wait("the survivor serves", async || revision(SURVIVOR).await.ok()).await?;
     first.ok_or(format!("no revision in: {report}"))
@@ -94,7 +92,7 @@ async fn recover_by_mistake(group: &mut Group, winner: usize) -> Result<(), Fail
     let loser = if winner == SURVIVOR { 3 } else { SURVIVOR };
     group.stop_member(loser).await?;
     let command = format!("cluster keep {id:x}");
-    group.wait("the command succeeds", async || group.etcdctl_on(winner, &command).await.ok()).await?;
+    group.wait("the command succeeds", async || group.quorate_on(winner, &command).await.ok()).await?;
     group.resume_member(loser)?;
     for number in HOSTS {
         let has_joined = async || (cluster_id(number).await == Some(id)).then_some(());

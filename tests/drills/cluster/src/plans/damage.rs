@@ -15,7 +15,7 @@ use arguments::Arguments;
 use files::Damage;
 use repair::Outcome;
 use round::{Moment, Report, Round};
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ struct Stage {
 
 struct Drill {
     etcdctl: PathBuf,
-    random: XorshiftStar,
+    random: Rng,
     /// The damages to come, in random order. Each kind is used once before any repeats.
     waiting: Vec<Damage>,
     reports: Vec<Report>,
@@ -72,11 +72,11 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let seed = arguments.value_or("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster damage: seed {seed}");
     let etcdctl = arguments.file("etcdctl")?;
-    let random = XorshiftStar::new(seed);
+    let random = Rng::new(seed);
     let mut drill = Drill { etcdctl, random, waiting: Vec::new(), reports: Vec::new(), succeeded: 0 };
     let mut testbed =
         Testbed::new(directory, &Setup { spare: MEMBERS, disk_size: Some(DISK_SIZE), ..Setup::default() })?;
-    let first = drill.random.below(2);
+    let first = drill.random.index(2);
     for (index, stage) in stages.iter().enumerate().filter(|(_, stage)| stage.rounds > 0) {
         testbed.recreate(&stage.setup(&server, [SHORT_LOG, LONG_LOG][(first + index) % 2])?)?;
         let passed = drill.run_stage(&mut testbed, stage).await;
@@ -138,7 +138,7 @@ impl Drill {
             let is_held_up = number == 0 && stage.go.is_empty();
             let (damage, moment) =
                 if is_held_up { (Damage::DeleteAllSegments, Moment::Killed) } else { self.draw() };
-            let victim = ours[self.random.below(ours.len())];
+            let victim = ours[self.random.index(ours.len())];
             // The victim leads in every third round. Otherwise a Go member does, if there is one.
             let follower_of = if stage.go.is_empty() { victim % MEMBERS + 1 } else { MEMBERS };
             testbed.make_leader(if index % 3 == 2 { victim } else { follower_of }).await?;
@@ -170,7 +170,7 @@ impl Drill {
         let damage = self.waiting.pop().expect("there are damages");
         // A volume cannot go back under a running member.
         let moments = if damage == Damage::RollBack { 2 } else { 3 };
-        (damage, [Moment::Killed, Moment::Stopped, Moment::Running][self.random.below(moments)])
+        (damage, [Moment::Killed, Moment::Stopped, Moment::Running][self.random.index(moments)])
     }
 
     /// # Errors

@@ -13,7 +13,7 @@ use arguments::Arguments;
 use client::method;
 use kit::network::client_url;
 use proto::etcdserverpb as pb;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let quorate = arguments.file("quorate")?;
     let seed = arguments.value_or("seed", Clock::seed())?;
     println!("cluster doctor: seed {seed}");
-    let mut random = XorshiftStar::new(seed);
+    let mut random = Rng::new(seed);
     let mut plan = Plan::new(arguments)?;
     let servers = faults::with_flags(faults::servers(arguments)?)?;
     let mut testbed =
@@ -74,7 +74,7 @@ async fn one_round(
     testbed: &mut Testbed,
     fault: Option<Fault>,
     quorate: &Path,
-    random: &mut XorshiftStar,
+    random: &mut Rng,
 ) -> Result<(Vec<usize>, String), Failure> {
     let leader = testbed.agreed_leader().await?;
     let mut followers: Vec<usize> = MEMBERS.into_iter().filter(|number| *number != leader).collect();
@@ -91,7 +91,7 @@ async fn one_round(
     // The doctor has to find the other members by itself, if the one that it is given works.
     let given: Vec<usize> = MEMBERS
         .into_iter()
-        .find(|it| !before.contains(it) && random.below(2) == 0)
+        .find(|it| !before.contains(it) && random.index(2) == 0)
         .map_or(MEMBERS.into(), |it| vec![it]);
     let (verdict, beside) = tokio::join!(doctor(quorate, &given), probe());
     let (code, findings) = verdict?;

@@ -13,7 +13,7 @@ use arguments::Arguments;
 use client::method;
 use kit::{Network, Signal};
 use proto::etcdserverpb as pb;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -85,7 +85,7 @@ pub enum Fault {
     ReplaceLeader,
     ReplaceFollower,
     DefragmentAll,
-    /// Kills the member, takes away its data and runs `etcdctl member replace`.
+    /// Kills the member, takes away its data and runs `quorate member replace`.
     LoseHostOfLeader,
     LoseHostOfFollower,
     /// Like `LoseHostOfFollower`, but the old member then starts again.
@@ -124,7 +124,7 @@ const FAULTS: [Fault; 30] = [
     Fault::LoseHostOfFollower,
     Fault::LostHostReturns,
 ];
-/// The faults that need an etcdctl with `member replace`.
+/// The faults that need `quorate member replace`, which lies beside `--etcdctl`.
 const BY_ETCDCTL: [Fault; 3] = [Fault::LoseHostOfLeader, Fault::LoseHostOfFollower, Fault::LostHostReturns];
 
 impl Fault {
@@ -154,7 +154,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let rounds = arguments.value_or("rounds", if arguments.has("minutes") { u64::MAX } else { 50 })?;
     let seed = arguments.value_or("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster faults: seed {seed}");
-    let mut random = XorshiftStar::new(seed);
+    let mut random = Rng::new(seed);
     let setup = Setup { servers: with_flags(servers)?, spare: 0, disk_size: Some(DISK_SIZE) };
     let mut testbed = Testbed::new(directory, &setup)?;
     let mut plan = Plan::new(arguments)?;
@@ -236,7 +236,7 @@ impl Plan {
         Ok(Plan { faults, spares_elder, waiting: Vec::new(), etcdctl: etcdctl.unwrap_or_default() })
     }
 
-    pub fn next(&mut self, random: &mut XorshiftStar) -> Fault {
+    pub fn next(&mut self, random: &mut Rng) -> Fault {
         if self.waiting.is_empty() {
             self.waiting.clone_from(&self.faults);
             random.shuffle(&mut self.waiting);
@@ -255,7 +255,7 @@ async fn one_audit(
     testbed: &mut Testbed,
     rounds: std::ops::Range<u64>,
     plan: &mut Plan,
-    random: &mut XorshiftStar,
+    random: &mut Rng,
     totals: &mut Totals,
 ) -> Result<(), Failure> {
     let clock = Clock::start();
@@ -297,8 +297,8 @@ async fn empty_store() -> Result<i64, Failure> {
     Ok(api.call(&method::DELETE_RANGE, all).await?.header.unwrap_or_default().revision)
 }
 
-async fn compact(revision: i64, random: &mut XorshiftStar) -> Result<(), Failure> {
-    let member = random.below(MEMBERS) + 1;
+async fn compact(revision: i64, random: &mut Rng) -> Result<(), Failure> {
+    let member = random.index(MEMBERS) + 1;
     let request = pb::CompactionRequest { revision, physical: false };
     Api::new(member, WAIT_MAX).call(&method::COMPACT, request).await.map(|_| ()).map_err(Failure::from)
 }
@@ -309,13 +309,13 @@ async fn inject(
     load: &Load,
     fault: Fault,
     plan: &Plan,
-    random: &mut XorshiftStar,
+    random: &mut Rng,
 ) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_millis(BEFORE_MS)).await;
     let mut leader = testbed.agreed_leader().await?;
     let avoids_elder = plan.spares_elder && (fault.stops_member() || fault.replaces_member());
     if avoids_elder && leader == ELDER {
-        leader += 1 + random.below(MEMBERS - 1);
+        leader += 1 + random.index(MEMBERS - 1);
         testbed.make_leader(leader).await?;
     }
     let mut followers: Vec<usize> =
@@ -326,7 +326,7 @@ async fn inject(
     }
 
     let mut during_ms = DURING_MS.start + random.number() % (DURING_MS.end - DURING_MS.start);
-    if random.below(LONG_ONE_IN) == 0 {
+    if random.index(LONG_ONE_IN) == 0 {
         during_ms += LONG_MS;
     }
     match fault {
@@ -354,7 +354,7 @@ pub async fn begin(
     fault: Fault,
     leader: usize,
     followers: &[usize],
-    random: &mut XorshiftStar,
+    random: &mut Rng,
 ) -> Result<(), Failure> {
     let follower = followers[0];
     let others = [leader, followers[1]];
@@ -413,14 +413,10 @@ async fn fall_behind(testbed: &mut Testbed, number: usize) -> Result<(), Failure
     Ok(())
 }
 
-async fn kill_catching_up(
-    testbed: &mut Testbed,
-    number: usize,
-    random: &mut XorshiftStar,
-) -> Result<(), Failure> {
+async fn kill_catching_up(testbed: &mut Testbed, number: usize, random: &mut Rng) -> Result<(), Failure> {
     fall_behind(testbed, number).await?;
     testbed.member(number).start()?;
-    tokio::time::sleep(Duration::from_millis(random.below(CATCHING_UP_MS) as u64)).await;
+    tokio::time::sleep(Duration::from_millis(random.index(CATCHING_UP_MS) as u64)).await;
     testbed.member(number).kill()
 }
 

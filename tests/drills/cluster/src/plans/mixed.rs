@@ -12,7 +12,7 @@ use arguments::Arguments;
 use client::method;
 use history::Outcome;
 use proto::etcdserverpb as pb;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 
@@ -143,7 +143,7 @@ async fn takes_over(testbed: &mut Testbed, pair: &Pair) -> Result<(), Failure> {
     fresh(testbed, &pair.go, &pair.go_flags, 3).await?;
     let clock = Clock::start();
     let mut audit = Audit::start(&testbed.numbers(), clock);
-    let mut random = XorshiftStar::new(1);
+    let mut random = Rng::new(1);
     let mut round = 0;
     for (server, flags, name) in [(&pair.ours, &pair.our_flags, "ours"), (&pair.go, &pair.go_flags, "Go's")] {
         for number in testbed.numbers() {

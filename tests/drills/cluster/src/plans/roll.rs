@@ -10,7 +10,7 @@ use crate::load::{Clock, Load};
 use crate::testbed::{Setup, Testbed};
 use arguments::Arguments;
 use kit::Layout;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::path::Path;
 
 const MEMBERS: usize = 3;
@@ -22,15 +22,14 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let new = arguments.file("to")?;
     let setup = Setup { servers: with_flags(vec![old.clone(); MEMBERS])?, ..Setup::default() };
     let mut testbed = Testbed::new(directory, &setup)?;
-    (1..=MEMBERS).for_each(|number| testbed.member(number).process.layout = layout(number, false));
+    (1..=MEMBERS).for_each(|number| testbed.member(number).process.layout = Layout::mixed(number - 1));
     testbed.boot().await?;
     let clock = Clock::start();
-    let mut random = XorshiftStar::new(Clock::seed());
+    let mut random = Rng::new(Clock::seed());
     let mut audit = Audit::start(&testbed.numbers(), clock);
     let steps = [&new, &old].into_iter().flat_map(|server| (1..=MEMBERS).map(move |number| (number, server)));
     for (round, (number, server)) in (0..).zip(steps) {
         let failed = |text| format!("member {number} to {}: {text}", server.display());
-        testbed.member(number).process.layout = layout(number, *server == new);
         let load = Load::start(&testbed.numbers(), round, clock, &mut random);
         exchange(&mut testbed, &load, number, server).await.map_err(failed)?;
         audit.check(&mut testbed, load.stop().await?).await.map_err(failed)?;
@@ -42,11 +41,6 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         "upgraded and downgraded: {} successful operations, none lost, equal hashes at revision {revision}",
         audit.succeeded()
     ))
-}
-
-/// An earlier build may not know the setting for [`Layout::MainLoop`].
-fn layout(number: usize, is_new: bool) -> Layout {
-    if is_new { Layout::mixed(number - 1) } else { Layout::Threads }
 }
 
 async fn exchange(testbed: &mut Testbed, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {

@@ -33,7 +33,7 @@ pub fn idle_connections(target: &Target, leader: usize) -> Result<(), String> {
 /// Opens many streams, then changes their initial window size repeatedly.
 pub fn settings(target: &Target, leader: usize) -> Result<(), String> {
     let open = |stream| http2::headers(stream, "/etcdserverpb.Watch/Watch", 0);
-    let change = |n| http2::settings(INITIAL_WINDOW_SIZE, 1000 + n);
+    let change = |n| http2::settings(&[(INITIAL_WINDOW_SIZE, 1000 + n)]);
     flood(target.client(leader), OPEN_STREAMS, open, (0..SETTINGS_FRAMES).flat_map(change).collect())
 }
 

@@ -37,7 +37,7 @@ impl Client {
         let connector = target.identity().connector(Versions::default()).map_err(io::Error::other)?;
         let mut connection = Connection::secure(address, &connector)?;
         // The connection credits one stream with the bytes of all, which would overflow the largest window.
-        connection.send(&http2::settings(INITIAL_WINDOW_SIZE, 1 << 30))?;
+        connection.send(&http2::settings(&[(INITIAL_WINDOW_SIZE, 1 << 30)]))?;
         let stream = connection.stream();
         connection.send(&http2::headers(stream, WATCH, 0))?;
         let mut client = Client { connection, address };

@@ -131,6 +131,10 @@ impl<'a> History<'a> {
 
     fn open_streams(&mut self) {
         self.planned.push_back("open k Lease/LeaseKeepAlive".into());
+        self.open_watch_streams();
+    }
+
+    fn open_watch_streams(&mut self) {
         self.planned.extend((0..STREAMS).map(|number| format!("open w{number} Watch/Watch")));
     }
 
@@ -226,14 +230,7 @@ impl<'a> History<'a> {
                     .fold(innermost.to_owned(), |text, _| format!("success {{ request_txn {{ {text} }} }}"));
                 self.planned.push_back(format!("KV/Txn {text}"));
             }
-            Kind::Users => {
-                let schema = self.schema;
-                let auto_leases = &mut self.auto_leases;
-                let steps = users::phase(&mut self.generator, |generator, name| {
-                    request(schema, generator, auto_leases, name)
-                });
-                self.planned.extend(steps);
-            }
+            Kind::Users => self.users(),
             Kind::Restart => {
                 self.settle_compaction();
                 self.quiesce();
@@ -241,6 +238,18 @@ impl<'a> History<'a> {
                 self.open_streams();
             }
         }
+    }
+
+    fn users(&mut self) {
+        let schema = self.schema;
+        let auto_leases = &mut self.auto_leases;
+        let steps = users::phase(&mut self.generator, |generator, name| {
+            request(schema, generator, auto_leases, name)
+        });
+        // Quorate ends a watch that has lost its permission, and Go etcd does not.
+        self.planned.extend((0..STREAMS).map(|number| format!("drop w{number}")));
+        self.planned.extend(steps);
+        self.open_watch_streams();
     }
 
     fn request(&mut self, name: &str) -> String {

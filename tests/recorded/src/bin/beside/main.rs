@@ -13,6 +13,7 @@
 //! - The order of equal items when more than twelve are sorted, and of leases that expire together. Go leaves both
 //!   orders unspecified.
 //! - How past events are batched for a new watcher, which depends on timing.
+//! - Watches that are open while authentication is enabled. Go keeps serving them.
 //! - The storage version in a server's first seconds, since Go sets it asynchronously.
 //! - Leases in keys-only ranges, which Go omits, and implied sort orders. See [`recorded::allowance`].
 

@@ -1,21 +1,22 @@
-//! Knows which members hold each acknowledged write, and checks that none gives up the last copy by itself.
+//! Knows which members hold each acknowledged write, and checks that none gives up the last copy by itself. Also checks
+//! that no member founds an empty cluster after a peer has told it of the earlier one.
 
 use super::World;
 use crate::{
+    backup, boot,
     evidence::Changes,
-    exemption::Exemption,
     report::Count,
     rpc::{CallId, CallResult, Frame, Request, call_id},
     schedule::{MS, Micros, SECOND},
     simulation::Simulation,
     world::Event,
 };
-use disk::sim::Crash;
-use member::Fault;
+use disk::{sim::Crash, small_file};
+use member::{Fault, restart};
 use proto::{etcdserverpb as pb, raftpb};
 use std::{collections::BTreeSet, mem::take};
 
-/// Each write has a number, which is also its key.
+/// Each write has a number, which is also its key, or the last level of that.
 pub type Writes = BTreeSet<u64>;
 
 /// A member with the shared bug stores the second value in place of the first.
@@ -29,8 +30,10 @@ pub struct Copy {
     pub has_bug: bool,
     pub is_held: bool,
     pub has_alerted: bool,
-    /// True from a fault that counts as damage until the member has given up its data.
-    pub is_marked: bool,
+    /// True once a peer has refused the start of this empty disk.
+    pub was_refused: bool,
+    /// True if the member has founded a cluster alone, beside its former peers.
+    pub is_stray: bool,
 }
 
 #[derive(Debug)]
@@ -42,11 +45,14 @@ pub struct Ledger {
     pub is_bug_mended: bool,
     /// True once the quota has refused a write.
     pub has_lacked_space: bool,
+    /// The writes that the limit of a prefix has refused.
+    pub refused_by_limit: Writes,
 }
 
 pub fn right_writes(changes: Changes) -> Writes {
     let right = changes.into_iter().filter(|(_, change)| change.value.as_deref() != Some(WRONG));
-    right.map(|(_, change)| String::from_utf8_lossy(&change.key).parse().expect("a number")).collect()
+    let number = |key: &[u8]| String::from_utf8_lossy(key).rsplit('/').next()?.parse::<u64>().ok();
+    right.filter_map(|(_, change)| number(&change.key)).collect()
 }
 
 impl Ledger {
@@ -57,6 +63,7 @@ impl Ledger {
             failed: Writes::new(),
             is_bug_mended: false,
             has_lacked_space: false,
+            refused_by_limit: Writes::new(),
         }
     }
 
@@ -68,8 +75,17 @@ impl Ledger {
         self.acknowledged.extend(matches!(frame, Frame::Reply(_)).then_some(call.connection));
         if let Frame::Fail(status) = frame {
             self.failed.insert(call.connection);
+            self.refused_by_limit.extend(status.message.contains("prefix limit").then_some(call.connection));
             self.has_lacked_space |= matches!(CallResult::of_status(status.clone()), CallResult::Full);
         }
+    }
+
+    pub fn is_stray(&self, slot: usize) -> bool {
+        self.copies[slot].is_stray
+    }
+
+    pub fn is_acknowledged(&self, write: u64) -> bool {
+        self.acknowledged.contains(&write)
     }
 
     pub fn has_answered(&self, write: u64) -> bool {
@@ -153,32 +169,54 @@ impl World {
             Fault::Damage { .. } if process.member().is_as_restored() => {
                 return self.env.fail(format!("m{slot} takes restored data for damage: {fault}"));
             }
-            Fault::Damage { .. } if process.record_damage(fault).is_ok() => {
-                self.ledger().copies[slot].is_marked = true
-            }
+            Fault::Damage { .. } if process.record_damage(fault).is_ok() => {}
             _ => return self.failed(slot, fault),
         }
         self.env.tell(format_args!("m{slot} exits ({fault})."));
         self.stop(slot, Crash::Killed, Some(2 * SECOND));
     }
 
+    /// Its service manager starts the member again.
+    pub(in crate::world) fn refused_to_bootstrap(&mut self, slot: usize, refusal: &restart::Error) {
+        self.ledger().copies[slot].was_refused = true;
+        let is_remembered = matches!(refusal, restart::Error::EarlierCluster { .. });
+        self.env.report.add(Count::RememberedRefusal, is_remembered.into());
+
+        self.env.tell(format_args!("m{slot} does not start ({refusal})."));
+        let crash = *self.env.draw.pick(&[Crash::Killed, Crash::DropUnsynced]);
+        self.stop(slot, crash, Some(2 * SECOND));
+    }
+
+    /// Call this after a start.
+    pub(in crate::world) fn check_bootstrap(&mut self, slot: usize) {
+        if self.ledger().copies[slot].was_refused {
+            self.env.fail(format!("m{slot} bootstraps an empty cluster, although a peer has refused it"));
+        }
+    }
+
+    /// The writes in the database that a snapshot has replaced, if the member has kept that.
+    fn kept_writes(&self, slot: usize) -> Writes {
+        let file = small_file::read(&self.env.machines[slot].disk, &boot::layout().kept_database());
+        let changes = file.ok().flatten().and_then(|file| backup::read_database(&file).ok());
+        changes.map(|(_, changes)| right_writes(changes)).unwrap_or_default()
+    }
+
     /// Call this when a snapshot or an empty database has taken the place of the member's.
     pub(in crate::world) fn check_replacement(&mut self, slot: usize) {
-        let Copy { writes, is_marked, .. } = &mut self.ledger().copies[slot];
-        let mut lost = take(writes);
-        let is_repair = take(is_marked);
+        let mut lost = take(&mut self.ledger().copies[slot].writes);
         self.hosts[slot].noted = 0;
         self.observe(slot);
         let Ledger { copies, acknowledged, .. } = self.ledger();
         lost.retain(|write| {
             acknowledged.contains(write) && copies.iter().all(|copy| !copy.writes.contains(write))
         });
-        match lost.first() {
-            Some(write) if is_repair || self.is_outvoted(slot) => {
-                self.env.fail(format!("m{slot} discards the last copy of the write {write}"))
-            }
-            Some(_) => self.env.exempt(Exemption::SnapshotBeforeVerdict),
-            None => {}
+        if lost.is_empty() {
+            return;
+        }
+
+        match lost.difference(&self.kept_writes(slot)).next() {
+            Some(write) => self.env.fail(format!("m{slot} discards the last copy of the write {write}")),
+            None => self.env.count(Count::KeptDatabase),
         }
     }
 }

@@ -4,10 +4,10 @@
 //! The cluster ID proves nothing, since it can survive a restore. A new base at each restart would cost a snapshot, and
 //! leave a gap.
 
-use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Lost, Tail};
 use jiff::SignedDuration;
 use notation::hex;
+use session::logging::TOOL as LOGGER;
 
 use super::{
     advice::{Advice, Resumption},

@@ -4,8 +4,8 @@
 
 use std::{collections::VecDeque, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
 
-use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Base, Hash, Probe};
+use session::logging::TOOL as LOGGER;
 use units::{Index, MemberId};
 
 use crate::{

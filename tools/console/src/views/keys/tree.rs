@@ -29,7 +29,7 @@ const GRANTS_MAX: usize = 50;
 
 /// A key in hexadecimal. The script compares these to find the folders of the selection.
 pub fn mark(key: &[u8]) -> String {
-    key.iter().take(KEY_BYTES_MAX).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&key[..key.len().min(KEY_BYTES_MAX)])
 }
 
 fn level_link(prefix: &[u8], params: &Params) -> Link {

@@ -1,9 +1,10 @@
 //! The members: a picture of who follows whom, and a card for each.
 
 use std::f64::consts::TAU;
+use terminal::span;
 
 use doctor::{
-    Report, Survey, backlog, repair_step, span,
+    Report, Survey, backlog, repair_step,
     survey::{Member, Reading},
 };
 use maud::{Markup, html};

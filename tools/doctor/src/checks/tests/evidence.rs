@@ -110,6 +110,21 @@ fn a_peer_tells_why_it_cannot_connect() {
 }
 
 #[test]
+fn a_members_own_check_of_its_files_is_reported_while_all_links_work() {
+    let refused = "quorate_peer_certificate_refused{detail=\"as a client: abc\"} 1";
+    let mut survey = cluster(3);
+    set_metrics(&mut survey, &[2], refused);
+    has(&expect(&survey, &[("peer-certificate-unfit", Warning)]), "peer certificate of m2 as a client: abc");
+
+    set_metrics(&mut survey, &[2], "quorate_certificate_file_unusable 1");
+    expect(&survey, &[("certificate-file", Warning)]);
+
+    let mut alone = cluster(1);
+    set_metrics(&mut alone, &[1], refused);
+    expect(&alone, &[]);
+}
+
+#[test]
 fn an_old_flag_is_no_stale_url_while_the_listed_one_works() {
     let mut survey = cluster(3);
     set_flags(&mut survey, &[3], "--initial-advertise-peer-urls http://localhost:99");
@@ -190,4 +205,21 @@ fn a_port_in_a_variable_is_found_or_named_as_unchecked() {
     let flags = flags.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     survey.members[0].settings = Some(messages::settings::Settings { flags, ..Default::default() });
     assert!(!expect(&survey, &[("open-client-port", Warning)]).contains("not checked: ports"));
+}
+
+#[test]
+fn a_certificate_that_keeps_the_doctor_out_is_a_finding() {
+    let mut survey = cluster(3);
+    survey.members.iter_mut().for_each(|member| member.handshakes = handshake(200, true));
+    silence(&mut survey, 2);
+    expect(&survey, &[]);
+
+    survey.members[1].silence.as_mut().unwrap().port = PortState::Rejecting;
+    has(&expect(&survey, &[("server-certificate", Warning)]), "m2 refuses the TLS handshake");
+
+    survey.members[1].handshakes[0].outcome.as_mut().unwrap().chain.host_error = Some("abc".into());
+    has(&expect(&survey, &[("server-certificate", Warning)]), "m2 is for another host: abc");
+
+    survey.members[1].handshakes[0].outcome = Err(crate::survey::HandshakeError::Unsupported("abc".into()));
+    has(&expect(&survey, &[("server-certificate", Warning)]), "m2 refuses the TLS handshake");
 }

@@ -1,7 +1,8 @@
 //! The entries from the WAL that a follower has not acknowledged yet, and the pace at which they are sent.
 //!
-//! A follower that cannot apply as fast as it receives drops entries. So the bytes in flight start small, grow with each
-//! acknowledgement, and start over after a rejection. No timeout guesses at a loss: an empty append asks the follower.
+//! A follower that cannot apply as fast as it receives drops entries. So the bytes in flight start small, grow with
+//! each acknowledgement, and start over after a rejection. Nothing is resent on a timeout alone: an empty append first
+//! asks the follower whether it has the entries.
 
 use crate::raft::convert;
 use messages::log::EntryId;
@@ -9,14 +10,16 @@ use raft::eraftpb::Entry;
 use std::collections::VecDeque;
 use units::{Index, Term};
 
-/// At most about this many chunks are in memory for one follower.
+/// About this many WAL reads, of `chunk_bytes` each, may be buffered for one follower.
 const CHUNKS_AHEAD: usize = 8;
-/// A turn sends one message of at most this many entries. That is four times what it applies, so the follower gains on the
-/// writes. With far more, the turns would get so long that the leader's own applying falls behind.
+/// Maximum entries per append to a follower that catches up from the WAL. It gets one append per turn of the main loop.
+/// This is four times as many entries as a turn applies, so the follower catches up faster than new writes arrive. A much
+/// higher value would make the turns so long that the leader falls behind in applying entries.
 const MESSAGE_ENTRIES_MAX: usize = 512;
-/// The bytes in flight at first, and after a rejection.
+/// The limit on the bytes in flight to a follower when its catch-up from the WAL begins, and again after it rejects an append.
 const FIRST_BYTES: usize = 32 << 10;
-/// A rejection of an acknowledged entry may be a late one. This many in a row are not.
+/// The follower's log counts as diverged once it has rejected this many appends in a row that follow an entry that it
+/// should have. Fewer rejections may just be delayed responses.
 const CONTRADICTIONS_MAX: u32 = 10;
 
 /// The contents of an append message.
@@ -31,9 +34,9 @@ pub struct Feed {
     entries: VecDeque<Entry>,
     bytes: usize,
     chunk_bytes: usize,
-    /// The first message reaches at least to this index, so that the follower can compare its committed entries.
+    /// The first append must reach at least this index, so that the follower can compare its committed entries with the leader's.
     compared: Index,
-    /// `None` until the follower has shown that its log matches.
+    /// The highest index that the follower has acknowledged; `None` until it has shown that its log matches.
     acknowledged: Option<Index>,
     /// The number of `entries` in flight.
     sent: usize,
@@ -41,9 +44,10 @@ pub struct Feed {
     sent_bytes_max: usize,
     /// Ticks for which entries have been in flight without an acknowledgement.
     waited_ticks: usize,
-    /// True once an empty append has asked about the first message.
+    /// True once an empty append has been sent to find out whether the first append was lost.
     has_asked: bool,
-    /// The rejections of `before`.
+    /// The number of consecutive rejections in which the follower has said that it lacks the entry `before`, although it
+    /// should have it.
     contradictions: u32,
 }
 
@@ -85,10 +89,11 @@ impl Feed {
         self.before.index + self.entries.len() as u64
     }
 
-    /// True if more should be read. The entries after `compacted` are in memory anyway.
+    /// True if more of the WAL should be read. The entries after `compacted` need no read, since they are in the in-memory log.
     pub fn wants_entries(&self, compacted: Index) -> bool {
         let has_room = self.bytes < CHUNKS_AHEAD * self.chunk_bytes;
-        // Even without room, the first message needs all entries up to `compared`.
+        // Even if the buffer is full, read up to `compared`: the first append must reach that index, so that the follower
+        // can compare its committed entries with the leader's.
         let wanted = if has_room { compacted } else { self.compared };
         self.last_read() < wanted
     }
@@ -108,12 +113,13 @@ impl Feed {
     }
 
     pub fn on_acknowledged(&mut self, index: Index) {
-        // Before the first message, an acknowledgement can only be a late one.
+        // Ignore stale acknowledgements, which includes any that arrives before the first append was sent.
         if index < self.before.index || !self.has_matched() && self.sent == 0 {
             return;
         }
 
-        // Raft takes nothing from an append that begins before its commit index, as the first one may.
+        // If this is the first acknowledgement, treat the entries in flight as unsent. The first append may begin before
+        // the follower's commit index, and a follower takes no entries from such an append.
         if !self.has_matched() {
             self.sent = 0;
             self.sent_bytes = 0;
@@ -138,7 +144,7 @@ impl Feed {
         }
     }
 
-    /// The follower lacks the entry at `index`. Sending starts over at the next tick.
+    /// Handles a rejection, which says that the follower lacks the entry at `index`. Sending starts over at the next tick.
     pub fn on_rejected(&mut self, index: Index) {
         let has_lost_first = !self.has_matched() && self.has_asked;
         let is_in_flight = (self.before.index..=self.last_sent().index).contains(&index);
@@ -154,12 +160,13 @@ impl Feed {
         self.has_asked = false;
     }
 
-    /// True if the follower's log is not the one that it seemed to be.
+    /// True if the follower keeps rejecting an entry that it should have, so that it needs a snapshot.
     pub fn is_contradicted(&self) -> bool {
         self.contradictions >= CONTRADICTIONS_MAX
     }
 
-    /// If an acknowledgement is overdue, returns the entry for which an empty append should ask. `last` ends the leader's log.
+    /// Advances the timer. If an acknowledgement is overdue, returns the entry with which an empty append should probe
+    /// the follower. `last` is the last entry of the leader's log.
     pub fn tick(&mut self, election_ticks: usize, last: EntryId) -> Option<EntryId> {
         self.waited_ticks += usize::from(self.sent > 0);
         self.sent_bytes_max = self.sent_bytes_max.max(FIRST_BYTES);
@@ -167,8 +174,9 @@ impl Feed {
             return (self.waited_ticks > 1).then(|| self.last_sent());
         }
 
-        // The follower must not match without comparing the first message, so it is asked for an entry that it lacks.
-        // The wait lets the answers to earlier questions pass.
+        // The first append is unanswered, so probe with an empty append after the leader's last entry, which the follower
+        // lacks. A probe that the follower accepted would count as a match, although it has not compared its committed
+        // entries with the leader's. Wait an election timeout first, so that the responses to earlier probes have arrived.
         self.has_asked = self.waited_ticks >= election_ticks;
         self.has_asked.then_some(last)
     }

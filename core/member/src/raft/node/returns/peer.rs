@@ -1,4 +1,4 @@
-//! The steps by which a leader brings one follower back into its log in memory, and the choice between WAL and snapshot.
+//! The steps by which a leader catches one follower up to its in-memory log, and the choice between the WAL and a snapshot.
 
 use super::feed::Feed;
 use crate::{
@@ -14,22 +14,24 @@ use units::Index;
 /// A small put and its later tombstone take up to about this many times as much room in the database as in the log.
 const GROWTH_FACTOR: u64 = 4;
 
-/// The member's conditions for sending entries from the WAL.
+/// The limits on catching up a follower with entries from the WAL instead of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct WalPolicy {
-    /// The limit on the missed entries, at most the size of a snapshot. `None` if the operator has limited catching up.
+    /// The most bytes of missed entries to send from the WAL. It is the database's size, above which a snapshot is
+    /// cheaper. `None` if the operator allows catching up only from memory.
     pub bytes_max: Option<u64>,
-    /// The entries up to this index must not be replayed.
+    /// Entries up to this index must not be sent from the WAL, because the follower might apply them with other permission
+    /// checks than the cluster did.
     pub floor: Index,
-    /// The size of one read, and of one message.
+    /// The size in bytes of one WAL read, and of one append message.
     pub chunk_bytes: usize,
 }
 
-/// A follower's rejection of the leader's last entry.
+/// A follower's rejection of the leader's last entry, which tells where the follower's log ends.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
     last: Index,
-    /// `None` from a follower that makes no remarks: Go etcd, or an earlier build.
+    /// The follower's commit index; `None` for Go etcd, which does not report it.
     commit: Option<Index>,
     pub remarks: Remarks,
 }
@@ -46,7 +48,9 @@ pub(super) struct Sending {
 }
 
 impl Sending {
-    /// True if raft can take over. A follower that takes no new entries would reject those in flight, and return at once.
+    /// True if the catch-up from the WAL is done, so that raft can take over replication to the follower. Unacknowledged
+    /// entries count as delivered only if the follower is accepting new entries. Otherwise it would reject them, and need
+    /// another catch-up at once.
     pub fn is_complete(&self, matched: Index, compacted: Index) -> bool {
         let is_taking = matched > self.answer.last;
         self.feed.has_matched()
@@ -56,10 +60,10 @@ impl Sending {
 
 #[derive(Default)]
 pub(super) enum Step {
-    /// Raft serves the follower. In all other steps, it sends only heartbeats.
+    /// Raft replicates to the follower as usual. In all other steps, raft sends it only heartbeats.
     #[default]
     InRaft,
-    /// Empty appends ask where the follower's log ends. The first one was at the index `since`.
+    /// The leader sends empty appends to find out where the follower's log ends. `since` is the log index in the first of them.
     Asking {
         since: Index,
     },
@@ -74,22 +78,24 @@ pub(super) struct Peer {
     pub step: Step,
     /// The index of the snapshot that this leader has sent.
     pub snapshot: Option<Index>,
-    /// True once an answer has shown that. The next one may not, if acknowledgements are lost meanwhile.
+    /// True once a response has shown that the follower has installed `snapshot`. It is remembered, because a later
+    /// response may not show it if acknowledgements are lost meanwhile.
     pub has_snapshot_arrived: bool,
-    /// True while the follower says that it absorbs a snapshot, which may be an earlier leader's.
+    /// True once the follower has reported that it is catching up after a snapshot, which may be from an earlier leader.
     absorbs_snapshot: bool,
-    /// The follower's last entry, as far as it has told.
+    /// The index of the follower's last entry, according to its responses.
     pub position: Index,
     pub silent_ticks: usize,
 }
 
 impl Peer {
-    /// True from a snapshot until the follower has caught up. No limit on the log applies to it meanwhile.
+    /// True from the sending of a snapshot until the follower has caught up. Meanwhile it gets WAL entries without a size limit.
     pub fn is_receiver(&self) -> bool {
         self.snapshot.is_some() || self.absorbs_snapshot
     }
 
-    /// `matched` is raft's record from before this response, and `compacted` the last entry that has left the memory.
+    /// Handles the follower's append response. `matched` is raft's match index from before this response, and
+    /// `compacted` is the last index that was compacted out of the in-memory log.
     pub fn on_response(&mut self, response: &Message, matched: Index, compacted: Index) {
         let remarks = match Extension::read(response) {
             Some(Extension::AppendResponse(remarks)) => remarks,
@@ -117,7 +123,7 @@ impl Peer {
         let last = Index(response.reject_hint);
 
         match &mut self.step {
-            // An answer from before the follower's last acknowledgement is out of date.
+            // Accept only a current rejection. One from before the follower's last acknowledgement is stale.
             Step::Asking { since } if index >= *since && last >= matched => {
                 self.position = last;
                 self.step = Step::Answered(Answer {
@@ -136,9 +142,9 @@ impl Peer {
         }
     }
 
-    /// Chooses the entry after which sending begins. The follower is known to have had this log up to `matched`.
+    /// Chooses the index after which to send entries. The follower's log is known to have matched the leader's up to `matched`.
     pub fn choose_start(&mut self, answer: Answer, matched: Index, compacted: Index) -> Index {
-        // A snapshot may be delivered, and then lost in a crash.
+        // Forget the sent snapshot if the follower does not have it. It may have been delivered, and then lost in a crash.
         self.snapshot.take_if(|index| match answer.commit {
             Some(commit) => commit < *index,
             None if self.has_snapshot_arrived || matched >= *index => answer.last < *index,
@@ -149,13 +155,14 @@ impl Peer {
         let start = match answer.commit {
             Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
             Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
-            // Go etcd compares no entries, and diverged logs often have the same terms. So its answer is not enough.
+            // Go etcd compares no entries, and diverged logs often have the same terms. So trust only what it has acknowledged.
             None => matched.min(compacted.saturating_sub(1)),
         };
         start.max(self.snapshot.unwrap_or(Index::ZERO))
     }
 
-    /// Returns the step that sends the entries after `start`, unless there is a reason against it that needs no reading.
+    /// Returns the step that sends the entries after `start` from the WAL, or the reason why the follower needs a
+    /// snapshot. Reading the WAL may reveal further reasons later.
     pub fn plan(
         &self,
         answer: Answer,
@@ -176,7 +183,7 @@ impl Peer {
         } else if answer.commit.unwrap_or(start) < policy.floor {
             return Err(SnapshotCause::OtherChecks);
         } else {
-            // A replay outruns the compactions in it, and should not take the follower's file past its quota.
+            // A follower replays writes faster than it compacts them, so limit the replay to what fits under its quota.
             let room = answer.remarks.room.unwrap_or(0);
             Some(policy.bytes_max.ok_or(SnapshotCause::Limited)?.min(room / GROWTH_FACTOR))
         };

@@ -4,7 +4,7 @@
 //! page without a checksum, and an older page with a valid checksum.
 
 use super::blocks::{self, BLOCK, Blocks, META_PAGES};
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -117,13 +117,13 @@ impl Files {
         if path.exists() { fs::read(path) } else { Ok(Vec::new()) }
     }
 
-    pub fn damage(&self, damage: Damage, random: &mut XorshiftStar) -> io::Result<Done> {
+    pub fn damage(&self, damage: Damage, random: &mut Rng) -> io::Result<Done> {
         let segments = self.segments()?;
         match damage {
             Damage::Log(change) => {
                 // Only the last segment has changed since the earlier copy.
                 let last = segments.len() - 1;
-                let index = if change == Change::OlderBlock { last } else { random.below(segments.len()) };
+                let index = if change == Change::OlderBlock { last } else { random.index(segments.len()) };
                 let done = self.change(&segments[index], change, random)?;
                 let place = format!("segment {} of {}{}", index + 1, segments.len(), done.place);
                 Ok(Done { place, may_look_intact: done.may_look_intact && index == last })
@@ -145,7 +145,7 @@ impl Files {
     }
 
     /// Changes a file in place, so that a running member sees it. `may_look_intact` says whether its end was hit.
-    fn change(&self, name: &Path, change: Change, random: &mut XorshiftStar) -> io::Result<Done> {
+    fn change(&self, name: &Path, change: Change, random: &mut Rng) -> io::Result<Done> {
         let path = self.data.join(name);
         let bytes = fs::read(&path)?;
         let file = File::options().write(true).open(&path)?;
@@ -161,25 +161,25 @@ impl Files {
                 content != self::content(&bytes, *block)
                     && !(is_database && blocks::is_page_of(&content, *block))
             });
-        } else if random.below(UNAIMED_ONE_IN) == 0 {
+        } else if random.index(UNAIMED_ONE_IN) == 0 {
             targets = (0..bytes.len() / BLOCK).filter(|block| !unchecked.contains(block)).collect();
         }
         if targets.is_empty() {
             return Err(io::Error::other(format!("{} has no block to damage", path.display())));
         }
-        let block = targets[random.below(targets.len())];
+        let block = targets[random.index(targets.len())];
         let start = block * BLOCK;
-        let within = random.below(BLOCK);
+        let within = random.index(BLOCK);
         let write = |content: &[u8]| file.write_all_at(content, start as u64);
         match change {
             Change::FlipBit => {
                 let mut content = content(&bytes, block);
-                content[within] ^= 1 << random.below(8);
+                content[within] ^= 1 << random.index(8);
                 write(&content)?;
             }
             Change::ZeroBlock => write(&[0; BLOCK])?,
             Change::OlderBlock => write(&content(&older, block))?,
-            Change::OtherBlock => write(&content(&bytes, checked[random.below(checked.len())]))?,
+            Change::OtherBlock => write(&content(&bytes, checked[random.index(checked.len())]))?,
             Change::Truncate => file.set_len((start + within) as u64)?,
             Change::Delete => {
                 fs::remove_file(&path)?;

@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn only_complete_commands_are_taken() {
         let log = format!(
-            "{WAITS}run `quorate cluster recover` on\n{WAITS}new term; run `etcdctl --endpoints=u move-leader 1f`\"\n"
+            "{WAITS}run `quorate restore` on\n{WAITS}new term; run `etcdctl --endpoints=u move-leader 1f`\"\n"
         );
         assert_eq!(named_commands(&log), ["--endpoints=u move-leader 1f"]);
     }

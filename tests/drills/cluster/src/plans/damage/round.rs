@@ -9,7 +9,7 @@ use crate::testbed::{POLL, Testbed, WAIT_MAX, status};
 use client::method;
 use kit::Signal;
 use proto::etcdserverpb as pb;
-use seeded::XorshiftStar;
+use seeded::Rng;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -54,12 +54,7 @@ pub struct Report {
 }
 
 impl Round<'_> {
-    pub async fn run(
-        &self,
-        testbed: &mut Testbed,
-        load: &Load,
-        random: &mut XorshiftStar,
-    ) -> Result<Report, Failure> {
+    pub async fn run(&self, testbed: &mut Testbed, load: &Load, random: &mut Rng) -> Result<Report, Failure> {
         let victim = self.victim;
         let logs: Vec<LogSince> = testbed.members().map(|member| LogSince::now(&member)).collect();
         let log = logs[victim - 1];
@@ -145,12 +140,7 @@ impl Round<'_> {
 
     /// Lets a paused member run on its damaged files. Returns true if it notices the damage, and ends it otherwise.
     /// A member that has lost an open file exits by itself, and its service manager would start it again.
-    async fn resume(
-        &self,
-        testbed: &mut Testbed,
-        log: LogSince,
-        random: &mut XorshiftStar,
-    ) -> Result<bool, Failure> {
+    async fn resume(&self, testbed: &mut Testbed, log: LogSince, random: &mut Rng) -> Result<bool, Failure> {
         let mut member = testbed.member(self.victim);
         member.signal(Signal::SIGCONT)?;
         let deadline = Instant::now() + NOTICE_WAIT;
@@ -164,7 +154,7 @@ impl Round<'_> {
             tokio::time::sleep(POLL).await;
         }
 
-        match if random.below(2) == 0 { member.kill() } else { member.stop().await } {
+        match if random.index(2) == 0 { member.kill() } else { member.stop().await } {
             Err(failure) if !log.read(&member).contains(repair::LOST) => Err(failure),
             _ => Ok(false),
         }

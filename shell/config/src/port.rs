@@ -1,0 +1,76 @@
+//! The names of the flags that configure the client port and the peer port, and the source of a port's certificate.
+
+use crate::flags::Flags;
+
+pub(super) struct Port {
+    /// The port's section in the configuration file.
+    pub section: &'static str,
+    pub listen: &'static str,
+    pub advertise: &'static str,
+    pub cert_file: &'static str,
+    pub key_file: &'static str,
+    pub auto_tls: &'static str,
+    pub cert_auth: &'static str,
+    pub ca_file: &'static str,
+    pub allowed_cn: &'static str,
+    pub allowed_hostname: &'static str,
+    pub crl_file: &'static str,
+}
+
+pub(super) const CLIENT: Port = Port {
+    section: "client-transport-security",
+    listen: "listen-client-urls",
+    advertise: "advertise-client-urls",
+    cert_file: "cert-file",
+    key_file: "key-file",
+    auto_tls: "auto-tls",
+    cert_auth: "client-cert-auth",
+    ca_file: "trusted-ca-file",
+    allowed_cn: "client-cert-allowed-cn",
+    allowed_hostname: "client-cert-allowed-hostname",
+    crl_file: "client-crl-file",
+};
+
+pub(super) const PEER: Port = Port {
+    section: "peer-transport-security",
+    listen: "listen-peer-urls",
+    advertise: "initial-advertise-peer-urls",
+    cert_file: "peer-cert-file",
+    key_file: "peer-key-file",
+    auto_tls: "peer-auto-tls",
+    cert_auth: "peer-client-cert-auth",
+    ca_file: "peer-trusted-ca-file",
+    allowed_cn: "peer-cert-allowed-cn",
+    allowed_hostname: "peer-cert-allowed-hostname",
+    crl_file: "peer-crl-file",
+};
+
+/// The source of a port's certificate, in the order of precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Certificate {
+    Files,
+    /// Self-signed, or from the secret during a conversion. The port verifies nobody.
+    Automatic,
+    /// From the secret, which also decides who may connect.
+    Secret,
+    Missing,
+}
+
+impl Port {
+    /// The flags that restrict who may connect.
+    pub(super) fn demands(&self) -> [&'static str; 5] {
+        [self.cert_auth, self.ca_file, self.allowed_cn, self.allowed_hostname, self.crl_file]
+    }
+
+    pub(super) fn certificate(&self, flags: &Flags) -> Certificate {
+        if flags.is_on(self.cert_file) || flags.is_on(self.key_file) {
+            Certificate::Files
+        } else if flags.is_on(self.auto_tls) {
+            Certificate::Automatic
+        } else if flags.is_on("quorate-secret-file") {
+            Certificate::Secret
+        } else {
+            Certificate::Missing
+        }
+    }
+}

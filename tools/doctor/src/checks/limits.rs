@@ -1,0 +1,127 @@
+//! Checks the limits of key prefixes, from the members' metrics. Go etcd has none.
+
+use std::collections::BTreeMap;
+
+use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Size, Use};
+use notation::{si_size, unquote};
+use terminal::{argument, counted, name};
+
+use crate::{
+    report::{Finding, Report, Severity, Step, labels},
+    shell::{Shell, Steps as _},
+    survey::{Member, Survey},
+};
+
+/// Maximum number of prefixes that get a finding of their own.
+const PREFIXES_MAX: usize = 5;
+
+/// Returns the prefixes in the members' metrics, the fullest first. Each has its highest use on any member, and the
+/// sum of its refusals.
+fn uses(survey: &Survey) -> Vec<Use> {
+    let mut uses = BTreeMap::<&str, Use>::new();
+    for metrics in survey.members.iter().filter_map(Member::metrics) {
+        for limit in metrics.samples("quorate_limit_bytes") {
+            let prefix = limit.label("prefix");
+            let value = |name| {
+                metrics.samples(name).find(|it| it.label("prefix") == prefix).map_or(0, |it| it.value as u64)
+            };
+            let row = uses
+                .entry(prefix)
+                .or_insert_with(|| Use { prefix: format!("\"{prefix}\""), ..Use::default() });
+            row.limit_bytes = Some(limit.value as u64);
+            row.used_bytes = row.used_bytes.max(value("quorate_limit_used_bytes"));
+            row.refusals += value("quorate_limit_refusals_total");
+        }
+    }
+
+    let mut uses: Vec<Use> = uses.into_values().collect();
+    uses.sort_by_key(|row| std::cmp::Reverse(row.percent()));
+    uses
+}
+
+pub fn fullness(survey: &Survey, shell: &Shell, report: &mut Report) {
+    for row in uses(survey).iter().filter(|row| row.reaches(NEARLY_FULL_PERCENT)).take(PREFIXES_MAX) {
+        let prefix = unquote(row.prefix.as_bytes()).unwrap_or_default();
+        let percent = row.percent().unwrap_or(0);
+        let mut message = format!(
+            "the prefix {} stores {}, {percent} % of its limit of {}",
+            name(&prefix),
+            si_size(row.used_bytes),
+            Size(row.limit_bytes)
+        );
+        let is_full = row.reaches(NEW_KEYS_PERCENT);
+        if is_full {
+            message += ", so it takes no new keys";
+        }
+        if row.refusals > 0 {
+            message +=
+                &format!("; the members have refused {} since their starts", counted(row.refusals, "write"));
+        }
+
+        let command =
+            |words: &str, rest: String| format!("{} -- {rest}", shell.line(words, &survey.endpoints(), &[]));
+        let larger = Size(Some(
+            row.limit_bytes.unwrap_or(0).max(row.used_bytes).saturating_mul(2).next_multiple_of(1 << 20),
+        ));
+        let steps = [
+            Step::offer("To see which keys take the space:", &command("quorate usage", argument(&prefix))),
+            Step::note(
+                "Stop the client that fills it, and delete its keys. Room returns with the next compaction.",
+            ),
+            Step::offer(
+                "If the prefix needs more room:",
+                &command("quorate limit set", format!("{} {larger}", argument(&prefix))),
+            ),
+        ];
+        // A limit that holds is no danger to the cluster, so it is never critical.
+        let finding = match is_full {
+            true => Finding::new("limit-reached", Severity::Warning, message),
+            false => Finding::new("limit-near", Severity::Warning, message),
+        };
+        report.add(finding.figure(percent as f64, "percent").fix(steps));
+    }
+}
+
+pub fn rules(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let count = |member: &Member, state: &str| {
+        member
+            .metrics()?
+            .samples("quorate_limit_rules")
+            .find(|it| it.label("state") == state)
+            .map(|it| it.value)
+    };
+    let most = |state| survey.members.iter().filter_map(|member| count(member, state)).fold(0.0, f64::max);
+
+    let ignored = most("ignored");
+    if ignored > 0.0 {
+        let message = format!(
+            "the members ignore {} for the limits of prefixes",
+            counted(ignored as u64, "invalid rule")
+        );
+        let list = shell
+            .run("quorate limit list", &survey.endpoints())
+            .only("To see each rule and what is wrong with it:");
+        let advice = Step::note(
+            "Set the rule again with `quorate limit set`, or delete it with `quorate limit remove`.",
+        );
+        report.add(
+            Finding::new("limit-ignored", Severity::Warning, message)
+                .figure(ignored, "rules")
+                .fix([list, advice]),
+        );
+    }
+
+    let lax: Vec<&Member> = survey
+        .members
+        .iter()
+        .filter(|member| member.metrics().is_some() && count(member, "enforced").is_none())
+        .collect();
+    if most("enforced") > 0.0 && !lax.is_empty() {
+        let message = format!(
+            "writes through {} are not checked against the limits of prefixes",
+            labels(lax.iter().copied()).join(", ")
+        );
+        let advice = Step::note("Run the current Quorate on those members, or send no clients to them.");
+        report.add(Finding::new("limit-unenforced", Severity::Warning, message).about(lax).fix([advice]));
+    }
+}

@@ -1,0 +1,156 @@
+//! The command line of `quorate limit`, and its output.
+
+use cobra::{
+    exit::{Failure, Outcome, bad_args, write_line, write_out},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use messages::limits::{Pattern, Size};
+use notation::si_size;
+use session::Session;
+use terminal::{
+    Align::{Left, Right},
+    Columns, Palette, counted, grouped, json, name,
+};
+
+use crate::{
+    change::{self, Changed, no_report},
+    list::{Limit, Listing, list},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    List,
+    Remove,
+    Set,
+}
+
+pub static COMMAND: Command<Action> = Command {
+    usage: "limit <subcommand>",
+    short: "Limits the bytes that a key prefix may store",
+    long: "A limit caps the bytes that a prefix stores, including old revisions, so that one application cannot fill the\n\
+           database for all. These commands need the role root if authentication is enabled.",
+    children: &[LIST, REMOVE, SET],
+    ..Command::NONE
+};
+
+const LIST: Command<Action> = Command {
+    positional: Positional::Exactly(0),
+    ..Command::leaf("list", "Shows each limit with its use, the fullest first", &[], Action::List)
+};
+
+const REMOVE: Command<Action> = Command {
+    positional: Positional::Exactly(1),
+    ..Command::leaf("remove PREFIX", "Removes the rule that was set for a prefix", &[], Action::Remove)
+};
+
+const SET: Command<Action> = Command {
+    long: "Sets or changes the limit of a prefix. SIZE is written like 8MiB or 500MB, or is unlimited.\n\
+           From 90 % of the limit, new keys are refused. At the limit, updates are refused too. Deleting always works, and\n\
+           frees room after the next compaction.\n\
+           A final */ gives each folder at that level its own limit. A rule for one folder overrides that.\n\
+           The command returns once every member that answers enforces the rule.\n",
+    example: "  quorate limit set '/tenants/*/' 100MiB\n  quorate limit set /tenants/large/ 1GiB\n  \
+              quorate limit set /registry/leases/ unlimited",
+    ..Command::leaf("set PREFIX SIZE", "Sets the limit of a prefix", &[], Action::Set)
+};
+
+/// # Errors
+/// The arguments are invalid, the change is refused, or no member reports its limits.
+pub fn run(mut run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
+    let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
+    let size = if action == Action::Set { Some(size(&run.args)?) } else { None };
+
+    session::block_on(async {
+        let mut session = Session::open(&mut run)?;
+        if !run.flags.bool("debug") {
+            session.config.logger = session::logging::SILENT;
+        }
+        let wants_json = session.wants_json()?;
+        let client = session.client().await?;
+
+        match (run.args.first(), size) {
+            (Some(prefix), Some(size)) => {
+                let changed = change::set(&session, &client, prefix, size).await?;
+                let members: Vec<String> = changed.members.iter().map(name).collect();
+                let done = format!("The limit of {} is {size} on {}.", name(prefix), members.join(", "));
+                print_change(&changed, &done, wants_json)
+            }
+            (Some(prefix), None) => {
+                let changed = change::remove(&session, &client, prefix).await?;
+                print_change(&changed, &format!("Removed the rule for {}.", name(prefix)), wants_json)
+            }
+            (None, _) => {
+                print_list(&list(&client, &session.config, session.command_timeout()).await, wants_json)
+            }
+        }
+    })
+}
+
+/// Checks the arguments of `set`, and returns its size.
+fn size(args: &[Arg]) -> Result<Size, Failure> {
+    let [prefix, size] = args else {
+        let count = args.len();
+        return Err(bad_args(format!(
+            "set takes PREFIX and SIZE, not {count} arguments; put a prefix with a * in quotes"
+        )));
+    };
+    Pattern::parse(prefix).map_err(|reason| bad_args(format!("cannot limit {}: {reason}", name(prefix))))?;
+    Size::of_value(size).map_err(|reason| bad_args(format!("cannot set a limit of {}: {reason}", name(size))))
+}
+
+fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        cobra::complain!("Warning: {warning}");
+    }
+}
+
+fn print_change(changed: &Changed, done: &str, wants_json: bool) -> Outcome {
+    if wants_json {
+        return write_line(&json(changed));
+    }
+    write_line(done)?;
+    print_warnings(&changed.warnings);
+    Ok(())
+}
+
+fn print_list(listing: &Listing, wants_json: bool) -> Outcome {
+    if listing.members.is_empty() {
+        return Err(no_report("no member reports its limits:", &listing.unseen));
+    }
+    if wants_json {
+        return write_line(&json(listing));
+    }
+
+    if listing.limits.is_empty() {
+        write_line("No prefix has a limit.")?;
+    } else {
+        let headings = [
+            ("FULL", Right),
+            ("USED", Right),
+            ("LIMIT", Right),
+            ("REFUSED", Right),
+            ("PREFIX", Left),
+            ("RULE", Left),
+        ];
+        let table = Columns { headings, rows: listing.limits.iter().map(row).collect() };
+        write_out(table.draw(Palette::of_stdout()).as_bytes())?;
+    }
+    if listing.omitted > 0 {
+        write_line(&format!("… and {} with less use", counted(listing.omitted as u64, "folder")))?;
+    }
+    print_warnings(&listing.warnings);
+    Ok(())
+}
+
+fn row(limit: &Limit) -> [String; 6] {
+    [
+        limit.percent.map_or("-".into(), |percent| format!("{} %", grouped(percent))),
+        limit.used_bytes.map_or("-".into(), si_size),
+        Size(limit.limit_bytes).to_string(),
+        grouped(limit.refusals),
+        name(&limit.prefix),
+        name(&limit.rule),
+    ]
+}
