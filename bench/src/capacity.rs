@@ -82,7 +82,7 @@ impl Plan {
             ("rate that failed", failed),
             ("calls/s", held.calls_per_second()),
         ];
-        Ok(figures.map(|(name, value)| Figure { name, value, better: Better::Higher }).to_vec())
+        Ok(figures.map(|(name, value)| Figure::new(name, value, Better::Higher)).to_vec())
     }
 
     /// Returns the highest rate that holds for `length`, or `None` if even the lowest rung failed.

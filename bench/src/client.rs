@@ -2,7 +2,6 @@
 
 use crate::{
     driver::{self, Driver, Request, STALL_TIMEOUT},
-    process::Target,
     request::{self, path},
     subject::Subject,
 };
@@ -20,13 +19,6 @@ pub struct Client(Driver);
 impl Client {
     pub fn connect(subject: &Subject) -> io::Result<Client> {
         Driver::connect(&subject.target(), 1).map(Client)
-    }
-
-    /// Connects a client that waits up to `timeout` for a response.
-    pub fn with_timeout(target: &Target, timeout: Duration) -> io::Result<Client> {
-        let mut driver = Driver::connect(target, 1)?;
-        driver.stall_timeout = timeout;
-        Ok(Client(driver))
     }
 
     /// Makes calls that must all succeed.

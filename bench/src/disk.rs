@@ -39,8 +39,3 @@ pub fn measure_syncs(directory: &Path) -> io::Result<String> {
 
     Ok(format!("bare disk: {syncs} synced writes of 4 KiB in {LENGTH:?}; {latency}"))
 }
-
-/// Reads a file into the kernel's page cache. Some hosts evict unused files within seconds.
-pub fn read_into_cache(file: &Path) -> io::Result<()> {
-    io::copy(&mut File::open(file)?, &mut io::sink()).map(drop)
-}

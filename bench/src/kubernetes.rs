@@ -108,16 +108,8 @@ impl Cluster {
             explained += slow::SyncWaits::read(log, start)?.explain(writes);
         }
         let mut figures = tally.figures(explained);
-        figures.push(Figure {
-            name: "first lists s",
-            value: self.listing.as_secs_f64(),
-            better: Better::Lower,
-        });
-        figures.push(Figure {
-            name: "compactions finished",
-            value: finished as f64,
-            better: Better::Neither,
-        });
+        figures.push(Figure::new("first lists s", self.listing.as_secs_f64(), Better::Lower));
+        figures.push(Figure::new("compactions finished", finished as f64, Better::Neither));
         figures.extend(monitor.figures(tally.answered()));
         let faults = tally.watch_faults;
         let compactions = tally.compactions;

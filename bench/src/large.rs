@@ -24,20 +24,20 @@ const STRIDE: u64 = 50;
 /// Calls per second beside a job. Half are gets of any key, and half are puts of the first [`BUSY_KEYS`].
 const RATE: u32 = 400;
 const BUSY_KEYS: u64 = 1000;
+/// The keys of a long list, and of each of [`SHORT_LISTS`] lists at once.
+const LISTED_KEYS: [i64; 2] = [50_000, 10_000];
+const SHORT_LISTS: usize = 20;
 const JOB_TIMEOUT: Duration = Duration::from_secs(1800);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
 
-macro_rules! labels {
-    ($job:literal) => {
-        [
-            concat!($job, ", s"),
-            "  anonymous MiB added",
-            "  MiB read by system calls",
-            "  slowest call ms",
-            "  failed calls",
-        ]
-    };
-}
+const COSTS: [&str; 6] = [
+    "s",
+    "anonymous MiB added",
+    "MiB read by system calls",
+    "slowest call ms",
+    "failed calls",
+    "turns above 5 ms",
+];
 
 type Job<'a> = &'a (dyn Fn() -> io::Result<()> + Sync);
 
@@ -64,28 +64,39 @@ pub fn run(setup: &Setup, mut server: Subject, gigabytes: u32, length: Duration)
         thread::sleep(length);
         Ok(())
     };
-    let jobs: [([&str; 5], Job); 8] = [
-        (labels!("no job"), &wait),
-        (labels!("snapshot"), &|| call(path::SNAPSHOT, None)),
-        (labels!("compaction of 1 %"), &|| call(path::COMPACT, Some(1 + keys + keys.div_ceil(STRIDE)))),
-        (labels!("hash, all keys changed"), &|| call(path::HASH_KV, None)),
-        (labels!("compaction of 49 %"), &|| call(path::COMPACT, Some(1 + 2 * keys))),
-        (labels!("defragmentation"), &|| call(path::DEFRAGMENT, None)),
-        (labels!("backup's base"), &|| backup::store_base(&quorate, setup, &server, JOB_TIMEOUT)),
+    let list = |clients: usize, limit| {
+        let all = pb::RangeRequest {
+            key: key(0),
+            range_end: Bytes::from_static(b"\0"),
+            limit,
+            ..Default::default()
+        };
+        driver::complete(&mut connect(&server, clients)?, clients, clients as u64, &mut |body| {
+            body.extend(all.encode_to_vec());
+            Request { path: path::RANGE, response_bytes_min: limit as usize * VALUE.len() }
+        })
+    };
+    let jobs: [(&str, Job); 10] = [
+        ("no job", &wait),
+        ("a long list", &|| list(1, LISTED_KEYS[0])),
+        ("20 lists", &|| list(SHORT_LISTS, LISTED_KEYS[1])),
+        ("snapshot", &|| call(path::SNAPSHOT, None)),
+        ("compaction of 1 %", &|| call(path::COMPACT, Some(1 + keys + keys.div_ceil(STRIDE)))),
+        ("hash, all keys changed", &|| call(path::HASH_KV, None)),
+        ("compaction of 49 %", &|| call(path::COMPACT, Some(1 + 2 * keys))),
+        ("defragmentation", &|| call(path::DEFRAGMENT, None)),
+        ("backup's base", &|| backup::store_base(&quorate, setup, &server, JOB_TIMEOUT)),
         // By now the calls have filled the new file's cache, whose growth would count as the hash's.
-        (labels!("hash, few keys changed"), &|| call(path::HASH_KV, None)),
+        ("hash, few keys changed", &|| call(path::HASH_KV, None)),
     ];
-    for (names, job) in jobs {
+    for (name, job) in jobs {
         // The report shows how far a server gets.
         let values = measure(&server, keys, job)
             .inspect_err(|error| eprintln!("  FAILED: {error}"))
-            .unwrap_or([f64::NAN; 5]);
-        eprintln!("  {}: {values:.1?}", names[0]);
-        figures.extend(names.into_iter().zip(values).map(|(name, value)| Figure {
-            name,
-            value,
-            better: Better::Lower,
-        }));
+            .unwrap_or([f64::NAN; COSTS.len()]);
+        eprintln!("  {name}: {values:.1?}");
+        let figure = |(cost, value)| Figure::new(format!("{name}: {cost}"), value, Better::Lower);
+        figures.extend(COSTS.into_iter().zip(values).map(figure));
     }
     Ok(figures)
 }
@@ -112,9 +123,9 @@ fn fill_and_restart(server: &mut Subject, keys: u64) -> io::Result<Figures> {
         ("database GB", file.len() as f64 / 1e9),
         ("filling, s", filling.as_secs_f64()),
         ("restart, s", restart.as_secs_f64()),
-        ("  anonymous MiB", server.usage()?.0.resident_anonymous as f64 / MIB),
+        ("restart: anonymous MiB", server.usage()?.0.resident_anonymous as f64 / MIB),
     ];
-    Ok(figures.map(|(name, value)| Figure { name, value, better: Better::Lower }).to_vec())
+    Ok(figures.map(|(name, value)| Figure::new(name, value, Better::Lower)).to_vec())
 }
 
 fn connect(server: &Subject, connections: usize) -> io::Result<Driver> {
@@ -135,12 +146,13 @@ fn put(number: u64, body: &mut Vec<u8>) -> Request {
     Request { path: path::PUT, response_bytes_min: 1 }
 }
 
-/// Returns the values for `labels!`.
-fn measure(server: &Subject, keys: u64, job: Job) -> io::Result<[f64; 5]> {
+/// Returns the values of [`COSTS`].
+fn measure(server: &Subject, keys: u64, job: Job) -> io::Result<[f64; COSTS.len()]> {
     let pid = server.pid()?;
     let stop = AtomicBool::new(false);
     let before = kit::usage::resident_anonymous(pid)?;
     let read = kit::usage::bytes_read(pid)?;
+    let long_turns = server.long_turns()?;
     thread::scope(|scope| {
         let calls = scope.spawn(|| make_calls(server, keys, &stop));
         thread::sleep(2 * WARM_UP);
@@ -159,7 +171,9 @@ fn measure(server: &Subject, keys: u64, job: Job) -> io::Result<[f64; 5]> {
         let calls = calls.join().map_err(|_| io::Error::other("the calls panicked"))??;
         let [added, read] =
             [peak - before, kit::usage::bytes_read(pid)? - read].map(|bytes| bytes as f64 / MIB);
-        Ok([took.as_secs_f64(), added, read, calls.latency.quantile_us(1.0) / 1e3, calls.failures as f64])
+        let slowest_ms = calls.latency.quantile_us(1.0) / 1e3;
+        let long_turns = (server.long_turns()? - long_turns) as f64;
+        Ok([took.as_secs_f64(), added, read, slowest_ms, calls.failures as f64, long_turns])
     })
 }
 

@@ -48,11 +48,6 @@ pub enum Kind {
     Logins {
         clients: u32,
     },
-    /// Puts and gets of `keys` keys at a fixed rate: first alone, then during defragmentation, compaction, long ranges
-    /// and snapshot downloads.
-    Pauses {
-        keys: u32,
-    },
     /// Fills a database, and measures each job that goes through it.
     Large {
         gigabytes: u32,
@@ -62,8 +57,6 @@ pub enum Kind {
         keys: u32,
         value_bytes: u32,
     },
-    /// Measures the memory used for large and unread responses, and how watchers slow down puts.
-    Held,
 }
 
 /// A load to run. Its `clients` are spread over its `connections`. In the watch load, each client is a watcher.
@@ -103,9 +96,7 @@ impl Load {
             | Kind::Connect { .. }
             | Kind::Storm { .. }
             | Kind::Logins { .. }
-            | Kind::Pauses { .. }
             | Kind::Large { .. }
-            | Kind::Held
             | Kind::Memory { .. } => false,
         }
     }
@@ -114,8 +105,8 @@ impl Load {
 impl FromStr for Load {
     type Err = String;
 
-    /// `NAME-CONNECTIONS-CLIENTS`, `mixed-RATE`, `connect-RATE`, `storm-CONNECTIONS`, `logins-CLIENTS`, `pauses-KEYS`,
-    /// `large-GB`, `held`, `memory` or `memory-KEYS-BYTES`.
+    /// `NAME-CONNECTIONS-CLIENTS`, `mixed-RATE`, `connect-RATE`, `storm-CONNECTIONS`, `logins-CLIENTS`,
+    /// `large-GB`, `memory` or `memory-KEYS-BYTES`.
     fn from_str(text: &str) -> Result<Load, String> {
         let wrong = || {
             format!("{text:?} is not a load: expected e.g. put-10-100, watch-10-1000, mixed-5000 or memory")
@@ -127,7 +118,6 @@ impl FromStr for Load {
                 let kind = Kind::Memory { keys: number(keys)?, value_bytes: number(bytes)? };
                 Ok(Load { kind, connections: 1, clients: 1 })
             }
-            ["held"] => Ok(Load { kind: Kind::Held, connections: 1, clients: 1 }),
             ["mixed", rate] => {
                 Ok(Load { kind: Kind::Mixed { rate: number(rate)? }, connections: 10, clients: 10_000 })
             }
@@ -144,9 +134,6 @@ impl FromStr for Load {
             }
             ["large", size] => {
                 Ok(Load { kind: Kind::Large { gigabytes: number(size)? }, connections: 1, clients: 1 })
-            }
-            ["pauses", keys] => {
-                Ok(Load { kind: Kind::Pauses { keys: number(keys)? }, connections: 1, clients: 1 })
             }
             [name, connections, clients] => {
                 let (_, kind) = NAMES.into_iter().find(|(known, _)| *known == name).ok_or_else(wrong)?;
@@ -168,12 +155,10 @@ impl fmt::Display for Load {
             MEMORY => write!(f, "memory"),
             Kind::Memory { keys, value_bytes } => write!(f, "memory-{keys}-{value_bytes}"),
             Kind::Large { gigabytes } => write!(f, "large-{gigabytes}"),
-            Kind::Held => write!(f, "held"),
             Kind::Mixed { rate } => write!(f, "mixed-{rate}"),
             Kind::Connect { rate } => write!(f, "connect-{rate}"),
             Kind::Storm { connections } => write!(f, "storm-{connections}"),
             Kind::Logins { clients } => write!(f, "logins-{clients}"),
-            Kind::Pauses { keys } => write!(f, "pauses-{keys}"),
             kind => {
                 let (name, _) =
                     NAMES.iter().find(|(_, known)| *known == kind).expect("every other kind is named");
@@ -189,12 +174,9 @@ mod tests {
 
     #[test]
     fn names_round_trip() {
-        for name in DEFAULT.split(',').chain(DEFAULT_SECURE.split(',')).chain([
-            "logins-7",
-            "pauses-7",
-            "held",
-            "memory-7-512",
-        ]) {
+        for name in
+            DEFAULT.split(',').chain(DEFAULT_SECURE.split(',')).chain(["logins-7", "large-7", "memory-7-512"])
+        {
             assert_eq!(name.parse::<Load>().unwrap().to_string(), name);
         }
         for wrong in ["", "put", "put-1", "put-0-1", "put-2-1", "mixed-x", "put-1-1-1"] {

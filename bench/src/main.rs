@@ -7,23 +7,18 @@ mod capacity;
 mod client;
 mod connection;
 mod connects;
-mod costs;
 mod disk;
 mod driver;
 mod headers;
-mod held;
 mod histogram;
 mod hosts;
-mod jobs;
 mod kubernetes;
 mod large;
 mod load;
 mod logins;
 mod options;
-mod pauses;
 mod process;
 mod proxy;
-mod reads;
 mod records;
 mod report;
 mod request;
@@ -52,10 +47,7 @@ bench --one ETCD [options]              runs one alone, e.g. beside a profiler (
 bench kubernetes ...                    either form, with the load of Kubernetes API servers in place of --loads
 bench capacity ...                      either form: finds the highest rates of that load that three members hold
 bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
-bench costs ...                         either form: the CPU time of calls, of a quiet member and of a restart
 bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
-bench reads ...                         either form: the CPU time of large lists, beside its targets
-bench jobs ...                          either form: the time of jobs over the whole database, beside its targets
 bench tenants ...                       either form: 200 tenants with limits share three members, and three run away
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
@@ -68,10 +60,8 @@ bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a
                     connect-RATE RATE new connections per second
                     storm-N      put latency during bursts of N new connections
                     logins-N     latency of authenticated puts while N other users log in
-                    pauses-KEYS  worst put and get latency, alone and during lists, compaction, defragmentation, backup
                     memory[-KEYS-BYTES] memory and cost of puts and gets with KEYS values of BYTES
-                    large-GB     restart, hash, snapshot, compaction, defragmentation and backup of such a database
-                    held         memory for large and unread responses; cost of puts with many watchers
+                    large-GB     time, memory and slowest call during lists, hash, snapshot, compaction, defragmentation, backup
   --pairs N         runs of each side, alternating with swapped order (5)
   --seconds S       length of one measurement (5)
   --members N       members of the cluster on this machine: 1 or 3; the leader is measured (1)
@@ -102,7 +92,7 @@ bench capacity always uses three members and mutual TLS. It fills them once for 
   --confirm-seconds S  the search then continues from its result with runs of this length (600)
   --chart FILE      where the chart goes, as SVG (capacity.svg in --dir)
 
-bench records fills three members once, and runs each row for --seconds (600). It takes no --pairs, and:
+bench records fills three members, and runs each row for --seconds (600). It makes --pairs (1) of such runs, and takes:
   --rows A,B        only these of hot (writes to --hot-keys) and spread (writes to all keys)
   --keys N          keys in the database (10000000)
   --hot-keys N      keys that the row hot writes (130000)
@@ -111,29 +101,10 @@ bench records fills three members once, and runs each row for --seconds (600). I
   --watchers N      watchers on each member; each receives every write (1)
   --compact-seconds S  time between compactions, and the history that each keeps (60)
 
-bench costs runs --pairs (3) of each row, without TLS. The row quiet measures twice for --seconds (8). It takes:
-  --rows A,B,...    only these of calls, quiet, restart
-  --benchmark FILE  etcd's tools/benchmark, which the row calls needs
-  --calls N         calls of each load with 1,000 clients; a lone client makes a twentieth (30000)
-  --keys N          keys of the member that restarts (500000)
-
 bench proxy runs --pairs (3) of --seconds (20), without TLS. The member is always that of --ours or --one. It takes:
   --watchers N      watchers, each of which receives every put (1000)
   --slow N          how many of them read only 10 kB a second (a fiftieth)
   --rate N          puts per second (200)
-
-bench reads runs --pairs (3) of each row on single members, and fails if a list is wrong or misses its target. With both
-range and pages-500, it also fails if our pages cost over 1.5 times our range. It takes:
-  --value-bytes A,B,...  mean sizes of a value (300,2500,10000)
-  --megabytes A,B,...    sizes of all values together (16,300); above 1000, only stream with 2500 bytes runs
-  --reads A,B,...   only these of range, stream, pages-10000, pages-500, range-old, stream-tls, sorted
-  --states A,B,...  only these of repeated, restarted, compacted
-
-bench jobs runs --pairs (3) of each job, and fails if a result is wrong or misses its target. It needs etcdctl and
-etcdutl beside each ETCD, and openssl. The server of --one must be Quorate. It takes:
-  --sets A,B        only these of small (1000000 values of 256 bytes) and large (100000 of 3000)
-  --jobs A,B,...    only these of restart, join, hashkv, save, status, restore, compact, defrag
-  --scale F         multiplies the number of keys by F, from 0.01 to 20 (1)
 
 bench tenants runs --pairs (1) of two phases of --seconds (30) and a rolling restart. It fails if an ordinary tenant has a
 failed call or over twice its p99, or if a runaway stops outside 0.8 to 1.25 times its limit. It takes:
@@ -145,8 +116,7 @@ bench workloads runs each seed once on a single member, and fails if a cost miss
   --seeds N         how many seeds (10)
 ";
 
-const COMMANDS: [&str; 9] =
-    ["kubernetes", "capacity", "records", "costs", "proxy", "reads", "jobs", "tenants", "workloads"];
+const COMMANDS: [&str; 6] = ["kubernetes", "capacity", "records", "proxy", "tenants", "workloads"];
 
 const CAPACITY_OPTIONS: [&str; 10] = [
     "nodes",
@@ -167,10 +137,7 @@ enum Task {
     Kubernetes(kubernetes::Model),
     Capacity(Box<capacity::Plan>),
     Records(records::Plan),
-    Costs(Vec<costs::Row>),
     Proxy(proxy::Plan),
-    Reads(reads::Plan),
-    Jobs(jobs::Plan),
     Tenants(tenants::Plan),
     Workloads(std::ops::Range<u64>),
 }
@@ -179,7 +146,7 @@ impl Task {
     fn is_long(&self) -> bool {
         match self {
             Task::Loads(loads) => loads.iter().any(|load| matches!(load.kind, load::Kind::Large { .. })),
-            Task::Proxy(_) | Task::Reads(_) | Task::Jobs(_) => false,
+            Task::Proxy(_) => false,
             _ => true,
         }
     }
@@ -261,7 +228,6 @@ fn run_task(arguments: &Arguments) -> bool {
         has_run && holds
     };
     let ours = arguments.setup(&arguments.ours);
-    let go = arguments.go.as_ref().map(|go| arguments.setup(go));
 
     match &arguments.task {
         Task::Loads(loads) => {
@@ -281,40 +247,18 @@ fn run_task(arguments: &Arguments) -> bool {
                 plan.measure(setup, &plan.servers[usize::from(!is_ours(setup))], &mut results)
             })
         }
-        Task::Records(plan) => {
-            let holds = |binary: &PathBuf| {
-                let outcome = records::run(&arguments.setup(binary), plan);
-                outcome.inspect_err(|error| eprintln!("{}: {error}", binary.display())).unwrap_or(false)
-            };
-
-            // Go etcd's verdict is only printed.
-            let ours_holds = holds(&arguments.ours);
-            if let Some(go) = &arguments.go {
-                holds(go);
-            }
-            ours_holds
-        }
-        Task::Costs(rows) => {
-            let failed = rows
-                .iter()
-                .filter(|row| !print(&row.to_string(), arguments.pairs, &mut |setup| row.run(setup)));
-            failed.count() == 0
-        }
+        Task::Records(plan) => judge(&plan.to_string(), &|setup| records::run(setup, plan)),
         Task::Proxy(plan) => judge(&plan.to_string(), &|setup| {
             plan.run(&ours, &setup.binary).map(|outcome| (outcome.figures, outcome.is_correct))
         }),
         Task::Tenants(plan) => judge(&plan.to_string(), &|setup| plan.run(setup)),
-        Task::Reads(plan) => passes(reads::run(plan, &ours, go)),
-        Task::Jobs(plan) => passes(jobs::run(plan, ours, go)),
         Task::Workloads(seeds) => {
-            passes(workloads::run(&ours, &go.expect("parse has demanded it"), seeds.clone()))
+            let go = arguments.setup(arguments.go.as_ref().expect("parse has demanded it"));
+            workloads::run(&ours, &go, seeds.clone())
+                .inspect_err(|error| eprintln!("{error}"))
+                .unwrap_or(false)
         }
     }
-}
-
-/// Prints the error of a task that has not reached a verdict.
-fn passes(verdict: io::Result<bool>) -> bool {
-    verdict.inspect_err(|error| eprintln!("{error}")).unwrap_or(false)
 }
 
 /// One run of a load against one server.
@@ -354,10 +298,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
             ([&kubernetes::Model::OPTIONS[..], &["members", "pairs"]].concat(), 1, 1200.0, 1)
         }
         Some("records") => (records::Plan::OPTIONS.to_vec(), 1, 600.0, 3),
-        Some("costs") => ([&costs::OPTIONS[..], &["pairs"]].concat(), 3, 8.0, 3),
         Some("proxy") => (proxy::OPTIONS.to_vec(), 3, 20.0, 1),
-        Some("reads") => (reads::OPTIONS.to_vec(), 3, 1.0, 1),
-        Some("jobs") => (jobs::OPTIONS.to_vec(), 3, 1.0, 1),
         Some("tenants") => (tenants::OPTIONS.to_vec(), 1, 30.0, 3),
         Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
@@ -379,7 +320,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let port = given.value_or("port", 21_300)?;
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
     let flags = given.values("flag")?;
-    let tls = given.has("tls") || is_capacity || command.as_deref() == Some("reads");
+    let tls = given.has("tls") || is_capacity;
     if ![1, 3].contains(&members) {
         return Err(format!("--members {members}: want 1 or 3"));
     }
@@ -398,10 +339,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
     let task = match command.as_deref() {
         Some("records") => Task::Records(records::Plan::parse(&given, length)?),
-        Some("costs") => Task::Costs(costs::parse(&given, length)?),
         Some("proxy") => Task::Proxy(proxy::Plan::parse(&given, length)?),
-        Some("reads") => Task::Reads(reads::Plan::parse(&given, pairs)?),
-        Some("jobs") => Task::Jobs(jobs::Plan::parse(&given, pairs)?),
         Some("tenants") => Task::Tenants(tenants::Plan::parse(&given, length)?),
         Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),

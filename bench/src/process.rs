@@ -10,14 +10,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{fs, io};
 use tls::Connector;
-
-/// A server is idle if it uses less than [`IDLE_CPU_MAX`] during this time.
-const IDLE_INTERVAL: Duration = Duration::from_millis(100);
-const IDLE_CPU_MAX: Duration = Duration::from_millis(2);
-/// The most intervals to wait for an idle server. Go's garbage collection after a list or a job ends well within these 10 s.
-const IDLE_INTERVALS_MAX: usize = 100;
 
 /// The configuration of the servers under test.
 #[derive(Clone, Debug)]
@@ -67,19 +61,6 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
 /// Reads a process's CPU clock. /proc counts in steps of 10 ms, which an idle member takes seconds to use.
 pub fn cpu_time(pid: u32) -> io::Result<Duration> {
     Ok(ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed()))?.now()?.into())
-}
-
-/// Waits until a process is idle, and reads its CPU clock.
-pub fn cpu_time_when_idle(pid: u32) -> io::Result<Duration> {
-    let mut time = cpu_time(pid)?;
-    for _ in 0..IDLE_INTERVALS_MAX {
-        thread::sleep(IDLE_INTERVAL);
-        let before = std::mem::replace(&mut time, cpu_time(pid)?);
-        if time - before < IDLE_CPU_MAX {
-            break;
-        }
-    }
-    Ok(time)
 }
 
 /// Makes the kernel measure the peak of a process's resident memory from now on.

@@ -106,7 +106,7 @@ impl Plan {
             ("slow: received events", sum(slow, &Watcher::received), Better::Neither),
             ("wrong events", faults, Better::Neither),
         ];
-        let figures = figures.map(|(name, value, better)| Figure { name, value, better }).to_vec();
+        let figures = figures.map(|(name, value, better)| Figure::new(name, value, better)).to_vec();
         Ok(Outcome { figures, is_correct: missing + faults == 0.0 })
     }
 

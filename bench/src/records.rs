@@ -14,6 +14,7 @@ pub use plan::Plan;
 
 use crate::driver::{self, Driver, Request, SETTLE};
 use crate::process::{self, Setup};
+use crate::report::{Better, Figure, Figures};
 use crate::request::{self, path};
 use crate::subject::Subject;
 use generator::Generator;
@@ -31,8 +32,8 @@ const FILL_STEP: u64 = 500_000;
 /// The limit on the compaction between two rows, which may wait behind all compactions of the first.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(1800);
 
-/// Fills the members, and runs and prints each row. Returns true if all rows hold.
-pub fn run(setup: &Setup, plan: &Plan) -> io::Result<bool> {
+/// Fills the members, and runs each row. Returns the figures, and true if all rows hold.
+pub fn run(setup: &Setup, plan: &Plan) -> io::Result<(Figures, bool)> {
     let needed = plan.disk_bytes() / 1e9;
     let free = process::free_bytes(setup)? as f64 / 1e9;
     if needed > free {
@@ -49,18 +50,21 @@ pub fn run(setup: &Setup, plan: &Plan) -> io::Result<bool> {
         eprintln!("  filled {end} keys in {:.0?}", start.elapsed());
     }
 
-    let mut all_hold = true;
+    let (mut all, mut all_hold) = (Figures::new(), true);
     for (index, row) in plan.rows.iter().enumerate() {
         if index > 0 {
             compact_history(&subject)?;
         }
         thread::sleep(SETTLE);
-        all_hold &= run_row(&mut subject, plan, row)?;
+        let (figures, holds) = run_row(&mut subject, plan, row)?;
+        let of_row = |figure: Figure| Figure { name: format!("{}: {}", row.name, figure.name), ..figure };
+        all.extend(figures.into_iter().map(of_row));
+        all_hold &= holds;
     }
-    Ok(all_hold)
+    Ok((all, all_hold))
 }
 
-fn run_row(subject: &mut Subject, plan: &Plan, row: &Row) -> io::Result<bool> {
+fn run_row(subject: &mut Subject, plan: &Plan, row: &Row) -> io::Result<(Figures, bool)> {
     let tally = Mutex::new(Tally::default());
     let (moves, requested_moves) = mpsc::channel();
     let monitor = Monitor::start(subject)?;
@@ -91,13 +95,13 @@ fn run_row(subject: &mut Subject, plan: &Plan, row: &Row) -> io::Result<bool> {
     ];
     let misses: Vec<&str> = targets.iter().filter(|(_, is_met)| !is_met).map(|(name, _)| *name).collect();
     let verdict = if misses.is_empty() { "holds".into() } else { format!("FAILS: {}", misses.join(", ")) };
-
-    println!("\n{}, {}", subject.leader().program.display(), plan.describe(row));
-    let last = vec![("cores, generator".into(), format!("{own_cores:.2}")), ("verdict".into(), verdict)];
-    for (name, value) in [tally.lines(), returns, monitor.lines(tally.elapsed), last].concat() {
-        println!("  {name:<36}{value}");
+    eprintln!("  {} with {}: {verdict}", row.name, subject.leader().program.display());
+    for error in [generated.err(), restarted.err()].into_iter().flatten() {
+        eprintln!("  {error}");
     }
-    generated.and(restarted).map(|()| misses.is_empty())
+
+    let generator = vec![Figure::new("cores used, generator", own_cores, Better::Neither)];
+    Ok(([tally.figures(), returns, monitor.figures(tally.elapsed), generator].concat(), misses.is_empty()))
 }
 
 /// Removes the history of the last row, which would otherwise burden the next.

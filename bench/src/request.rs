@@ -27,8 +27,6 @@ pub const PATHS: &[&str] = &[
     "/etcdserverpb.Lease/LeaseTimeToLive",
     "/etcdserverpb.Lease/LeaseRevoke",
     "/etcdserverpb.Maintenance/Status",
-    "/etcdserverpb.Cluster/MemberAdd",
-    "/etcdserverpb.Cluster/MemberRemove",
 ];
 
 pub mod path {
@@ -51,8 +49,6 @@ pub mod path {
     pub const LEASE_TIME_TO_LIVE: usize = 16;
     pub const LEASE_REVOKE: usize = 17;
     pub const STATUS: usize = 18;
-    pub const MEMBER_ADD: usize = 19;
-    pub const MEMBER_REMOVE: usize = 20;
 }
 
 pub const VALUE_BYTES: usize = 256;

@@ -2,11 +2,9 @@
 
 use crate::connects;
 use crate::driver::{self, Driver, Measurement, Meter, Request, SETTLE};
-use crate::held;
 use crate::large;
 use crate::load::{Kind, Load, READ_KEYS, Unary, WRITE_KEYS};
 use crate::logins;
-use crate::pauses;
 use crate::process::{Setup, Target};
 use crate::report::{Better, Figure, Figures, MIB};
 use crate::request::{self, RANGE_KEYS, VALUE_BYTES, path};
@@ -19,7 +17,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-/// The put load that the `held` and `memory` loads use for their measurements.
+/// The put load that the `memory` load uses for its measurements.
 const PUTS: Load = Load { kind: Kind::Unary(Unary::Put), connections: 100, clients: 1000 };
 /// A start reads the whole database.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(1200);
@@ -27,7 +25,7 @@ pub const READY_TIMEOUT: Duration = Duration::from_secs(1200);
 /// Runs `load` for `length` and removes the data directory.
 pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
     let mut setup = setup.clone();
-    if matches!(load.kind, Kind::Pauses { .. }) {
+    if matches!(load.kind, Kind::Large { .. }) {
         setup.flags.push("--metrics=extensive".into());
     }
     let setup = &setup;
@@ -56,8 +54,6 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
                     logins::storm(&target, clients, stop)
                 })?
             }
-            Kind::Pauses { keys } => pauses::run(&server, keys, length)?,
-            Kind::Held => held::run(&server, &|| measure(&server, PUTS, length))?,
             _ => figures(&measure(&server, load, length)?),
         };
         server.cluster.stop_all()?;
@@ -93,12 +89,7 @@ fn measure(server: &Subject, load: Load, length: Duration) -> io::Result<Measure
         Kind::Connect { rate } => return connects::run(server, rate, length),
         Kind::Lease => return streams::lease(server, load.connections, load.clients, length),
         Kind::Watch => return streams::watch(server, load.connections, load.clients, length),
-        Kind::Memory { .. }
-        | Kind::Large { .. }
-        | Kind::Held
-        | Kind::Pauses { .. }
-        | Kind::Storm { .. }
-        | Kind::Logins { .. } => {
+        Kind::Memory { .. } | Kind::Large { .. } | Kind::Storm { .. } | Kind::Logins { .. } => {
             unreachable!("have runs of their own")
         }
         Kind::Mixed { rate } => {
@@ -148,24 +139,23 @@ fn next(kind: Unary, numbers: &mut Rng, body: &mut Vec<u8>) -> Request {
 fn figures(measured: &Measurement) -> Figures {
     let operations = measured.operations as f64;
     let seconds = measured.wall.as_secs_f64();
-    let figure = |name, value, better| Figure { name, value, better };
     vec![
-        figure("operations/s", operations / seconds, Better::Higher),
-        figure("p50 µs", measured.latency.quantile_us(0.5), Better::Lower),
-        figure("p99 µs", measured.latency.quantile_us(0.99), Better::Lower),
-        figure("CPU µs/operation", measured.cpu.as_secs_f64() * 1e6 / operations, Better::Lower),
-        figure("serial µs/operation", measured.serial.as_secs_f64() * 1e6 / operations, Better::Lower),
-        figure(
+        Figure::new("operations/s", operations / seconds, Better::Higher),
+        Figure::new("p50 µs", measured.latency.quantile_us(0.5), Better::Lower),
+        Figure::new("p99 µs", measured.latency.quantile_us(0.99), Better::Lower),
+        Figure::new("CPU µs/operation", measured.cpu.as_secs_f64() * 1e6 / operations, Better::Lower),
+        Figure::new("serial µs/operation", measured.serial.as_secs_f64() * 1e6 / operations, Better::Lower),
+        Figure::new(
             "CPU µs/operation, all members",
             measured.all_cpu.as_secs_f64() * 1e6 / operations,
             Better::Lower,
         ),
-        figure("resident MiB", measured.usage.resident as f64 / MIB, Better::Lower),
-        figure("resident anonymous MiB", measured.usage.resident_anonymous as f64 / MIB, Better::Lower),
-        figure("bytes written/operation", measured.written / operations, Better::Lower),
-        figure("failures", measured.failures as f64, Better::Neither),
-        figure("cores used, server", measured.cpu.as_secs_f64() / seconds, Better::Neither),
-        figure("cores used, generator", measured.generator_cpu.as_secs_f64() / seconds, Better::Neither),
+        Figure::new("resident MiB", measured.usage.resident as f64 / MIB, Better::Lower),
+        Figure::new("resident anonymous MiB", measured.usage.resident_anonymous as f64 / MIB, Better::Lower),
+        Figure::new("bytes written/operation", measured.written / operations, Better::Lower),
+        Figure::new("failures", measured.failures as f64, Better::Neither),
+        Figure::new("cores used, server", measured.cpu.as_secs_f64() / seconds, Better::Neither),
+        Figure::new("cores used, generator", measured.generator_cpu.as_secs_f64() / seconds, Better::Neither),
     ]
 }
 
@@ -185,15 +175,14 @@ fn storm(
     let Storm { quiet, during_storm, rate } =
         storm::run(server, &mut driver, load.clients, length, &mut puts, background)?;
     let us = |measured: &Measurement, quantile| measured.latency.quantile_us(quantile);
-    let figure = |name, value, better| Figure { name, value, better };
     Ok(vec![
-        figure("p50 µs of puts, quiet", us(&quiet, 0.5), Better::Lower),
-        figure("p99 µs of puts, quiet", us(&quiet, 0.99), Better::Lower),
-        figure("p50 µs of puts, storm", us(&during_storm, 0.5), Better::Lower),
-        figure("p99 µs of puts, storm", us(&during_storm, 0.99), Better::Lower),
-        figure("p99, storm to quiet", us(&during_storm, 0.99) / us(&quiet, 0.99), Better::Lower),
-        figure(rate_name, rate, Better::Higher),
-        figure("failures", (quiet.failures + during_storm.failures) as f64, Better::Neither),
+        Figure::new("p50 µs of puts, quiet", us(&quiet, 0.5), Better::Lower),
+        Figure::new("p99 µs of puts, quiet", us(&quiet, 0.99), Better::Lower),
+        Figure::new("p50 µs of puts, storm", us(&during_storm, 0.5), Better::Lower),
+        Figure::new("p99 µs of puts, storm", us(&during_storm, 0.99), Better::Lower),
+        Figure::new("p99, storm to quiet", us(&during_storm, 0.99) / us(&quiet, 0.99), Better::Lower),
+        Figure::new(rate_name, rate, Better::Higher),
+        Figure::new("failures", (quiet.failures + during_storm.failures) as f64, Better::Neither),
     ])
 }
 
@@ -213,18 +202,17 @@ fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Resu
     let put = measure_existing_keys(&server, data, true, length)?;
     let get = measure_existing_keys(&server, data, false, length)?;
     server.cluster.stop_all()?;
-    let figure = |name, value, better| Figure { name, value, better };
     let cpu = |measured: &Measurement| measured.cpu.as_secs_f64() * 1e6 / measured.operations as f64;
     Ok(vec![
-        figure("puts/s", rate, Better::Higher),
-        figure("CPU µs/put", filled.cpu.as_secs_f64() * 1e6 / keys as f64, Better::Lower),
-        figure("bytes written/put", written / keys as f64, Better::Lower),
-        figure("resident MiB", filled.resident as f64 / MIB, Better::Lower),
-        figure("resident anonymous MiB", filled.resident_anonymous as f64 / MIB, Better::Lower),
-        figure("resident after restart MiB", restarted.resident as f64 / MIB, Better::Lower),
-        figure("CPU µs/put after restart", cpu(&put), Better::Lower),
-        figure("CPU µs/get after restart", cpu(&get), Better::Lower),
-        figure("resident in the end MiB", get.usage.resident as f64 / MIB, Better::Lower),
+        Figure::new("puts/s", rate, Better::Higher),
+        Figure::new("CPU µs/put", filled.cpu.as_secs_f64() * 1e6 / keys as f64, Better::Lower),
+        Figure::new("bytes written/put", written / keys as f64, Better::Lower),
+        Figure::new("resident MiB", filled.resident as f64 / MIB, Better::Lower),
+        Figure::new("resident anonymous MiB", filled.resident_anonymous as f64 / MIB, Better::Lower),
+        Figure::new("resident after restart MiB", restarted.resident as f64 / MIB, Better::Lower),
+        Figure::new("CPU µs/put after restart", cpu(&put), Better::Lower),
+        Figure::new("CPU µs/get after restart", cpu(&get), Better::Lower),
+        Figure::new("resident in the end MiB", get.usage.resident as f64 / MIB, Better::Lower),
     ])
 }
 

@@ -25,15 +25,6 @@ pub struct Subject {
     leader: usize,
 }
 
-/// Counts of the iterations (turns) of Quorate's main loop: all turns, those that took over 2 ms of CPU time, and those
-/// that took over 5 ms.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Turns {
-    pub all: u64,
-    pub above_2_ms: u64,
-    pub above_5_ms: u64,
-}
-
 impl Subject {
     /// Starts every member on an empty data directory, and calls `ready` to wait for each.
     pub fn new(setup: &Setup, ready: Ready) -> io::Result<Subject> {
@@ -106,14 +97,13 @@ impl Subject {
         written.map_or(f64::NAN, |bytes| bytes as f64 / members.len() as f64)
     }
 
-    /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
-    pub fn turns(&self) -> io::Result<Turns> {
+    /// Counts the turns of the leader's main loop that took over 5 ms of CPU time. Only Quorate with `--metrics=extensive` has any.
+    pub fn long_turns(&self) -> io::Result<u64> {
         let metrics = self.leader().metrics()?;
         let up_to = |seconds: &str| {
             count(&metrics, &format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}}"))
         };
-        let all = up_to("+Inf");
-        Ok(Turns { all, above_2_ms: all - up_to("0.002"), above_5_ms: all - up_to("0.005") })
+        Ok(up_to("+Inf") - up_to("0.005"))
     }
 
     /// The compactions that every member has finished. A member that does not respond counts with 0.

@@ -251,13 +251,12 @@ impl Plan {
     fn judge(&self, tally: &Tally) -> (Figures, bool) {
         let p99_ms = tally.latencies.each_ref().map(|latencies| latencies.quantile_us(0.99) / 1e3);
         let failures: u64 = tally.failures.iter().sum();
-        let figure = |name, value, better| Figure { name, value, better };
         let mut figures = vec![
-            figure("p99 of the others alone, ms", p99_ms[0], Better::Lower),
-            figure("p99 beside the runaways, ms", p99_ms[1], Better::Lower),
-            figure("p99 during restarts, ms", p99_ms[2], Better::Lower),
-            figure("failed calls beside the runaways", tally.failures[1] as f64, Better::Neither),
-            figure("failed calls during restarts", tally.failures[2] as f64, Better::Neither),
+            Figure::new("p99 of the others alone, ms", p99_ms[0], Better::Lower),
+            Figure::new("p99 beside the runaways, ms", p99_ms[1], Better::Lower),
+            Figure::new("p99 during restarts, ms", p99_ms[2], Better::Lower),
+            Figure::new("failed calls beside the runaways", tally.failures[1] as f64, Better::Neither),
+            Figure::new("failed calls during restarts", tally.failures[2] as f64, Better::Neither),
         ];
 
         let mut holds = failures == 0 && p99_ms[1] <= 2.0 * p99_ms[0];
@@ -265,7 +264,7 @@ impl Plan {
             for (name, bytes) in runaway.figures.into_iter().zip(stored) {
                 let share = bytes as f64 / self.limit_bytes as f64;
                 holds &= (0.8..=1.25).contains(&share);
-                figures.push(figure(name, share, Better::Neither));
+                figures.push(Figure::new(name, share, Better::Neither));
             }
         }
         (figures, holds)

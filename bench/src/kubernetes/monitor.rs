@@ -96,21 +96,20 @@ impl<'a> Monitor<'a> {
     pub fn figures(&self, calls: u64) -> Figures {
         let cpu = self.last.cpu - self.first.cpu;
         let [members, generator] = self.cores();
-        let figure = |name, value, better| Figure { name, value, better };
-        let size = |name, bytes| figure(name, self.mib_per_member(bytes), Better::Lower);
+        let size = |name, bytes| Figure::new(name, self.mib_per_member(bytes), Better::Lower);
         vec![
-            figure("seconds measured", self.elapsed.as_secs_f64(), Better::Neither),
-            figure("CPU s, all members", cpu.as_secs_f64(), Better::Lower),
-            figure(
+            Figure::new("seconds measured", self.elapsed.as_secs_f64(), Better::Neither),
+            Figure::new("CPU s, all members", cpu.as_secs_f64(), Better::Lower),
+            Figure::new(
                 "CPU µs/answered call, all members",
                 cpu.as_secs_f64() * 1e6 / calls as f64,
                 Better::Lower,
             ),
-            figure("cores used, all members", members, Better::Lower),
-            figure("cores used, generator", generator, Better::Neither),
+            Figure::new("cores used, all members", members, Better::Lower),
+            Figure::new("cores used, generator", generator, Better::Neither),
             size("peak resident MiB/member", self.peak_sizes[0]),
             size("peak anonymous MiB/member", self.peak_sizes[1]),
-            figure(
+            Figure::new(
                 "written MiB/member",
                 (self.last.written_per_member - self.first.written_per_member) / MIB,
                 Better::Lower,

@@ -160,18 +160,13 @@ impl Tally {
             ("unanswered calls", self.unanswered),
             ("wrong or missing events", self.watch_faults),
         ];
-        let mut figures = counts
-            .map(|(name, count)| Figure { name, value: count as f64, better: Better::Neither })
-            .to_vec();
+        let mut figures =
+            counts.map(|(name, count)| Figure::new(name, count as f64, Better::Neither)).to_vec();
         let value = self.last_slow.as_secs_f64();
-        figures.push(Figure { name: "last slow call ended, s", value, better: Better::Lower });
+        figures.push(Figure::new("last slow call ended, s", value, Better::Lower));
         for (names, latency) in LABELS.into_iter().zip(&self.latencies) {
             for (name, quantile) in names.into_iter().zip(QUANTILES) {
-                figures.push(Figure {
-                    name,
-                    value: latency.quantile_us(quantile) / 1e3,
-                    better: Better::Lower,
-                });
+                figures.push(Figure::new(name, latency.quantile_us(quantile) / 1e3, Better::Lower));
             }
         }
         figures

@@ -3,9 +3,9 @@
 //! A restart resets a member's counters. All totals are therefore sums of differences between samples of one process,
 //! and a member is sampled once more just before it stops.
 
-use super::tally::{Line, Tally};
+use super::tally::Tally;
 use crate::process::{self, Threads};
-use crate::report::MIB;
+use crate::report::{Better, Figure, Figures, MIB};
 use crate::subject::Subject;
 use kit::{Metrics, http::Endpoint, usage};
 use std::collections::BTreeMap;
@@ -207,33 +207,32 @@ impl Monitor {
         [0, 1].map(|way| self.probes().map(|probe| probe.totals.snapshots[way]).sum())
     }
 
-    pub fn lines(&self, elapsed: Duration) -> Vec<Line> {
+    pub fn figures(&self, elapsed: Duration) -> Figures {
         let [sent, received] = self.snapshots();
-        let mut lines = vec![("snapshots".into(), format!("{sent} sent, {received} received"))];
-        for probe in self.probes().filter(|probe| !probe.totals.errors.is_empty()) {
-            lines.push((format!("errors of puts at {}", probe.name), format!("{:.0?}", probe.totals.errors)));
-        }
+        let mut figures = vec![
+            Figure::new("snapshots sent", sent, Better::Neither),
+            Figure::new("snapshots received", received, Better::Neither),
+        ];
         for probe in self.probes() {
-            lines.push((
-                format!("compactions of {}, s", probe.name),
-                format!("{:.1?}", probe.totals.compaction_seconds),
-            ));
+            let Probe { name, totals, peaks: [memory, file], .. } = &*probe;
+            let mut add = |label: &str, value| {
+                figures.push(Figure::new(format!("{name}, {label}"), value, Better::Lower))
+            };
+            totals
+                .errors
+                .iter()
+                .for_each(|(code, count)| add(&format!("puts that failed as {code}"), *count));
+            add("longest compaction, s", totals.compaction_seconds.iter().copied().fold(f64::NAN, f64::max));
+            add("peak database file GB", *file as f64 / 1e9);
+            add("peak resident MiB", *memory as f64 / MIB);
+            add("cores used", totals.cpu.div_duration_f64(elapsed));
         }
-
-        let each =
-            |figure: &dyn Fn(&Probe) -> f64| self.probes().map(|probe| figure(&probe)).collect::<Vec<_>>();
-        let files = each(&|probe| probe.peaks[1] as f64 / 1e9);
-        let memory = each(&|probe| probe.peaks[0] as f64 / MIB);
-        let cores = each(&|probe| probe.totals.cpu.div_duration_f64(elapsed));
-        lines.push(("peak database file GB".into(), format!("{files:.2?}")));
-        lines.push(("peak resident MiB".into(), format!("{memory:.0?}")));
-        lines.extend(self.leader_lines());
-        lines.push(("cores, members".into(), format!("{cores:.2?}")));
-        lines
+        figures.extend(self.leader_figures());
+        figures
     }
 
     /// The leader's CPU time for each write: in total, and by thread with the busiest first.
-    fn leader_lines(&self) -> Vec<Line> {
+    fn leader_figures(&self) -> Figures {
         let mut writes = 0.0;
         let mut cpu = Duration::ZERO;
         let mut threads = BTreeMap::<String, Duration>::new();
@@ -241,7 +240,7 @@ impl Monitor {
             writes += probe.totals.leader_writes;
             cpu += probe.totals.leader_cpu;
             for (name, cpu) in &probe.totals.leader_threads {
-                *threads.entry(format!("  {name}")).or_default() += *cpu;
+                *threads.entry(format!("CPU µs/write, thread {name}")).or_default() += *cpu;
             }
         }
 
@@ -252,7 +251,7 @@ impl Monitor {
         let per_write = times.into_iter().map(|(name, cpu)| (name, cpu.as_secs_f64() * 1e6 / writes));
         per_write
             .filter(|(_, us)| *us >= THREAD_US_MIN)
-            .map(|(name, us)| (name, format!("{us:.2}")))
+            .map(|(name, us)| Figure::new(name, us, Better::Lower))
             .collect()
     }
 

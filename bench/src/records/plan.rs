@@ -3,7 +3,7 @@
 use crate::options::{number, select};
 use crate::request::{KEYS_MAX, VALUE_BYTES};
 use arguments::Arguments;
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 pub const MEMBERS: usize = 3;
 /// The bytes that a revision takes in the database beside its value, with the unused part of its page.
@@ -11,7 +11,7 @@ const ROW_OVERHEAD_BYTES: f64 = 130.0;
 
 #[derive(Debug)]
 pub struct Row {
-    name: String,
+    pub name: String,
     /// The writes go to random keys below this number.
     pub keys: u64,
 }
@@ -30,8 +30,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub const OPTIONS: [&str; 7] =
-        ["keys", "hot-keys", "value-bytes", "rate", "watchers", "compact-seconds", "rows"];
+    pub const OPTIONS: [&str; 8] =
+        ["keys", "hot-keys", "value-bytes", "rate", "watchers", "compact-seconds", "rows", "pairs"];
 
     pub fn parse(given: &Arguments, length: Duration) -> Result<Plan, String> {
         let keys = number(given, "keys", 10_000_000, 1..=KEYS_MAX - 1)?;
@@ -54,9 +54,11 @@ impl Plan {
         let revisions = self.keys as f64 + self.rate * self.length.as_secs_f64();
         2.0 * MEMBERS as f64 * revisions * (self.value_bytes as f64 + ROW_OVERHEAD_BYTES)
     }
+}
 
-    pub fn describe(&self, row: &Row) -> String {
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         let Plan { keys, value_bytes, rate, .. } = self;
-        format!("{}: {rate} writes/s of {value_bytes} bytes, to {} of {keys} keys", row.name, row.keys)
+        write!(f, "{rate} writes/s of {value_bytes} bytes, with {keys} keys")
     }
 }

@@ -3,10 +3,10 @@
 use super::generator::Move;
 use super::monitor::Monitor;
 use super::plan::{MEMBERS, Plan};
-use super::tally::Line;
 use crate::connection::Connection;
 use crate::driver;
 use crate::process::Target;
+use crate::report::{Better, Figure, Figures};
 use crate::request::PATHS;
 use crate::subject::Subject;
 use std::sync::mpsc::{self, Sender};
@@ -19,13 +19,13 @@ const SHARES: [f64; MEMBERS] = [95.0 / 600.0, 235.0 / 600.0, 435.0 / 600.0];
 /// The longest wait for a member's return. kubeadm's startup probe gives up earlier.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Adds a line to `returns` for each restart, and waits for the end of the row. Dropping `moves` then ends the load.
+/// Adds the times of each restart to `returns`, and waits for the end of the row. Dropping `moves` then ends the load.
 pub fn run(
     subject: &mut Subject,
     plan: &Plan,
     monitor: &Monitor,
     moves: Sender<Move>,
-    returns: &mut Vec<Line>,
+    returns: &mut Figures,
 ) -> io::Result<()> {
     let start = Instant::now();
     let targets = subject.targets().to_vec();
@@ -51,9 +51,9 @@ pub fn run(
         driver::wait_for_read(member, &targets[index], RETURN_TIMEOUT)?;
 
         let [stop, serve] = [starting - stopping, starting.elapsed()].map(|time| time.as_secs_f64());
-        let times = format!("stops in {stop:.1} s, serves {serve:.1} s after its start");
-        note(format!("{} {times}", member.name));
-        returns.push((format!("return of {}, a {role}", member.name), times));
+        note(format!("{} has stopped in {stop:.1} s, and serves {serve:.1} s after its start", member.name));
+        returns.push(Figure::new(format!("restart {turn}, s to stop"), stop, Better::Lower));
+        returns.push(Figure::new(format!("restart {turn}, s to serve"), serve, Better::Lower));
         move_client(&moves, plan, index, &targets[index])?;
     }
 

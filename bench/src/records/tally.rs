@@ -1,10 +1,8 @@
 //! Counts the calls and events of a row, in total and since the last progress line.
 
 use crate::histogram::Histogram;
+use crate::report::{Better, Figure, Figures};
 use std::{mem, time::Duration};
-
-/// A line of the report: a label, and its figures.
-pub type Line = (String, String);
 
 #[derive(Debug, Default)]
 pub struct Period {
@@ -57,15 +55,26 @@ impl Tally {
         format!("{rate:.0} writes/s, {failures} failed; {latency}; watchers: {lag}")
     }
 
-    pub fn lines(&self) -> Vec<Line> {
-        let rate = self.all.writes as f64 / self.elapsed.as_secs_f64();
-        vec![
-            ("acknowledged writes/s".into(), format!("{rate:.0} for {:.0?}", self.elapsed)),
-            ("failed or unanswered calls".into(), self.all.failures.to_string()),
-            ("write".into(), self.all.latency.to_string()),
-            ("write to watcher".into(), self.all.lag.to_string()),
-            ("wrong or missing events".into(), self.wrong_events.to_string()),
-            ("compactions requested".into(), self.compactions.to_string()),
-        ]
+    pub fn figures(&self) -> Figures {
+        let mut figures = vec![
+            Figure::new(
+                "acknowledged writes/s",
+                self.all.writes as f64 / self.elapsed.as_secs_f64(),
+                Better::Higher,
+            ),
+            Figure::new("failed or unanswered calls", self.all.failures as f64, Better::Neither),
+            Figure::new("wrong or missing events", self.wrong_events as f64, Better::Neither),
+            Figure::new("compactions requested", self.compactions as f64, Better::Neither),
+        ];
+        for (name, times) in [("write", &self.all.latency), ("write to watcher", &self.all.lag)] {
+            for (label, quantile) in [("p50", 0.5), ("p99", 0.99), ("max", 1.0)] {
+                figures.push(Figure::new(
+                    format!("{name}, {label} ms"),
+                    times.quantile_us(quantile) / 1e3,
+                    Better::Lower,
+                ));
+            }
+        }
+        figures
     }
 }

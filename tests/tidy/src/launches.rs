@@ -6,8 +6,9 @@
 use crate::Tree;
 
 /// Prefixes of the paths that may launch members, each with its reason.
-const EXCEPTIONS: [(&str, &str); 4] = [
+const EXCEPTIONS: [(&str, &str); 5] = [
     ("tests/kit/", "the kit itself"),
+    ("bench/survey/", "it is written in Go, and times a member's start"),
     ("tests/tidy/src/launches.rs", "the planted violations"),
     ("tests/packaging/", "the subject is how systemd, the packaged scripts and the image start a member"),
     ("tests/system/compatibility/manual.py", "the manual's examples run as written"),
