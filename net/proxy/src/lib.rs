@@ -63,14 +63,18 @@ pub fn run(arguments: &[String], process: Process) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn start(proxy: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+fn start(proxy: impl Future<Output = Result<(), Failure>> + Send + 'static) -> Result<(), Failure> {
+    // A call passes through several tasks, and each may wake an idle thread. Those wake-ups cost as much as the call.
+    let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(threads)
         .enable_all()
         .thread_stack_size(proto::txn::STACK_BYTES)
         .build()
         .map_err(notation::os_context("start the event loop"))
         .map_err(Failure::error)?;
-    runtime.block_on(proxy)
+    // As a task, the loop that accepts connections needs no thread of its own.
+    runtime.block_on(runtime.spawn(proxy)).map_err(Failure::error)?
 }
 
 /// Writes `text`, ignoring errors such as a closed pipe.

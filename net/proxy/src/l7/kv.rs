@@ -1,20 +1,22 @@
-//! The KV service. Serializable reads are served from a cache; linearizable reads only fill it.
+//! The KV service. Serializable reads are served from a cache. Any other call drops the cached responses for its keys,
+//! so that a client's next read is at least as fresh.
 
 mod cache;
 
-use super::{keys::written_by, leasing::Leasing, store::Store};
+use super::{
+    keys::{read_by, written_by},
+    leasing::Leasing,
+    store::Store,
+};
 use crate::{
     metrics,
     serve::grpc::{Caller, clientv3_status},
 };
 use bytes::Bytes;
-use cache::{Cache, Query, Read};
-use client::Raw;
+use cache::{Cache, Query};
+use client::{Error, Raw, method::Rpc};
 use prost::Message;
-use proto::etcdserverpb::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
-};
+use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
 use proto::keys::KeyRange;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -34,97 +36,87 @@ impl Kv {
     }
 
     pub async fn range(&self, caller: Caller, request: RangeRequest) -> Result<Raw, Status> {
-        let query = query(&caller, &request);
-        if request.serializable {
-            if let Some(cached) = self.cache.get(&query) {
-                metrics::CACHE_HITS.add(1);
-                return Ok(Raw(cached));
-            }
-            metrics::CACHE_MISSES.add(1);
+        if !request.serializable {
+            let _fresh = self.invalidate(vec![KeyRange::new(request.key.clone(), request.range_end.clone())]);
+            return self.read(&caller, request).await;
         }
 
-        let read = self.cache.begin_read(query);
-        let response = match &self.leasing {
-            Some(leasing) => leasing.range(&caller, request).await.map(|response| response.encode_to_vec()),
-            None => self.store.range_encoded(&caller, request).await,
-        };
-        let response = response.map_err(|error| clientv3_status(&error))?;
+        let query =
+            Query::new(&request, caller.token.as_ref().map(AsciiMetadataValue::as_bytes), Instant::now());
+        if let Some(cached) = self.cache.get(&query) {
+            metrics::CACHE_HITS.add(1);
+            return Ok(Raw(cached));
+        }
+        metrics::CACHE_MISSES.add(1);
 
-        let cached = read.finish(response);
+        let read = self.cache.begin_read(query);
+        let Raw(response) = self.read(&caller, request).await?;
+        let cached = read.finish(response.into());
         self.update_metric();
         Ok(Raw(cached))
     }
 
-    pub async fn put(&self, caller: Caller, request: PutRequest) -> Result<PutResponse, Status> {
-        let _written = self.begin_write(vec![KeyRange::one(request.key.clone())]);
-        let response = match &self.leasing {
-            Some(leasing) => leasing.put(&caller, request).await,
-            None => self.store.put(&caller, request).await,
-        };
-        response.map_err(|error| clientv3_status(&error))
-    }
-
-    pub async fn delete(
-        &self,
-        caller: Caller,
-        request: DeleteRangeRequest,
-    ) -> Result<DeleteRangeResponse, Status> {
-        let _written = self.begin_write(vec![KeyRange::new(request.key.clone(), request.range_end.clone())]);
-        let response = match &self.leasing {
-            Some(leasing) => leasing.delete(&caller, request).await,
-            None => self.store.delete(&caller, request).await,
-        };
-        response.map_err(|error| clientv3_status(&error))
-    }
-
-    pub async fn txn(&self, caller: Caller, request: TxnRequest) -> Result<TxnResponse, Status> {
-        // Invalidate the compared keys, so that the client's next read is at least as fresh as the comparison.
-        for compare in &request.compare {
-            self.cache.invalidate(&KeyRange::new(compare.key.clone(), compare.range_end.clone()));
+    async fn read(&self, caller: &Caller, request: RangeRequest) -> Result<Raw, Status> {
+        match &self.leasing {
+            Some(leasing) => encoded(leasing.range(caller, request).await),
+            None if self.store.rewrites() => encoded(self.store.range(caller, request).await),
+            None => self.pass_on(caller, Rpc::Range, request).await,
         }
-
-        let _written = self.begin_write(written_by(&request));
-        let reads = self.begin_reads(&caller, &request);
-        let response = match &self.leasing {
-            Some(leasing) => leasing.txn(&caller, request).await,
-            None => self.store.txn(&caller, request).await,
-        };
-        let response = response.map_err(|error| clientv3_status(&error))?;
-
-        reads.finish(&response);
-        Ok(response)
     }
 
-    pub async fn compact(
-        &self,
-        caller: Caller,
-        request: CompactionRequest,
-    ) -> Result<CompactionResponse, Status> {
-        // A cached response for any key may be of a revision that is compacted.
-        let _written = self.begin_write(vec![KeyRange::new(Bytes::new(), Bytes::from_static(b"\0"))]);
-        self.store.compact(&caller, request).await.map_err(|error| clientv3_status(&error))
+    pub async fn put(&self, caller: Caller, request: PutRequest) -> Result<Raw, Status> {
+        let _fresh = self.invalidate(vec![KeyRange::one(request.key.clone())]);
+        match &self.leasing {
+            Some(leasing) => encoded(leasing.put(&caller, request).await),
+            None if self.store.rewrites() => encoded(self.store.put(&caller, request).await),
+            None => self.pass_on(&caller, Rpc::Put, request).await,
+        }
     }
 
-    fn begin_reads<'a>(&'a self, caller: &'a Caller, txn: &TxnRequest) -> TxnReads<'a> {
-        let begin = |RequestOp { request }: &RequestOp| match request {
-            Some(Request::RequestRange(range)) => {
-                Operation::Range(self.cache.begin_read(query(caller, range)))
+    pub async fn delete(&self, caller: Caller, request: DeleteRangeRequest) -> Result<Raw, Status> {
+        let _fresh = self.invalidate(vec![KeyRange::new(request.key.clone(), request.range_end.clone())]);
+        match &self.leasing {
+            Some(leasing) => encoded(leasing.delete(&caller, request).await),
+            None if self.store.rewrites() => encoded(self.store.delete(&caller, request).await),
+            None => self.pass_on(&caller, Rpc::DeleteRange, request).await,
+        }
+    }
+
+    pub async fn txn(&self, caller: Caller, request: TxnRequest) -> Result<Raw, Status> {
+        let _fresh = self.invalidate([read_by(&request), written_by(&request)].concat());
+        match &self.leasing {
+            Some(leasing) => encoded(leasing.txn(&caller, request).await),
+            None if self.store.rewrites() => encoded(self.store.txn(&caller, request).await),
+            None => {
+                // The decoded form of a long transaction takes much more memory.
+                let encoded = Raw::of(&request);
+                drop(request);
+                self.pass_on(&caller, Rpc::Txn, encoded).await
             }
-            Some(Request::RequestTxn(txn)) => Operation::Txn(self.begin_reads(caller, txn)),
-            _ => Operation::Write,
-        };
-        TxnReads {
-            success: txn.success.iter().map(begin).collect(),
-            failure: txn.failure.iter().map(begin).collect(),
         }
     }
 
-    /// Invalidates `keys` now and again when the guard is dropped, since reads during the write may cache old values.
-    fn begin_write(&self, keys: Vec<KeyRange>) -> WriteGuard<'_> {
+    pub async fn compact(&self, caller: Caller, request: CompactionRequest) -> Result<Raw, Status> {
+        // A cached response for any key may be of a revision that is compacted.
+        let _fresh = self.invalidate(vec![KeyRange::new(Bytes::new(), Bytes::from_static(b"\0"))]);
+        self.pass_on(&caller, Rpc::Compact, request).await
+    }
+
+    async fn pass_on(
+        &self,
+        caller: &Caller,
+        rpc: Rpc,
+        request: impl Message + Clone + Default + 'static,
+    ) -> Result<Raw, Status> {
+        self.store.pass_on(caller, rpc, request).await.map_err(|error| clientv3_status(&error))
+    }
+
+    /// Invalidates `keys` now and again when the guard is dropped, since reads during the call may cache older values.
+    fn invalidate(&self, keys: Vec<KeyRange>) -> Invalidation<'_> {
         for range in &keys {
             self.cache.invalidate(range);
         }
-        WriteGuard { kv: self, keys }
+        Invalidation { kv: self, keys }
     }
 
     fn update_metric(&self) {
@@ -132,13 +124,13 @@ impl Kv {
     }
 }
 
-/// Invalidates its keys when the write completes or its client cancels it.
-struct WriteGuard<'a> {
+/// Invalidates its keys when the call completes or its client cancels it.
+struct Invalidation<'a> {
     kv: &'a Kv,
     keys: Vec<KeyRange>,
 }
 
-impl Drop for WriteGuard<'_> {
+impl Drop for Invalidation<'_> {
     fn drop(&mut self) {
         for range in &self.keys {
             self.kv.cache.invalidate(range);
@@ -147,34 +139,6 @@ impl Drop for WriteGuard<'_> {
     }
 }
 
-/// The reads in flight of both branches of a transaction, in the order of its operations.
-struct TxnReads<'a> {
-    success: Vec<Operation<'a>>,
-    failure: Vec<Operation<'a>>,
-}
-
-enum Operation<'a> {
-    Range(Read<'a>),
-    Txn(TxnReads<'a>),
-    Write,
-}
-
-impl TxnReads<'_> {
-    /// Caches the range responses of the branch that has run.
-    fn finish(self, response: &TxnResponse) {
-        let operations = if response.succeeded { self.success } else { self.failure };
-        for (operation, ResponseOp { response }) in operations.into_iter().zip(&response.responses) {
-            match (operation, response) {
-                (Operation::Range(read), Some(Response::ResponseRange(range))) => {
-                    read.finish(range.encode_to_vec());
-                }
-                (Operation::Txn(reads), Some(Response::ResponseTxn(txn))) => reads.finish(txn),
-                _ => {}
-            }
-        }
-    }
-}
-
-fn query<'a>(caller: &'a Caller, request: &RangeRequest) -> Query<'a> {
-    Query::new(request, caller.token.as_ref().map(AsciiMetadataValue::as_bytes), Instant::now())
+fn encoded(response: Result<impl Message, Error>) -> Result<Raw, Status> {
+    response.map(|response| Raw::of(&response)).map_err(|error| clientv3_status(&error))
 }

@@ -8,7 +8,7 @@ use crate::serve::{
     grpc::{self, Caller},
     shape::with_go_status,
 };
-use client::method::Rpc;
+use client::{Raw, method::Rpc};
 use http::{StatusCode, Version, header::CONTENT_TYPE};
 use proto::etcdserverpb as pb;
 use std::sync::Arc;
@@ -76,7 +76,10 @@ impl Services {
                 grpc::streaming(request, work).await
             }
             Rpc::LeaseTimeToLive => {
-                grpc::unary(request, |caller, lease| services.leases.time_to_live(caller, lease)).await
+                let handle = |caller, lease| async move {
+                    Ok(Raw::of(&services.leases.time_to_live(caller, lease).await?))
+                };
+                grpc::unary(request, handle).await
             }
             Rpc::LeaseKeepAlive => {
                 let own = Arc::clone(&self);
@@ -89,7 +92,7 @@ impl Services {
             Rpc::MemberPromote => Status::unknown("not implemented").into_http(),
             Rpc::MemberList if self.cluster.is_some() => {
                 let members = |_: Caller, _: pb::MemberListRequest| async move {
-                    Ok::<_, Status>(services.cluster.as_ref().map(Cluster::members).unwrap_or_default())
+                    Ok(Raw::of(&services.cluster.as_ref().map(Cluster::members).unwrap_or_default()))
                 };
                 grpc::unary(request, members).await
             }

@@ -9,10 +9,10 @@ use client::{
     Code, Error, EtcdError, Raw,
     method::{self, Rpc, Unary},
 };
-use prost::Message as _;
+use prost::Message;
 use proto::etcdserverpb::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+    DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+    TxnRequest, TxnResponse,
 };
 use std::{
     sync::{
@@ -74,14 +74,17 @@ impl Store {
         Ok(self.namespace.strip_range(response))
     }
 
-    /// Like [`Store::range`], but returns the encoded response, and decodes it only if it must be checked or rewritten.
-    pub async fn range_encoded(&self, caller: &Caller, request: RangeRequest) -> Result<Vec<u8>, Error> {
-        if self.newest.is_some() || !self.namespace.is_empty() {
-            return Ok(self.range(caller, request).await?.encode_to_vec());
-        }
-        let Raw(body) =
-            self.upstream.call(caller, &Unary::<RangeRequest, Raw>::of(Rpc::Range), request).await?;
-        Ok(body.into())
+    /// True if a response may have to be checked or changed. Otherwise [`Store::pass_on`] can stand in for the other calls.
+    pub fn rewrites(&self) -> bool {
+        self.newest.is_some() || !self.namespace.is_empty()
+    }
+
+    /// Makes a call, and returns its response without decoding it.
+    pub async fn pass_on<Req>(&self, caller: &Caller, rpc: Rpc, request: Req) -> Result<Raw, Error>
+    where
+        Req: Message + Clone + Default + 'static,
+    {
+        self.upstream.call(caller, &Unary::of(rpc), request).await
     }
 
     pub async fn put(&self, caller: &Caller, mut request: PutRequest) -> Result<PutResponse, Error> {
@@ -110,19 +113,11 @@ impl Store {
         drop(request);
 
         // prost alone would fail on the response to a deep transaction, which has been applied by then.
-        let Raw(body) = self.upstream.call(caller, &Unary::<Raw, Raw>::of(Rpc::Txn), encoded).await?;
+        let Raw(body) = self.pass_on(caller, Rpc::Txn, encoded).await?;
         let mut response = proto::txn::decode_response(body)
             .map_err(|error| Error::Status { code: Code::Internal, message: error.to_string() })?;
         self.namespace.strip_txn(&mut response);
         Ok(response)
-    }
-
-    pub async fn compact(
-        &self,
-        caller: &Caller,
-        request: CompactionRequest,
-    ) -> Result<CompactionResponse, Error> {
-        self.upstream.call(caller, &method::COMPACT, request).await
     }
 
     /// Rejects an empty key, which the cluster cannot detect once the prefix is added.

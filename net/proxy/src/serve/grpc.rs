@@ -65,18 +65,15 @@ fn framing<Req: Message + Default + 'static>(request: &Request) -> Grpc<ProstCod
     if is_compressed(request) { grpc.send_compressed(Gzip) } else { grpc }
 }
 
-/// Serves a unary call with `handler`.
-pub async fn unary<Req, Resp, F>(request: Request, handler: impl Fn(Caller, Req) -> F + Sync) -> Response
+/// Serves a unary call with `handler`, which returns the encoded response.
+pub async fn unary<Req, F>(request: Request, handler: impl Fn(Caller, Req) -> F + Sync) -> Response
 where
     Req: Message + Default + 'static,
-    Resp: Message + 'static,
-    F: Future<Output = Result<Resp, Status>> + Send,
+    F: Future<Output = Result<Raw, Status>> + Send,
 {
     unary_encoded(request, &|caller, body| {
         let response = Req::decode(body.0).map(|request| handler(caller, request));
-        Box::pin(async move {
-            Ok(Raw::of(&response.map_err(|error| Status::internal(error.to_string()))?.await?))
-        })
+        Box::pin(async move { response.map_err(|error| Status::internal(error.to_string()))?.await })
     })
     .await
 }
