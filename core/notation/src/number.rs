@@ -1,10 +1,10 @@
 //! Parses integers and booleans, and formats floats, as Go's `strconv` does.
 
 use crate::quote;
-use std::fmt;
+use std::{fmt, ops::Range};
 
-/// Go's `g` format uses scientific notation for numbers with at least this decimal exponent.
-const FLOAT_EXPONENT_MIN: i32 = 6;
+/// Go's `g` format uses scientific notation for the numbers outside this range, except for 0.
+const PLAIN_FLOATS: Range<f64> = 1e-4..1e6;
 
 /// A parse error that displays like Go's: `strconv.ParseInt: parsing "x": invalid syntax`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,14 +115,14 @@ pub fn float_text(value: f64) -> String {
         return if value > 0.0 { "+Inf" } else { "-Inf" }.to_string();
     }
 
+    if value == 0.0 || PLAIN_FLOATS.contains(&value.abs()) {
+        return value.to_string();
+    }
+
     let scientific = format!("{value:e}");
     let (mantissa, exponent) = scientific.split_once('e').expect("the e form has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is an integer");
-    if !(-4..FLOAT_EXPONENT_MIN).contains(&exponent) {
-        let sign = if exponent < 0 { '-' } else { '+' };
-        return format!("{mantissa}e{sign}{:02}", exponent.abs());
-    }
-    format!("{value}")
+    format!("{mantissa}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs())
 }
 
 #[cfg(test)]

@@ -111,10 +111,11 @@ impl GrpcMetrics {
 
         let mut codes: Vec<(usize, &str)> = code::GO_NAMES.into_iter().enumerate().collect();
         codes.sort_unstable_by_key(|(_, name)| *name);
+        let methods = Vec::from_iter(self.methods.iter().map(|method| (method, method.labels())));
         for (code, code_name) in codes {
-            for method in self.methods.iter().filter(|method| method.shows(&method.handled[code])) {
-                let labels = format!("{},{}", label_text(&["grpc_code"], &[code_name]), method.labels());
-                method.handled[code].write(NAME, &labels, &mut out);
+            let code_label = label_text(&["grpc_code"], &[code_name]);
+            for (method, labels) in methods.iter().filter(|(method, _)| method.shows(&method.handled[code])) {
+                method.handled[code].write(NAME, &[&code_label, ",", labels].concat(), &mut out);
             }
         }
         (NAME, out)

@@ -1,7 +1,9 @@
 //! Prometheus' text format.
 
 use notation::float_text;
-use std::fmt::Write;
+
+/// Room for the usual labels of a series.
+const LABEL_TEXT_BYTES: usize = 128;
 
 /// Appends the `# HELP` and `# TYPE` lines.
 pub fn head(out: &mut String, name: &str, help: &str, kind: &str) {
@@ -11,21 +13,25 @@ pub fn head(out: &mut String, name: &str, help: &str, kind: &str) {
 
 /// `name="value"` pairs, joined by commas.
 pub fn label_text<V: AsRef<str>>(names: &[&str], values: &[V]) -> String {
-    let pair = |(name, value): (&&str, &V)| {
-        let value = value.as_ref().replace('\\', "\\\\").replace('\n', "\\n").replace('"', "\\\"");
-        format!("{name}=\"{value}\"")
-    };
-    names.iter().zip(values).map(pair).collect::<Vec<_>>().join(",")
+    let mut text = String::with_capacity(LABEL_TEXT_BYTES);
+    for (name, value) in names.iter().zip(values) {
+        text.extend([if text.is_empty() { "" } else { "," }, name, "=\""]);
+        for character in value.as_ref().chars() {
+            match character {
+                '\\' | '"' => text.extend(['\\', character]),
+                '\n' => text.push_str("\\n"),
+                _ => text.push(character),
+            }
+        }
+        text.push('"');
+    }
+    text
 }
 
 /// Appends one sample line: `name{labels} value`. `labels` is a [`label_text`].
 pub fn sample(out: &mut String, name: &str, labels: &str, value: f64) {
-    let value = float_text(value);
-    let written = match labels {
-        "" => writeln!(out, "{name} {value}"),
-        _ => writeln!(out, "{name}{{{labels}}} {value}"),
-    };
-    written.expect("writing to a String cannot fail");
+    let [open, close] = if labels.is_empty() { ["", " "] } else { ["{", "} "] };
+    out.extend([name, open, labels, close, &float_text(value), "\n"]);
 }
 
 /// Renders a family with one sample, whose value is measured for this scrape.

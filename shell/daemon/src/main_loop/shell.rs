@@ -102,6 +102,25 @@ pub struct Workers {
 }
 
 impl Shell {
+    /// Prepares a scrape: copies the values that other components keep into the metrics.
+    fn copy_metrics(&mut self, server: &Server) {
+        let Shell { clients, peers, metrics, config, .. } = self;
+        observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
+        observe::gauges(metrics, server.member(), &clients.rpc, config);
+        metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
+        observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now());
+        auto::observe(server.autopilot(), metrics);
+        damage::observe(server, metrics);
+        observe::returns(metrics, server.member());
+        observe::memory(metrics, server.api(), &clients.rpc, config);
+        observe::handovers(metrics, server.upkeep());
+        observe::calls(metrics, server.api(), self.timer.slow_applies);
+        if let Some(age_ms) = server.api().compaction_refused_ms(self.clock.now()) {
+            metrics.compaction_refused_age.with([]).set((age_ms / 1000) as i64);
+        }
+        observe::limits(metrics, server.member());
+    }
+
     /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_at`.
     pub fn wait_until(&mut self, wake_at: Time) -> io::Result<()> {
         let now = self.clock.now();
@@ -249,29 +268,11 @@ impl Driver for Shell {
     }
 
     fn http_requests(&mut self, server: &mut Server) {
-        let Shell { clients, workers, peers, metrics, config, .. } = self;
-        if clients.http.is_empty() {
-            return;
+        if self.clients.http.iter().any(|(.., request)| request.path == "/metrics") {
+            self.copy_metrics(server);
         }
 
-        // A request may be a scrape, so copy the values that other components keep.
-        observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
-        observe::gauges(metrics, server.member(), &clients.rpc, config);
-        metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
-        observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now());
-        auto::observe(server.autopilot(), metrics);
-        damage::observe(server, metrics);
-        observe::returns(metrics, server.member());
-        observe::memory(metrics, server.api(), &clients.rpc, config);
-        observe::handovers(metrics, server.upkeep());
-        observe::calls(metrics, server.api(), self.timer.slow_applies);
-        if let Some(age_ms) = server.api().compaction_refused_ms(self.clock.now()) {
-            metrics.compaction_refused_age.with([]).set((age_ms / 1000) as i64);
-        }
-        if clients.http.iter().any(|(.., request)| request.path == "/metrics") {
-            observe::limits(metrics, server.member());
-        }
-
+        let Shell { clients, workers, metrics, config, .. } = self;
         for (call, origin, request) in clients.http.drain(..) {
             if let Some(audit) = &mut clients.audit {
                 audit.on_http(call, &origin, &request, server);

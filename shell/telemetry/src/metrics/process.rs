@@ -24,7 +24,8 @@ pub struct Process {
 impl Process {
     /// Reads the statistics of the current process.
     pub fn read() -> Process {
-        let stat = procfs::process::Process::myself().and_then(|process| process.stat()).ok();
+        let process = procfs::process::Process::myself().ok();
+        let stat = process.as_ref().and_then(|process| process.stat().ok());
         let stat = stat.as_ref();
         let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
         let limit = |resource| Some(getrlimit(resource).current.unwrap_or(u64::MAX) as f64);
@@ -32,8 +33,10 @@ impl Process {
 
         Process {
             cpu_seconds: stat.map(|stat| seconds(stat.utime + stat.stime)),
-            // The count leaves out the descriptor that `read_dir` itself holds.
-            open_fds: fs::read_dir("/proc/self/fd").ok().map(|all| all.count().saturating_sub(1) as f64),
+            // The count leaves out the descriptor that `process` itself holds. Before Linux 6.2, it is three too high.
+            open_fds: process
+                .and_then(|process| process.fd_count().ok())
+                .map(|count| count.saturating_sub(1) as f64),
             max_fds: limit(Resource::Nofile),
             virtual_bytes: stat.map(|stat| stat.vsize as f64),
             virtual_bytes_max: limit(Resource::As),
