@@ -3,7 +3,7 @@
 //! A copy of `member/snap/db` has no checksum at its end. A changed byte within a value is then noticed only in a page
 //! that has a checksum of its own, which Go's pages lack.
 
-use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::Path;
 use std::thread;
@@ -16,6 +16,7 @@ use disk::{Disk as _, OpenMode, RealDisk};
 use member::restart::restored::SALVAGE_HINT;
 use mvcc::KeyValueRef;
 use notation::si_size;
+use rustc_hash::FxHashSet;
 
 use crate::checksum;
 use crate::files;
@@ -108,19 +109,18 @@ fn summary(read_tx: &ReadTx) -> backend::Result<[Item; 5]> {
     ])
 }
 
-/// Returns the hash, the latest revision and the number of live keys. Holds all live keys in memory while counting.
+/// Returns the hash, the latest revision and the number of live keys. Holds a digest of each live key while counting.
 fn read_rows(read_tx: &ReadTx) -> backend::Result<(u32, i64, usize)> {
     let mut revision = 0;
-    let mut live: HashSet<Box<[u8]>> = HashSet::new();
+    // With 128 bits and secret seeds, two keys do not collide by chance or on purpose.
+    let seeds = [RandomState::new(), RandomState::new()];
+    let mut live = FxHashSet::default();
     let mut count = |row: &[u8], value: &[u8]| {
         let row = RowKey::read(row)?;
         let key = KeyValueRef::decode(value)?.key;
         revision = row.main;
-        if row.tombstone {
-            live.remove(key)
-        } else {
-            live.insert(key.into())
-        };
+        let digest = seeds.each_ref().map(|seed| seed.hash_one(key));
+        _ = if row.tombstone { live.remove(&digest) } else { live.insert(digest) };
         Ok(())
     };
 

@@ -18,6 +18,7 @@ use crate::{
     stream_deadlines::StreamDeadlines,
     waits::{Deadline, Requester, Ticket, Wait, WaitFor, Waits},
 };
+use bytes::BytesMut;
 use call::{Budget, CallId, Outbox, Status};
 use member::{Member, Outputs, proposal::Payload, reader::ReadJob};
 use prost::Message;
@@ -29,6 +30,8 @@ use units::{MemberId, Time};
 
 /// Maximum milliseconds that a call waits for the committed entries to be applied. The value is etcd's.
 const APPLY_TIMEOUT_MS: u64 = 1000;
+/// A KV response of up to this many bytes is copied into the buffer that a turn's responses share. A longer one has its own.
+const BATCHED_REPLY_BYTES_MAX: usize = 16 << 10;
 
 /// The parts of the server that the API borrows while it handles an input.
 pub struct Context<'a> {
@@ -113,9 +116,15 @@ impl Env<'_> {
         self.outbox.reply_message(id, response);
     }
 
-    pub fn reply_kv(&mut self, id: CallId, reply: &KvReply) {
+    pub fn reply_kv(&mut self, id: CallId, reply: KvReply) {
         let header = headers::fields(self.member);
-        self.outbox.reply(id, |out| reply.encode(header, out));
+        if reply.body_len() <= BATCHED_REPLY_BYTES_MAX {
+            return self.outbox.reply(id, |out| reply.encode(header, out));
+        }
+
+        let mut head = BytesMut::new();
+        header.encode(reply.revision, &mut head);
+        self.outbox.reply_owned(id, reply.after(&head));
     }
 
     /// Ends a streaming response with OK.

@@ -29,7 +29,12 @@ use crate::{
 use bytes::Bytes;
 use call::{CallId, HttpResponse, Status, peer::RequestId};
 use member::{Confirmation, proposal::Payload};
+use prost::{
+    Message,
+    encoding::{WireType, encode_key},
+};
 use proto::etcdserverpb as pb;
+use state::State;
 use state::{auth::Access, lease::Renewal};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -370,9 +375,10 @@ fn read_time_to_live(
             id: request.id,
             ttl: env.member.remaining(request.id)?,
             granted_ttl: lease.ttl,
-            keys: if request.keys { lease.keys.iter().cloned().collect() } else { Vec::new() },
+            keys: Vec::new(),
         })
     });
+    let keys_of = request.keys.then_some(request.id);
 
     match (requester, found) {
         // The lease exists, but this member does not know its remaining TTL, so it is not the leader. Forward the request.
@@ -382,30 +388,54 @@ fn read_time_to_live(
         (Requester::Peer(id), None) if lease.is_some() => {
             env.outbox.respond(id, peer::text(500, "not a primary lessor"))
         }
-        (Requester::Client(id), found) => send_time_to_live(id, &credentials, request.id, found, env),
+        (Requester::Client(id), found) => {
+            send_time_to_live(id, &credentials, request.id, found, keys_of, env)
+        }
         (Requester::Peer(id), None) => env.outbox.respond(id, peer::text(404, "lease not found")),
-        (Requester::Peer(id), Some(found)) => env.outbox.respond(id, peer::time_to_live(found)),
+        (Requester::Peer(id), Some(mut found)) => {
+            found.keys.extend(attached_keys(env.member.state(), keys_of).cloned());
+            env.outbox.respond(id, peer::time_to_live(found));
+        }
     }
 }
 
+fn attached_keys(state: &State, lease: Option<i64>) -> impl Iterator<Item = &Bytes> {
+    lease.and_then(|id| state.leases().get(id)).into_iter().flat_map(|lease| &lease.keys)
+}
+
 /// Sends the TimeToLive response, or an error if the client may not read one of the keys in it. An unknown lease is
-/// reported with a TTL of -1.
+/// reported with a TTL of -1. `keys_of` is a lease whose keys are added to the response, straight from the state.
 pub fn send_time_to_live(
     id: CallId,
     credentials: &Credentials,
     lease: i64,
     found: Option<pb::LeaseTimeToLiveResponse>,
+    keys_of: Option<i64>,
     env: &mut Env<'_>,
 ) {
+    /// The field number of `keys`, the last field of the response.
+    const KEYS: u32 = 5;
+
     let mut response =
         found.unwrap_or(pb::LeaseTimeToLiveResponse { id: lease, ttl: -1, ..Default::default() });
     response.header = headers::current(env.member);
 
     let allowed = access::check(credentials, env, |state, caller| {
-        state.auth().check_keys(caller, Access::Read, response.keys.iter())
+        state.auth().check_keys(
+            caller,
+            Access::Read,
+            response.keys.iter().chain(attached_keys(state, keys_of)),
+        )
     });
     match allowed {
-        Ok(()) => env.reply(id, &response),
+        Ok(()) => env.outbox.reply(id, |out| {
+            response.encode(out).expect("BytesMut grows");
+            for key in attached_keys(env.member.state(), keys_of) {
+                encode_key(KEYS, WireType::LengthDelimited, out);
+                proto::put_varint(key.len() as u64, out);
+                out.extend_from_slice(key);
+            }
+        }),
         Err(refusal) => env.fail(id, &status::of_auth(refusal)),
     }
 }

@@ -220,8 +220,8 @@ impl Ranges {
     ) {
         match answer {
             Ok(RangeStart::Reply(reply)) => {
-                env.reply_kv(id, &reply);
                 env.timer.record_read(logged_request, &reply, None, false, env.member, env.now);
+                env.reply_kv(id, reply);
             }
             Ok(RangeStart::Task(task)) => self.start_scan(id, task, env),
             Err(failure) => self.fail(id, failure, env),
@@ -232,7 +232,7 @@ impl Ranges {
     #[inline]
     pub fn respond_to_write(&mut self, id: CallId, answer: KvResponse, env: &mut Env<'_>) {
         match answer {
-            KvResponse::Reply(reply) => env.reply_kv(id, &reply),
+            KvResponse::Reply(reply) => env.reply_kv(id, reply),
             KvResponse::Fetch(fetch) => self.fetch(id, FetchStep::Response(None), fetch, env),
         }
     }
@@ -322,8 +322,8 @@ impl Ranges {
         match env.member.state_mut().step_range(&mut task) {
             Ok(RangeStep::Again) => return Some(Task::Unary(task)),
             Ok(RangeStep::Reply(reply)) => {
-                env.reply_kv(id, &reply);
                 env.timer.record_read(task.take_request(), &reply, None, true, env.member, env.now);
+                env.reply_kv(id, reply);
             }
             Ok(RangeStep::Fetch(fetch)) => {
                 self.fetch(id, FetchStep::Response(task.take_request()), fetch, env)
@@ -414,8 +414,8 @@ impl Ranges {
 
         match (fetched, step) {
             (Fetched::Reply(reply), FetchStep::Response(request)) => {
-                env.reply_kv(id, &reply);
                 record(request, &reply, None, env);
+                env.reply_kv(id, reply);
             }
             (Fetched::Chunked { first, rest }, FetchStep::Response(request)) => {
                 record(request, &first, Some(&rest), env);

@@ -188,7 +188,7 @@ fn write(batch: &Batch, tx: &mut WriteTx<'_>, wanted: impl Fn(&[u8], &[u8]) -> b
         let bucket = Bucket::Key.name();
         let key = row.at.encode(&mut bytes);
         if wanted(bucket, key) {
-            tx.put(bucket, key, &row.value)?;
+            tx.put_shared(bucket, key, &row.value)?;
         }
     }
 

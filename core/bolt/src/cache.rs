@@ -183,7 +183,7 @@ mod tests {
     use crate::page::Encoder;
 
     fn page(id: u64, pages: u64) -> Page {
-        Page::trusted(Encoder::page(id, true, 0, pages, 1024, 0).finish([]).into())
+        Page::trusted(Encoder::page(id, true, 0, pages, 1024, 0).finish(|_| {}).into())
     }
 
     #[test]

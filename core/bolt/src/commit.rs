@@ -173,6 +173,7 @@ pub fn try_lookup(
 }
 
 pub fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {
+    page.prefetch_keys();
     match page.lower_bound(key) {
         (index, true) => Some(page.element(index)),
         (_, false) => None,

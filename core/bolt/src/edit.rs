@@ -87,14 +87,19 @@ impl Edit {
 
     /// Inserts or replaces a key. Fails if a bucket would replace a plain value, or a plain value a bucket.
     pub fn put(&mut self, root: &mut Node, key: &[u8], value: &[u8], flags: u32) -> Result<()> {
-        if key.is_empty() || key.len() > KEY_MAX {
-            return Err(Error::Invalid(format!("a key of {} bytes", key.len())));
-        }
-        if value.len() > VALUE_MAX {
-            return Err(Error::Invalid(format!("a value of {} bytes", value.len())));
-        }
-
+        check_lengths(key, value)?;
         let item = self.sources.copy(key, value, flags);
+        self.put_item(root, key, item)
+    }
+
+    /// Like [`Edit::put`] for a plain value, which need not be copied.
+    pub fn put_shared(&mut self, root: &mut Node, key: &[u8], value: &Bytes) -> Result<()> {
+        check_lengths(key, value)?;
+        let item = self.sources.share(key, value);
+        self.put_item(root, key, item)
+    }
+
+    fn put_item(&mut self, root: &mut Node, key: &[u8], item: Item) -> Result<()> {
         let Some(right) = self.put_below(root, &Put { key, item })? else { return Ok(()) };
 
         // The root has split, so the tree grows by one level. `Page(0)` is only a placeholder.
@@ -238,6 +243,16 @@ impl Edit {
         // A lookup found the key, but the descent that should remove it did not. Only a corrupt tree can cause that.
         if was_found { Err(corrupt(self.base.meta.root, Flaw::AmbiguousKey)) } else { Ok(false) }
     }
+}
+
+fn check_lengths(key: &[u8], value: &[u8]) -> Result<()> {
+    if key.is_empty() || key.len() > KEY_MAX {
+        return Err(Error::Invalid(format!("a key of {} bytes", key.len())));
+    }
+    if value.len() > VALUE_MAX {
+        return Err(Error::Invalid(format!("a value of {} bytes", value.len())));
+    }
+    Ok(())
 }
 
 /// Decides whether a key can be deleted. Returns true if the key has a plain value, and false if it is absent (`is_bucket`

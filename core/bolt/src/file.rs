@@ -187,27 +187,28 @@ impl PagedFile {
 
     /// Writes pages, which must be sorted by ID. Adjacent pages are combined into large writes.
     pub fn write_pages(&self, pages: &[(u64, Page)]) -> Result<()> {
-        let bytes: usize = pages.iter().map(|(_, page)| page.bytes().len()).sum();
-        let mut run = Vec::with_capacity(bytes.min(WRITE_RUN_BYTES));
-        let mut run_start = 0;
-        let mut next = 0;
+        let mut buffer = Vec::new();
+        let mut rest = pages;
+        while let [(start, first), others @ ..] = rest {
+            let mut bytes = first.bytes().len();
+            let continues = |(id, page): &&(u64, Page)| {
+                let is_next = *id == start + (bytes / self.page_size) as u64;
+                bytes += page.bytes().len();
+                is_next && bytes <= WRITE_RUN_BYTES
+            };
+            let run;
+            (run, rest) = rest.split_at(1 + others.iter().take_while(continues).count());
 
-        for (id, page) in pages {
-            let ends_run = *id != next || run.len() + page.bytes().len() > WRITE_RUN_BYTES;
-            if ends_run && !run.is_empty() {
-                self.write_at(&run, run_start)?;
-                run.clear();
+            if run.len() == 1 {
+                self.write_at(first.bytes(), *start)?;
+                continue;
             }
-
-            if run.is_empty() {
-                run_start = *id;
-            }
-            debug_assert!(page.bytes().len() >= PAGE_HEADER && (run.is_empty() || *id == next));
-            run.extend_from_slice(page.bytes());
-            next = id + (page.bytes().len() / self.page_size) as u64;
+            buffer.clear();
+            buffer.reserve(bytes.min(WRITE_RUN_BYTES));
+            run.iter().for_each(|(_, page)| buffer.extend_from_slice(page.bytes()));
+            self.write_at(&buffer, *start)?;
         }
-
-        if run.is_empty() { Ok(()) } else { self.write_at(&run, run_start) }
+        Ok(())
     }
 
     pub fn write_at(&self, bytes: &[u8], id: u64) -> Result<()> {

@@ -14,6 +14,7 @@ mod checksum;
 
 use crate::flaw::Flaw;
 use bytes::Bytes;
+use prefetch_index::prefetch_index;
 use std::{cmp::Ordering, ops::Range};
 
 pub const PAGE_HEADER: usize = 16;
@@ -266,13 +267,23 @@ impl Page {
         &self.bytes[range]
     }
 
+    /// Asks the CPU for the keys of a leaf that a search will probe first. Values lie between them, so each is a cache miss.
+    pub fn prefetch_keys(&self) {
+        for eighth in 1..8 {
+            let at = PAGE_HEADER + self.count() * eighth / 8 * ELEMENT;
+            if at < self.table_end() {
+                prefetch_index(&self.bytes, at + u32_at(&self.bytes, at + 4) as usize);
+            }
+        }
+    }
+
     /// Returns the index of the first element whose key is `>= key`, and whether that key equals `key`.
     pub fn lower_bound(&self, key: &[u8]) -> (usize, bool) {
         let mut low = 0;
         let mut high = self.count();
         while low < high {
             let middle = low + (high - low) / 2;
-            match self.key(middle).cmp(key) {
+            match compare(self.key(middle), key) {
                 Ordering::Less => low = middle + 1,
                 Ordering::Equal => return (middle, true),
                 Ordering::Greater => high = middle,
@@ -287,6 +298,15 @@ impl Page {
             (index, true) => index,
             (index, false) => index.saturating_sub(1),
         }
+    }
+}
+
+/// Compares two keys. Most differ in their first eight bytes, which takes no call of `memcmp`.
+#[inline]
+fn compare(a: &[u8], b: &[u8]) -> Ordering {
+    match (a.first_chunk(), b.first_chunk()) {
+        (Some(a), Some(b)) if a != b => u64::from_be_bytes(*a).cmp(&u64::from_be_bytes(*b)),
+        _ => a.cmp(b),
     }
 }
 
@@ -393,14 +413,12 @@ impl Encoder {
         self.out.extend_from_slice(&raw);
     }
 
-    /// Ends the element table, and adds the key and any value of each element.
-    pub fn finish<'a>(mut self, data: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
+    /// Ends the element table. `append_data` must append the key and any value of each element.
+    pub fn finish(mut self, append_data: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         if self.gap.is_some() {
             self.out.extend_from_slice(&[0; checksum::GAP]);
         }
-        for bytes in data {
-            self.out.extend_from_slice(bytes);
-        }
+        append_data(&mut self.out);
         assert_eq!(self.out.len(), self.data, "the page holds what was announced");
         assert!(self.data <= self.size, "the page holds what was announced");
 
@@ -419,7 +437,7 @@ mod tests {
     fn leaf(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
         let mut encoder = Encoder::page(7, true, rows.len(), 1, 1024, 5);
         rows.iter().for_each(|(key, value)| encoder.leaf_element(0, key.len(), value.len()));
-        encoder.finish(rows.iter().flat_map(|(key, value)| [*key, *value]))
+        encoder.finish(|out| out.extend(rows.iter().flat_map(|(key, value)| [*key, *value].concat())))
     }
 
     #[test]
@@ -436,7 +454,7 @@ mod tests {
         let mut encoder = Encoder::page(9, false, 2, 1, 1024, 5);
         encoder.branch_element(1, 3);
         encoder.branch_element(1, 4);
-        let page = Page::parse(encoder.finish([&b"k"[..], b"p"]).into(), 9, 5).unwrap();
+        let page = Page::parse(encoder.finish(|out| out.extend(b"kp")).into(), 9, 5).unwrap();
         let children: Vec<u64> = [&b"a"[..], b"k", b"o", b"p", b"z"]
             .iter()
             .map(|key| page.child_id(page.child_for(key)))
@@ -447,7 +465,7 @@ mod tests {
     fn branch(keys: &[&[u8]]) -> Vec<u8> {
         let mut encoder = Encoder::page(7, false, keys.len(), 1, 1024, 5);
         keys.iter().for_each(|key| encoder.branch_element(key.len(), 3));
-        encoder.finish(keys.iter().copied())
+        encoder.finish(|out| out.extend(keys.concat()))
     }
 
     /// Changing any one byte of a checksummed page must make parsing fail. The key lengths and the zero bytes are chosen so
@@ -498,7 +516,7 @@ mod tests {
             assert!(Page::parse(leaf(&rows).into(), 7, 5).is_err(), "order");
         }
         assert!(Page::parse(Bytes::from_static(b"short"), 0, 5).is_err());
-        assert!(Page::parse(Encoder::page(7, false, 0, 1, 1024, 5).finish([]).into(), 7, 5).is_err());
+        assert!(Page::parse(Encoder::page(7, false, 0, 1, 1024, 5).finish(|_| {}).into(), 7, 5).is_err());
         assert!(BucketValue::parse(Bytes::from_static(&[0; 20])).is_err());
     }
 }

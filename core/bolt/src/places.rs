@@ -66,8 +66,13 @@ impl Group {
     /// group. The search interpolates a starting point and scans from there, because each step of a binary search would
     /// miss the CPU cache.
     fn find(&self, number: u64, last: u64) -> Option<&Value> {
-        let share = number.checked_sub(self.first)? as f32 / (last - self.first).max(1) as f32;
-        let (before, rest) = self.values.split_at((share * (self.values.len() - 1) as f32) as usize);
+        let (above_first, below_last) = (number.checked_sub(self.first)?, last.checked_sub(number)?);
+        let end = self.values.len() as u64 - 1;
+        let share = above_first as f32 / (last - self.first).max(1) as f32;
+        // The numbers are distinct integers, so the value is no further from either end than its number is. That finds the
+        // values of a transaction, whose numbers lie close together.
+        let guess = ((share * end as f32) as u64).min(above_first).max(end.saturating_sub(below_last));
+        let (before, rest) = self.values.split_at(guess as usize);
         let found = match rest[0].number <= number {
             true => rest.iter().find(|value| value.number >= number),
             false => before.iter().rev().find(|value| value.number <= number),
@@ -242,7 +247,7 @@ mod tests {
     fn leaf(id: u64, keys: &[u8]) -> Page {
         let mut encoder = Encoder::page(id, true, keys.len(), 1, 1024, 0);
         keys.iter().for_each(|_| encoder.leaf_element(0, 1, 1));
-        Page::trusted(encoder.finish(keys.chunks(1).flat_map(|key| [key, key])).into())
+        Page::trusted(encoder.finish(|out| out.extend(keys.iter().flat_map(|key| [key, key]))).into())
     }
 
     fn heads(ids: &[u64]) -> PageSet {

@@ -306,7 +306,7 @@ fn created(page_size: usize) -> Vec<u8> {
     bytes.extend(Meta { txid: 1, ..meta }.encode(1));
     Header { id: 2, flags: FREELIST_FLAG, count: 0, overflow: 0 }.encode(&mut bytes);
     bytes.resize(3 * page_size, 0);
-    bytes.extend(Encoder::page(3, true, 0, 1, page_size, 0).finish([]));
+    bytes.extend(Encoder::page(3, true, 0, 1, page_size, 0).finish(|_| {}));
     bytes
 }
 

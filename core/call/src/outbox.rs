@@ -158,6 +158,11 @@ impl Outbox {
         self.batch(id).message(id, encode, |len| ResponsePart::Reply { len });
     }
 
+    /// Like [`Outbox::reply`], but takes over the message's buffer, so that a large message is not copied.
+    pub fn reply_owned(&mut self, id: CallId, message: Bytes) {
+        self.batch(id).owned_message(id, ResponsePart::Reply { len: message.len() }, message);
+    }
+
     pub fn reply_message(&mut self, id: CallId, response: &impl Message) {
         self.reply(id, |out| response.encode(out).expect("BytesMut grows"));
     }

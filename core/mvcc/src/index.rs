@@ -37,6 +37,9 @@ pub(crate) struct Index {
     /// Stored rows that are not a version of any key, in ascending order: tombstones of keys that were already deleted,
     /// and rows of revision 0. They are listed so that a compaction can delete them.
     ignored: Vec<RowKey>,
+    /// The latest main revision of a stored row whose create revision does not follow from its key's earlier rows. That is
+    /// usual up to the compacted revision. Above it, rows are missing.
+    last_gap: i64,
 }
 
 impl Index {
@@ -91,6 +94,11 @@ impl Index {
     ) {
         self.keys.update_sorted(rows, |key, (state, attached), known| {
             let is_first = known.is_none() && state.row().main > 0;
+            let earlier_creation = known.as_ref().filter(|known| known.is_live()).map(|known| known.created);
+            if state.is_live() && state.created != earlier_creation.unwrap_or(state.row().main) {
+                self.last_gap = self.last_gap.max(state.row().main);
+            }
+
             match known {
                 None if is_first => self.live += usize::from(state.is_live()),
                 Some(known) if known.is_live() || state.is_live() => {
@@ -125,24 +133,34 @@ impl Index {
     }
 
     /// Visits up to `budget` keys of the range in order, starting after the key `resume`. `visit` gets each key and its
-    /// state just before the revision `before`. Returns the key after which to resume, or `None` at the end of the
-    /// range.
+    /// latest state. Returns the key after which to resume, or `None` at the end of the range.
     pub fn walk(
         &self,
         range: &KeyRange,
         resume: Option<&Key>,
         budget: usize,
-        before: Revision,
-        mut visit: impl FnMut(&Key, Option<Found>),
+        mut visit: impl FnMut(&Key, &KeyState),
     ) -> Option<Key> {
         let (begin, end) = range.bounds()?;
         let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each((resume.map_or(begin, after), end), |key, latest| {
             step_budget.step(key)?;
-            visit(key, self.earlier.find(latest, before));
+            visit(key, latest);
             ControlFlow::Continue(())
         });
         step_budget.resume()
+    }
+
+    /// The version, just before the revision `before`, of the key whose latest state is `latest`.
+    pub fn version_before(&self, latest: &KeyState, before: Revision) -> Option<Found> {
+        self.earlier.find(latest, before)
+    }
+
+    /// True if [`Index::version_before`] finds a version. A key that was created earlier and is still live needs no look at
+    /// its earlier versions, which are scattered in memory.
+    pub fn existed_before(&self, latest: &KeyState, before: Revision) -> bool {
+        (latest.is_live() && latest.created.max(self.last_gap) < before.main)
+            || self.version_before(latest, before).is_some()
     }
 
     /// Compacts up to `budget` keys at `revision`, starting after the key `resume`.
@@ -282,6 +300,27 @@ mod tests {
     proptest! {
         #![proptest_config(sample::cases(4, 30))]
 
+        /// Some rows of each history are missing from the file.
+        #[test]
+        fn a_count_agrees_with_the_versions(histories in prop::collection::vec(prop::collection::vec((0..3u8, 0..4u8), 1..8), 100)) {
+            for history in histories {
+                let mut latest = KeyState::tombstone(Revision { main: 1, sub: 0 });
+                let mut index = Index::default();
+                for (main, (change, loss)) in (2..).zip(history) {
+                    let at = Revision { main, sub: 0 };
+                    latest = if change == 0 { KeyState::tombstone(at) } else { latest.put(at) };
+                    if loss > 0 {
+                        index.restore([(&b"k"[..], (latest, ()))].into_iter(), |_, _, _| {});
+                    }
+                }
+
+                let Some(latest) = index.keys.get(b"k") else { continue };
+                for before in (1..12).map(Revision::after) {
+                    prop_assert_eq!(index.existed_before(latest, before), index.version_before(latest, before).is_some());
+                }
+            }
+        }
+
         /// Compares inserts, deletes, compactions and range walks with an ordered map, for any step budget.
         #[test]
         fn stepwise_walks_match_an_ordered_map(
@@ -323,7 +362,7 @@ mod tests {
                 let (mut walked, mut resume) = (Vec::new(), None);
                 loop {
                     let before = walked.len();
-                    resume = index.walk(&range, resume.as_ref(), budget, Revision::after(main), |key, _| walked.push(key.as_slice().to_vec()));
+                    resume = index.walk(&range, resume.as_ref(), budget, |key, _| walked.push(key.as_slice().to_vec()));
                     prop_assert!(walked.len() - before <= budget);
                     if resume.is_none() { break }
                 }

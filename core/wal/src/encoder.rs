@@ -14,9 +14,11 @@
 use prost::Message;
 
 /// When this many bytes of appended records are buffered in memory, they are written to the segment file, without a sync.
-pub const PENDING_MAX_BYTES: usize = 16 << 20;
+/// So the same memory serves a large batch piece by piece.
+pub const PENDING_MAX_BYTES: usize = 512 << 10;
 /// Maximum capacity in bytes that the buffer of unwritten records keeps after its contents have been written to the file.
-const PENDING_KEEP_BYTES: usize = 1 << 20;
+/// It has room for the largest request that a member accepts by default.
+const PENDING_KEEP_BYTES: usize = 4 << 20;
 
 /// Bytes of the length field before each record.
 pub(crate) const FRAME_BYTES: usize = 8;

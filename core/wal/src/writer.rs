@@ -251,7 +251,7 @@ impl Wal {
         }
     }
 
-    /// Writes the buffered records in one call and makes them durable with one fdatasync. Starts a new segment if the
+    /// Writes the buffered records and makes them durable with one fdatasync. Starts a new segment if the
     /// current one is full.
     ///
     /// # Errors

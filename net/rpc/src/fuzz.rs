@@ -136,7 +136,7 @@ fn respond(
     match (event, service) {
         (_, Service::Silent) => {}
         (Event::Call { id, body, .. }, Service::Responds) => {
-            session.reply(id.stream, body, out);
+            session.reply(id.stream, call::Payload::Borrowed(body), out);
             open.remove(id);
         }
         (Event::Message { id, body }, Service::Responds) => {

@@ -246,7 +246,7 @@ impl Services {
                 LeaderResponse::TimeToLive(found),
                 Continuation::Lease(LeaseStep::TimeToLive(request, credentials)),
             ) => {
-                lease::send_time_to_live(requester.client(), &credentials, request.id, found, env);
+                lease::send_time_to_live(requester.client(), &credentials, request.id, found, None, env);
             }
             (LeaderResponse::Promoted(result), _) => self.cluster.finish_promotion(requester, result, env),
             (response, next) => unreachable!("{next:?} does not expect {response:?}"),

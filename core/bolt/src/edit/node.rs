@@ -2,11 +2,15 @@
 //!
 //! Items do not own their keys and values; they point into a page that was read or into an arena of inserted data. A
 //! changed leaf therefore costs 16 bytes per item, and a value is copied once into the arena and once into its page.
+//! A value that would fill a page of its own is shared with its owner instead of being copied into the arena.
 //!
 //! Invariants: items and children are in strictly ascending key order, except that the key of a branch's first child
 //! may be above the least key under it; all children of a branch are at the same depth.
 
-use crate::page::{BUCKET_FLAG, ELEMENT, PAGE_HEADER, Page};
+use crate::{
+    file::LARGE_BYTES,
+    page::{BUCKET_FLAG, ELEMENT, PAGE_HEADER, Page},
+};
 use bytes::Bytes;
 
 /// Bytes of the first arena chunk. Each further chunk is twice as large as the previous one, up to [`CHUNK_MAX`].
@@ -27,6 +31,11 @@ pub struct Sources {
 enum Source {
     Page(Bytes),
     Chunk(Vec<u8>),
+    /// A single item, whose value does not follow its key in memory.
+    Shared {
+        key: Box<[u8]>,
+        value: Bytes,
+    },
 }
 
 /// The position of a key in memory: the index of a page or an arena chunk in [`Sources`], and a byte offset in it.
@@ -36,7 +45,7 @@ pub struct At {
     offset: u32,
 }
 
-/// A key and its value. The key starts at `at`, and the value directly follows the key.
+/// A key and its value. The key starts at `at`, and [`Sources`] finds the value from there.
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
     pub at: At,
@@ -84,11 +93,26 @@ impl Sources {
         }
     }
 
+    /// Like [`Sources::copy`], but shares a large value.
+    pub fn share(&mut self, key: &[u8], value: &Bytes) -> Item {
+        if value.len() <= LARGE_BYTES {
+            return self.copy(key, value, 0);
+        }
+
+        let source = self.add(Source::Shared { key: key.into(), value: value.clone() });
+        Item {
+            at: At { source, offset: 0 },
+            value_len: value.len() as u32,
+            key_len: key.len() as u16,
+            flags: 0,
+        }
+    }
+
     /// Bytes still unused in an arena chunk.
     fn room(&self, chunk: u32) -> usize {
         match &self.list[chunk as usize] {
             Source::Chunk(chunk) => chunk.capacity() - chunk.len(),
-            Source::Page(_) => 0,
+            Source::Page(_) | Source::Shared { .. } => 0,
         }
     }
 
@@ -104,6 +128,17 @@ impl Sources {
         match &self.list[at.source as usize] {
             Source::Page(page) => &page[start..start + len],
             Source::Chunk(chunk) => &chunk[start..start + len],
+            Source::Shared { key, .. } => &key[start..start + len],
+        }
+    }
+
+    /// Appends the item's key and value to `out`.
+    pub fn append(&self, item: Item, out: &mut Vec<u8>) {
+        if let Source::Shared { key, value } = &self.list[item.at.source as usize] {
+            out.extend_from_slice(key);
+            out.extend_from_slice(value);
+        } else {
+            out.extend_from_slice(self.bytes(item.at, usize::from(item.key_len) + item.value_len as usize));
         }
     }
 
@@ -118,6 +153,7 @@ impl Sources {
         match &self.list[item.at.source as usize] {
             Source::Page(page) => page.slice(range),
             Source::Chunk(chunk) => Bytes::copy_from_slice(&chunk[range]),
+            Source::Shared { value, .. } => value.clone(),
         }
     }
 

@@ -121,8 +121,7 @@ impl Edit {
         for item in items {
             encoder.leaf_element(u32::from(item.flags), usize::from(item.key_len), item.value_len as usize);
         }
-        let len = |item: &Item| usize::from(item.key_len) + item.value_len as usize;
-        encoder.finish(items.iter().map(|item| self.sources.bytes(item.at, len(item))))
+        encoder.finish(|out| items.iter().for_each(|item| self.sources.append(*item, out)))
     }
 
     fn spill_branch(
@@ -142,7 +141,8 @@ impl Edit {
         }
 
         let keys = children.iter().map(|child| self.sources.bytes(child.at, usize::from(child.key_len)));
-        placement.pages.push((id, Page::trusted(encoder.finish(keys).into())));
+        let page = encoder.finish(|out| keys.for_each(|key| out.extend_from_slice(key)));
+        placement.pages.push((id, Page::trusted(page.into())));
         Ok(id)
     }
 

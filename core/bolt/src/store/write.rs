@@ -79,6 +79,14 @@ impl<'a> WriteTx<'a> {
         self.edit.put(&mut tree.root, key, value, 0)
     }
 
+    /// Like [`WriteTx::put`], but keeps a reference to a large value instead of a copy.
+    pub fn put_shared(&mut self, bucket: &[u8], key: &[u8], value: &Bytes) -> Result<()> {
+        let index = self.tree(bucket)?.ok_or_else(|| no_bucket(bucket))?;
+        let tree = &mut self.trees[index];
+        tree.changed = true;
+        self.edit.put_shared(&mut tree.root, key, value)
+    }
+
     /// Removes a key; no error if it is missing.
     pub fn delete(&mut self, bucket: &[u8], key: &[u8]) -> Result<()> {
         let index = self.tree(bucket)?.ok_or_else(|| no_bucket(bucket))?;

@@ -116,6 +116,11 @@ impl Hits {
         self.key_bytes = self.keys.iter().map(|info| info.key.len()).sum();
     }
 
+    /// False if further keys are only counted.
+    fn wants_more(&self) -> bool {
+        matches!(self.collect, Collect::Rows(limit) | Collect::Keys(limit) if (self.count as usize) < limit)
+    }
+
     fn collect(&mut self, key: &[u8], found: Found) {
         match self.collect {
             Collect::Keys(limit) if (self.count as usize) < limit => {
@@ -174,10 +179,17 @@ impl Mvcc {
         }
 
         let mut walked = 0;
-        *resume = self.index.walk(range, resume.as_ref(), keys, *before, |key, found| {
+        *resume = self.index.walk(range, resume.as_ref(), keys, |key, latest| {
             walked += 1;
-            let Some(found) = found else { return };
-            hits.collect(key.as_slice(), found);
+            if hits.wants_more() {
+                let Some(found) = self.index.version_before(latest, *before) else { return };
+                hits.collect(key.as_slice(), found);
+            } else if self.index.existed_before(latest, *before) {
+                hits.count += 1;
+            } else {
+                return;
+            }
+
             if limit == Some(hits.count as usize) {
                 *limit_key = Some(key.clone());
             }
@@ -208,7 +220,7 @@ impl Mvcc {
     /// Counts the index keys in a range, including deleted ones, up to `max`.
     pub fn keys_within(&self, range: &KeyRange, max: usize) -> usize {
         let mut keys = 0;
-        self.index.walk(range, None, max, Revision::after(self.current), |_, _| keys += 1);
+        self.index.walk(range, None, max, |_, _| keys += 1);
         keys
     }
 

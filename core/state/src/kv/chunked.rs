@@ -136,7 +136,7 @@ impl ChunkedResponse {
         let mut reader = view.reader();
 
         let bytes = self.remaining.min(self.chunk_bytes.saturating_add(self.chunk_bytes / 4));
-        let mut chunk = Chunk(Vec::with_capacity(HEAD_BYTES_MAX + bytes));
+        let mut chunk = Chunk(Vec::with_capacity(HEAD_BYTES_MAX + bytes + TAIL_BYTES));
         chunk.0.resize(HEAD_BYTES_MAX, 0);
         while self.takes_more(chunk.len()) && self.encode_next(&mut reader, &mut chunk.0)? {}
         self.remaining -= chunk.len();
@@ -160,6 +160,8 @@ impl ChunkedResponse {
         let head = |len: usize, chunk: &mut Vec<u8>| {
             chunk.push(tag.byte());
             put_varint(len as u64, chunk);
+            // If the last fields outgrew the buffer, the row would be copied.
+            chunk.reserve(len + TAIL_BYTES);
         };
 
         let piece_bytes = if self.chunk_bytes < CHUNK_BYTES { self.chunk_bytes } else { usize::MAX };

@@ -14,13 +14,17 @@ use std::cmp::Ordering;
 /// True if all compares hold, or if there are none.
 pub(super) fn all(write: &Write<'_>, compares: &[Compare]) -> Result<bool, Error> {
     for compare in compares {
-        let (one, many);
+        let (one, mut many);
         let keys = if compare.range_end.is_empty() {
             write.count_range();
             one = write.find(&compare.key);
             one.as_slice()
         } else {
             many = write.range(range(compare), 0, Collect::Keys(usize::MAX)).keys;
+            if needs_rows(compare) {
+                // This is the order of the rows in the file.
+                many.sort_unstable_by_key(|info| info.modified);
+            }
             &many
         };
 

@@ -134,6 +134,12 @@ impl RangeFetch {
         self.draft.stored_rows().iter().map(|rows| rows.len()).sum::<usize>() >= self.draft.len()
     }
 
+    /// The bytes of those stored rows whose length is known without reading them.
+    fn known_bytes(&self) -> usize {
+        let reader = self.view.reader();
+        self.draft.stored_rows().into_iter().flatten().filter_map(|at| reader.known_len((*at).into())).sum()
+    }
+
     /// Does the next piece of work on a reader thread. Returns [`Fetched::Unfinished`] if it must be called again.
     pub fn run(mut self, bounds: Bounds) -> Result<Fetched, Error> {
         match self.advance(bounds) {
@@ -154,7 +160,12 @@ impl RangeFetch {
         }));
 
         if self.is_small {
-            return match self.encode_directly(short_bytes.min(SMALL_BYTES), &|at| self.view.row(at)) {
+            let bytes_max = short_bytes.min(SMALL_BYTES);
+            let encoded = match self.known_bytes() {
+                bytes if bytes > bytes_max => Err(EncodeError::TooLarge(bytes)),
+                _ => self.encode_directly(bytes_max, &|at| self.view.row(at)),
+            };
+            return match encoded {
                 // The response was assumed to be small, so this job was started without waiting for memory. It is larger
                 // than expected, so end the job. The caller then waits for memory before it runs the next one.
                 Err(EncodeError::TooLarge(_)) => {

@@ -8,7 +8,7 @@ use super::{
     chunked::Section,
     decode_row,
     draft::{Draft, Part, Rows},
-    reply::{EncodeError, HeaderFields, KVS, KvReply, key_only},
+    reply::{EncodeError, HeaderFields, KVS, KvReply, key_only, row_len},
     select,
 };
 use bytes::Bytes;
@@ -67,7 +67,7 @@ impl<'a> Writer<'a> {
 
     pub fn write(mut self, part: &Part) -> Result<Written, EncodeError> {
         self.part(part)?;
-        self.check()?;
+        self.check(0)?;
 
         let length = Length { protobuf: self.out.len(), json: self.json_len.unwrap_or(0) };
         let mut sections = self.skipped_rows.unwrap_or_default();
@@ -220,21 +220,24 @@ impl<'a> Writer<'a> {
         let length = length.expect("rows are measured before they are skipped");
         self.out.skip(length.protobuf);
         self.json_len = self.json_len.map(|len| len + length.json);
-        self.check()
+        self.check(0)
     }
 
     fn row(&mut self, tag: Tag, row: &[u8]) -> Result<(), EncodeError> {
+        self.check(row_len(row.len()))?;
         self.out.bytes(tag, row);
         if let Some(len) = &mut self.json_len {
             *len += json_len::row(row);
         }
-        self.check()
+        Ok(())
     }
 
-    fn check(&self) -> Result<(), EncodeError> {
+    /// Fails unless the response stays within its bounds with `more` further bytes.
+    fn check(&self, more: usize) -> Result<(), EncodeError> {
         let Bounds { whole, chunked } = self.bounds;
-        let fits = self.out.len() <= chunked.unwrap_or(whole) && self.out.stored_len() <= whole;
-        if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
+        let len = self.out.len() + more;
+        let fits = len <= chunked.unwrap_or(whole) && self.out.stored_len() + more <= whole;
+        if fits { Ok(()) } else { Err(EncodeError::TooLarge(len)) }
     }
 }
 

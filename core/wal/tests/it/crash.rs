@@ -286,8 +286,8 @@ fn a_large_batch_is_written_before_its_sync() {
     let disk = empty_disk();
     let mut wal = Wal::create(Arc::new(disk.clone()), Path::new(DIR), &metadata()).unwrap();
     let calls = disk.changes();
-    let data = vec![1; 1 << 20];
-    let count = (PENDING_MAX_BYTES >> 20) as u64;
+    let count = 16;
+    let data = vec![1; PENDING_MAX_BYTES / count as usize];
     for index in 1..count {
         wal.append_entry(&entry(1, index, data.clone()));
     }

@@ -9,6 +9,8 @@ use call::code;
 use notation::quote;
 
 pub(super) const PREFIX_BYTES: usize = 5;
+/// The buffer of an incomplete message grows by this factor. Each step copies the bytes that have arrived so far.
+const GROWTH: usize = 4;
 
 /// How the client encodes compressed messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,16 +60,21 @@ fn assemble(
     fresh: &mut Bytes,
     bytes_max: usize,
 ) -> Result<Option<(u8, Bytes)>, Status> {
-    let mut fill = |partial: &mut BytesMut, length: usize| {
+    let fill = |partial: &mut BytesMut, fresh: &mut Bytes, length: usize| {
         let missing = length.saturating_sub(partial.len()).min(fresh.len());
         partial.extend_from_slice(&fresh.split_to(missing));
     };
 
-    fill(partial, PREFIX_BYTES);
+    fill(partial, fresh, PREFIX_BYTES);
     let Some((flags, length)) = prefix(partial) else { return Ok(None) };
     check_length(length, bytes_max)?;
 
-    fill(partial, PREFIX_BYTES + length);
+    // The announced length alone reserves nothing, because the budget counts only the bytes that have arrived.
+    let arrived = partial.len() + fresh.len();
+    if arrived > partial.capacity() {
+        partial.reserve((GROWTH * arrived).min(PREFIX_BYTES + length) - partial.len());
+    }
+    fill(partial, fresh, PREFIX_BYTES + length);
     if partial.len() < PREFIX_BYTES + length {
         return Ok(None);
     }

@@ -393,8 +393,8 @@ impl Session {
     }
 
     /// Sends a unary response and ends the call.
-    pub(crate) fn reply(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) {
-        if let Some(key) = self.message(stream, message, false, out) {
+    pub(crate) fn reply(&mut self, stream: u32, message: Payload<'_>, out: &mut BytesMut) {
+        if let Some(key) = self.payload_message(stream, message, false, out) {
             self.succeed_at(key, out);
         }
     }
@@ -403,10 +403,7 @@ impl Session {
     /// is due.
     pub(crate) fn send(&mut self, stream: u32, message: Payload<'_>, out: &mut BytesMut) -> Option<usize> {
         let len = message.len();
-        let key = match message {
-            Payload::Owned(message) if len > COPIED_BYTES_MAX => self.large_message(stream, message, out)?,
-            _ => self.message(stream, &message, self.is_socket_full, out)?,
-        };
+        let key = self.payload_message(stream, message, self.is_socket_full, out)?;
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
         call.sent_bytes.sent(len);
@@ -471,6 +468,22 @@ impl Session {
         let call = self.call(key)?;
         call.sent_bytes.sent(len);
         call.sent_bytes.report(queued)
+    }
+
+    #[inline]
+    fn payload_message(
+        &mut self,
+        stream: u32,
+        message: Payload<'_>,
+        must_queue: bool,
+        out: &mut BytesMut,
+    ) -> Option<Key> {
+        match message {
+            Payload::Owned(message) if message.len() > COPIED_BYTES_MAX => {
+                self.large_message(stream, message, out)
+            }
+            _ => self.message(stream, &message, must_queue, out),
+        }
     }
 
     /// Queues a message without copying it, unless it is compressed.

@@ -18,7 +18,7 @@ impl ConnectionWorker {
     fn deliver_part(&mut self, id: CallId, part: ResponsePart, message: Payload<'_>) {
         match part {
             ResponsePart::Reply { .. } => {
-                self.with_session(id, |session, out| session.reply(id.stream, &message, out))
+                self.with_session(id, |session, out| session.reply(id.stream, message, out))
             }
             ResponsePart::Chunk { remaining, .. } => {
                 self.stream(id, |session, out| session.chunk(id.stream, message, remaining, out));
