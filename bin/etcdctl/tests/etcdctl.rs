@@ -160,10 +160,36 @@ fn the_environment() {
 }
 
 #[test]
+fn a_write_with_a_leftover_argument_is_refused() {
+    for (line, cause) in [
+        ("put key two words", "at most 2 arguments"),
+        ("role grant-permission app read a b c", "at most one endkey"),
+        ("role revoke-permission app a b c", "at most one endkey"),
+        ("role grant-permission app read  z", "an empty key cannot have an endkey"),
+        ("user add app --no-password --new-user-password x", "mutually exclusive"),
+        ("defrag 10.0.0.2:2379", "accepts 0 arg"),
+    ] {
+        let words: Vec<&str> = [DEAD].into_iter().chain(line.split(' ')).collect();
+        let ran = run(&words, &[], "");
+        assert!(ran.err.contains(cause) && ran.code != Some(0), "{line}: {}", ran.err);
+    }
+}
+
+#[test]
 fn a_transaction_is_checked_before_it_is_sent() {
     let txn = |input| run(&[DEAD, "txn"], &[], input);
     let ended = txn("mod(\"a\") > \"0\"\n\nput a b\n");
-    assert_eq!((ended.err.as_str(), ended.code), ("Error: EOF\n", Some(3)));
+    assert!(ended.err.starts_with("Error: EOF: an empty line is missing") && ended.code == Some(3));
+    for (input, cause) in [
+        ("\nput key {\"port\": 80}\n\n\n", "too many arguments"),
+        ("\nget a b c\n\n\n", "too many arguments"),
+        ("\nput key \"two words\n\n\n", "is not closed"),
+        ("\nput key\n\n\n", "put needs a key and a value"),
+        ("\n\nput a b\n\nput c d\n\n", "ends the transaction: put c d"),
+    ] {
+        let ran = txn(input);
+        assert!(ran.err.contains(cause) && ran.code == Some(3), "{input}: {}", ran.err);
+    }
     let malformed = txn("mod(\"a\")> \"0\"\n");
     assert_eq!(malformed.err, "Error: malformed comparison: mod(\"a\")> \"0\"; got mod(\"a\")  \"\"\n");
     let usage = txn("\nput --foo a b\n");

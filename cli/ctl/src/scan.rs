@@ -75,39 +75,31 @@ fn is_space(byte: u8) -> bool {
 }
 
 /// Splits a line into words. Text in single quotes is taken verbatim, and text in double quotes may have Go's escapes.
-/// An unmatched quotation mark is skipped.
 ///
 /// # Errors
-/// A double-quoted word has an invalid escape.
+/// A quoted word has an invalid escape, is not closed, or is not followed by a space.
 pub fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     let mut words = Vec::new();
-    let mut at = 0;
-    while at < line.len() {
-        let rest = &line[at..];
-        let length = match rest[0] {
+    let mut rest = line.trim_ascii();
+    while let Some(first) = rest.first() {
+        let length = match first {
             b'"' => double_quoted(rest),
             b'\'' => rest[1..].iter().position(|b| *b == b'\'').map(|end| end + 2),
-            first if is_line_space(first) => None,
-            _ => Some(rest.iter().position(|b| is_line_space(*b)).unwrap_or(rest.len())),
+            _ => Some(rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len())),
         };
-        let Some(length) = length else {
-            at += 1;
-            continue;
-        };
+        let (word, after) = rest.split_at(length.ok_or("a quotation mark is not closed")?);
+        if after.first().is_some_and(|b| !b.is_ascii_whitespace()) {
+            return Err("a space must follow a closing quotation mark");
+        }
 
-        let word = &rest[..length];
-        words.push(match word[0] {
+        words.push(match first {
             b'"' => unquote(word).ok_or("invalid syntax")?,
-            b'\'' => word[1..length - 1].to_vec(),
+            b'\'' => word[1..word.len() - 1].to_vec(),
             _ => word.to_vec(),
         });
-        at += length;
+        rest = after.trim_ascii_start();
     }
     Ok(words)
-}
-
-fn is_line_space(byte: u8) -> bool {
-    matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0c)
 }
 
 /// Returns the length of the double-quoted word at the start of `text`, with its quotation marks. Returns `None` if the
@@ -139,7 +131,10 @@ mod tests {
         check("put a b", &["put", "a", "b"]);
         check("put 'a b' \"c\\nd\"", &["put", "a b", "c\nd"]);
         check("a\"b c", &["a\"b", "c"]);
-        check("'open", &["open"]);
+        for open in ["'open", "put a \"two words", "\"a\\\""] {
+            assert_eq!(words(open.as_bytes()), Err("a quotation mark is not closed"), "{open}");
+        }
+        assert_eq!(words(b"put 'it''s'"), Err("a space must follow a closing quotation mark"));
         check("  ", &[]);
         check("\"\" ''", &["", ""]);
         assert_eq!(words(b"\"\\q\""), Err("invalid syntax"));

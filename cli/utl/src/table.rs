@@ -39,12 +39,15 @@ const fn directory(name: &'static str, usage: &'static str) -> Flag {
     Flag::string(name, "", usage).values(Values::Directories)
 }
 
-const DEFRAG: Command = Command::leaf(
-    "defrag",
-    "Defragments the database of a stopped member",
-    &[directory("data-dir", "the member's data directory (required)").required()],
-    Action::Defrag,
-);
+const DEFRAG: Command = Command {
+    positional: Positional::Exactly(0),
+    ..Command::leaf(
+        "defrag",
+        "Defragments the database of a stopped member",
+        &[directory("data-dir", "the member's data directory (required)").required()],
+        Action::Defrag,
+    )
+};
 
 pub const RESTORE: Command = Command::leaf(
     "restore <filename> --data-dir {output dir} [options]",
@@ -103,16 +106,19 @@ const HASHKV: Command = Command {
     )
 };
 
-const MIGRATE: Command = Command::leaf(
-    "migrate",
-    "Migrates a data directory to the storage version of another release",
-    &[
-        directory("data-dir", "the member's data directory (required)").required(),
-        Flag::string("target-version", "", "X.Y, 3.5 or later (required)").required(),
-        Flag::bool("force", "set the version even if the data may be incompatible with it"),
-    ],
-    Action::Migrate,
-);
+const MIGRATE: Command = Command {
+    positional: Positional::Exactly(0),
+    ..Command::leaf(
+        "migrate",
+        "Migrates a data directory to the storage version of another release",
+        &[
+            directory("data-dir", "the member's data directory (required)").required(),
+            Flag::string("target-version", "", "X.Y, 3.5 or later (required)").required(),
+            Flag::bool("force", "set the version even if the data may be incompatible with it"),
+        ],
+        Action::Migrate,
+    )
+};
 
 static ROOT: Command = Command {
     usage: "etcdutl",

@@ -6,7 +6,7 @@ pub mod membership;
 
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};
-use cobra::spec::{self, Program};
+use cobra::spec::{self, Positional, Program};
 use session::GLOBAL;
 
 use super::action::Action;
@@ -191,6 +191,7 @@ const DEFRAG: Command = Command {
     group: group::MAINTENANCE,
     persistent: &[CLUSTER],
     action: Some(Action::Defrag),
+    positional: Positional::Exactly(0),
     ..Command::NONE
 };
 

@@ -67,8 +67,14 @@ fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option
     let (action, reason) = match change {
         // A new voter counts towards the quorum size at once, but cannot vote until it has started.
         Change::AddVoter => {
+            // The cluster refuses a learner too, unless every voter is connected.
+            let way_out = if alive_of(&voters) == voters.len() {
+                " until the new one has started; `--learner` avoids that"
+            } else {
+                " until the new one has started; first start or remove the members that are down"
+            };
             voters.push(0); // It has no ID yet.
-            ("adding a member", " until the new one has started; `--learner` avoids that")
+            ("adding a member", way_out)
         }
         Change::Remove(id) => {
             voters.retain(|voter| *voter != id);
@@ -101,5 +107,11 @@ mod tests {
         // Removing the member that is down keeps the quorum; removing a running one loses it.
         assert!(!warns(3, 2, Change::Remove(3)) && warns(3, 2, Change::Remove(1)));
         assert!(!warns(3, 3, Change::Remove(1)) && !warns(2, 2, Change::Remove(1)));
+    }
+
+    #[test]
+    fn a_learner_is_advised_only_if_the_cluster_would_take_one() {
+        assert!(quorum_warning(vec![1], &[1], Change::AddVoter).unwrap().contains("--learner"));
+        assert!(!quorum_warning(vec![1, 2, 3], &[1, 2], Change::AddVoter).unwrap().contains("--learner"));
     }
 }

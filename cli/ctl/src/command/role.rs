@@ -104,17 +104,14 @@ fn permission_range(flags: &Flags, args: &[Arg]) -> Result<(Vec<u8>, Vec<u8>), F
     let from_key = flags.bool("from-key");
     let exclusive = || bad_args("--from-key and --prefix flags are mutually exclusive");
 
-    let key = &args[0];
-    if key.is_empty() {
-        if prefix && from_key {
-            return Err(exclusive());
-        }
-        let end = if prefix || from_key { OPEN_END.to_vec() } else { Vec::new() };
-        return Ok((vec![0], end));
+    if args.len() > 2 {
+        return Err(bad_args("a permission has one key, and at most one endkey"));
     }
 
+    let key = &args[0];
     let end = match (args.get(1), prefix, from_key) {
         (None, true, true) => return Err(exclusive()),
+        (None, true, false) if key.is_empty() => OPEN_END.to_vec(),
         (None, true, false) => prefix_range_end(key),
         (None, false, true) => OPEN_END.to_vec(),
         (None, false, false) => Vec::new(),
@@ -122,5 +119,9 @@ fn permission_range(flags: &Flags, args: &[Arg]) -> Result<(Vec<u8>, Vec<u8>), F
         (Some(_), false, true) => return Err(bad_args("unexpected endkey argument with --from-key flag")),
         (Some(end), false, false) => end.clone(),
     };
-    Ok((key.clone(), end))
+    // Go's etcdctl drops the endkey of an empty key. Honouring it would grant more than the same script does there.
+    if key.is_empty() && args.get(1).is_some_and(|end| !end.is_empty()) {
+        return Err(bad_args("an empty key cannot have an endkey; use --from-key for all keys"));
+    }
+    Ok((if key.is_empty() { vec![0] } else { key.clone() }, end))
 }

@@ -1,7 +1,8 @@
 //! `txn`: reads a transaction from standard input, in three parts: comparisons, success requests and failure requests.
 
 use cobra::complain;
-use std::io::BufRead as _;
+use std::io::{BufRead as _, IsTerminal as _};
+use std::time::Duration;
 
 use client::{CallOptions, method};
 use notation::{parse_int, quote};
@@ -19,6 +20,9 @@ use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::help;
 use cobra::resolve::{Resolved, resolve};
 use session::Session;
+
+/// How long to wait for the end of the input. A caller may keep its pipe open until it has the answer.
+const END_WAIT: Duration = Duration::from_secs(1);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
@@ -39,6 +43,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let success = requests().await?;
     announce(interactive, "failure requests (get, put, del):")?;
     let failure = requests().await?;
+    if let Some(line) = leftover_line() {
+        return Err(invalid("nothing may follow the third empty line, which ends the transaction", &line));
+    }
 
     let request = pb::TxnRequest { compare, success, failure };
     let response =
@@ -55,10 +62,27 @@ fn next_line() -> Result<Option<Vec<u8>>, Failure> {
     let mut line = Vec::new();
     std::io::stdin().lock().read_until(b'\n', &mut line).map_err(exit::with(exit::INVALID_INPUT))?;
     if line.last() != Some(&b'\n') {
-        return Err(Failure::new(exit::INVALID_INPUT, "EOF"));
+        return Err(Failure::new(
+            exit::INVALID_INPUT,
+            "EOF: an empty line is missing; one must follow the comparisons, one the success requests, and one the \
+             failure requests",
+        ));
     }
     let line = line.trim_ascii();
     Ok((!line.is_empty()).then(|| line.to_vec()))
+}
+
+/// The first line with text after the end of the transaction. What is typed ahead on a terminal belongs to the shell.
+fn leftover_line() -> Option<Vec<u8>> {
+    if std::io::stdin().is_terminal() {
+        return None;
+    }
+    let (found, line) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let mut lines = std::io::stdin().lock().split(b'\n').map_while(Result::ok);
+        found.send(lines.find(|line| !line.trim_ascii().is_empty()))
+    });
+    line.recv_timeout(END_WAIT).ok()?
 }
 
 async fn requests() -> Result<Vec<pb::RequestOp>, Failure> {
@@ -92,6 +116,13 @@ async fn parse_request(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     };
 
     let request = match run.path.command().action {
+        _ if run.args.len() > 2 => {
+            return Err(invalid("too many arguments (quote a key or value that has spaces)", line));
+        }
+        // The rest of the input is the transaction, and no value.
+        Some(Action::Put) if run.args.len() < 2 && !run.flags.bool("ignore-value") => {
+            return Err(invalid("put needs a key and a value", line));
+        }
         Some(Action::Put) => Request::RequestPut(put::request(&run.flags, &run.args)?),
         Some(Action::Get) => Request::RequestRange(get::request(&run.flags, &run.args)?),
         Some(Action::Del) => Request::RequestDeleteRange(del::request(&run.flags, &run.args).await?),
@@ -107,6 +138,7 @@ struct Scanned {
     operator: String,
     value: Vec<u8>,
     is_complete: bool,
+    has_more: bool,
 }
 
 fn scan(text: &[u8]) -> Scanned {
@@ -117,6 +149,7 @@ fn scan(text: &[u8]) -> Scanned {
         scanned.operator = String::from_utf8_lossy(scanner.word()?).into_owned();
         scanner.space()?;
         scanned.value = scanner.quoted()?;
+        scanned.has_more = scanner.word().is_some();
         Some(())
     }
 
@@ -138,6 +171,10 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
         let key = quote(&scanned.key);
         let value = quote(&scanned.value);
         return Err(malformed(format!("; got {target}({key}) {} {value}", scanned.operator)));
+    }
+
+    if scanned.has_more {
+        return Err(malformed(" (text follows the value; each comparison needs its own line)".to_owned()));
     }
 
     let number = |radix| {
@@ -187,12 +224,7 @@ mod tests {
     #[test]
     fn comparisons() {
         check("mod(\"a\") > \"0\"", CompareResult::Greater, CompareTarget::Mod, TargetUnion::ModRevision(0));
-        check(
-            "ver(`a`) != `-1` x",
-            CompareResult::NotEqual,
-            CompareTarget::Version,
-            TargetUnion::Version(-1),
-        );
+        check("ver(`a`) != `-1`", CompareResult::NotEqual, CompareTarget::Version, TargetUnion::Version(-1));
         check(
             "val(\"a\") = \"\\x00\"",
             CompareResult::Equal,
@@ -211,6 +243,10 @@ mod tests {
 
     #[test]
     fn refusals() {
+        refused(
+            r#"mod("a") > "0" && mod("b") > "0""#,
+            r#"malformed comparison: mod("a") > "0" && mod("b") > "0" (text follows the value; each comparison needs its own line)"#,
+        );
         refused("mod", "malformed comparison: mod");
         refused("mod(x", "malformed comparison: mod(x; got mod(\"\")  \"\"");
         refused("mod( \"a\" ) > \"0\"", "malformed comparison: mod( \"a\" ) > \"0\"; got mod(\"a\")  \"\"");

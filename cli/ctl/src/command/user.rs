@@ -17,6 +17,10 @@ pub async fn add(run: &mut Invocation) -> Outcome {
     let no_password = run.flags.bool("no-password");
     let given = run.flags.string("new-user-password").to_owned();
 
+    if no_password && !given.is_empty() {
+        return Err(bad_args("--no-password and --new-user-password flags are mutually exclusive"));
+    }
+
     let (user, password) = if no_password {
         (name, String::new())
     } else if !given.is_empty() {
