@@ -246,7 +246,7 @@ def test_drill(host, programs, kind, server):
 
 
 def test_old_backup(host, programs):
-    """Without --max-age, a backup whose writer has stopped hours ago is verified with a warning."""
+    """A backup whose writer has stopped hours ago fails, unless the operator names an age or a chain."""
     members = start_members(host, programs.server("ours"), 1)
     backup = Backup(host, host.directory / "store")
     backup.start_writer(0, "--data-dir", f"{members.directory}/m0", "--identity", backup.key)
@@ -254,8 +254,11 @@ def test_old_backup(host, programs):
     until("the backup is verified", lambda: host.run(*verify, check=False).returncode == 0)
     backup.kill_writer(0)
 
-    assert "add --max-age" not in host.run(*verify).stdout
-    assert "add --max-age" in host.run("faketime", "--exclude-monotonic", "-f", "+2h", *verify).stdout
+    later = ["faketime", "--exclude-monotonic", "-f", "+2h", *verify]
+    stale = host.run(*later, check=False)
+    assert stale.returncode == 1 and "--max-age is 1h" in stale.stdout
+    host.run(*later, "--max-age", "3h")
+    host.run(*later, "--chain", backup.restorable()[0]["name"])
 
 
 def test_backup_of_the_last_release(host, programs):

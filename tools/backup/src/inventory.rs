@@ -1,14 +1,11 @@
 //! Lists what a store can restore: the spans of time, the gaps between them, and the chains.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
     catalog::{self, Chain, Flaw, LogBranch, MARK_GAP_MAX, Span, Timeline, histories},
     error::Error,
-    format::name::ChainName,
     retention::last_chains,
 };
 
@@ -19,8 +16,6 @@ pub struct Inventory {
     pub gaps: Vec<Span>,
     /// The oldest comes first.
     pub chains: Vec<ChainSummary>,
-    /// The number of chains that were left out, because they are of other clusters' histories.
-    pub other_chains: usize,
     /// A chain that only a newer program can read.
     pub later_format: Option<String>,
 }
@@ -44,18 +39,11 @@ pub struct ChainSummary {
 }
 
 impl Inventory {
-    pub(crate) fn of(
-        archive: &Archive,
-        all: Vec<Chain>,
-        cluster_id: Option<u64>,
-    ) -> Result<Inventory, Error> {
-        let own = cluster_id.map(|id| chains_of_cluster(&all, id));
-        let (chains, others): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|chain| own.as_ref().is_none_or(|own| own.contains(&chain.name)));
+    pub(crate) fn of(archive: &Archive, chains: &[Chain]) -> Result<Inventory, Error> {
         let branches: Vec<Vec<LogBranch>> = chains.iter().map(Chain::branches).collect();
         let spans = catalog::spans(branches.iter().flatten());
 
-        let mut histories = histories(&chains);
+        let mut histories = histories(chains);
         histories.retain(|history| !history.iter().all(Timeline::is_unfinished));
         let last: Vec<_> = histories.iter().flat_map(|history| last_chains(history)).collect();
 
@@ -66,26 +54,8 @@ impl Inventory {
             summary(chain, branches, newer.map(|count| count + 1), last.contains(&chain.name))
         };
         let chains = chains.iter().zip(&branches).map(summary).collect();
-        Ok(Inventory {
-            gaps: gaps(&spans),
-            spans,
-            chains,
-            other_chains: others.len(),
-            later_format: archive.later_format()?,
-        })
+        Ok(Inventory { gaps: gaps(&spans), spans, chains, later_format: archive.later_format()? })
     }
-}
-
-/// The chains of the histories that a cluster has written to. A restore changes the ID within a history.
-fn chains_of_cluster(all: &[Chain], cluster_id: u64) -> BTreeSet<ChainName> {
-    let mut own = BTreeSet::new();
-    for history in histories(all) {
-        let names = history.iter().flat_map(|timeline| &timeline.chains).map(|chain| chain.name);
-        if names.clone().any(|name| name.cluster_id == cluster_id) {
-            own.extend(names);
-        }
-    }
-    own
 }
 
 /// Writers that start together begin a chain each, and all but one stop after their base. That interrupts no backup.

@@ -45,9 +45,9 @@ impl Source {
         Location::parse(url).map(drop)
     }
 
-    /// Lists the chains of one cluster's histories, or of all. It reads only names, so it needs no key.
-    pub fn inventory(&self, cluster_id: Option<u64>) -> Result<Inventory, Error> {
-        Inventory::of(&self.archive, Chain::load_concurrently(&self.archive)?, cluster_id)
+    /// Lists all chains. It reads only names, so it needs no key.
+    pub fn inventory(&self) -> Result<Inventory, Error> {
+        Inventory::of(&self.archive, &Chain::load_concurrently(&self.archive)?)
     }
 
     /// Makes one request, to learn whether the store responds.
@@ -62,14 +62,12 @@ impl Source {
         Prospect::of(&self.archive, &chains, &(begun..=Timestamp::now()))
     }
 
-    /// Returns [`Source::inventory`] and [`Source::prospect`] from one listing. If the cluster has no chain, as after a restore,
-    /// the inventory has those of all clusters.
-    pub fn overview(&self, cluster_id: Option<u64>) -> Result<(Inventory, Result<Prospect, Error>), Error> {
+    /// Returns [`Source::inventory`] and [`Source::prospect`] from one listing.
+    pub fn overview(&self) -> Result<(Inventory, Result<Prospect, Error>), Error> {
         let begun = Timestamp::now();
         let chains = Chain::load_concurrently(&self.archive)?;
         let prospect = Prospect::of(&self.archive, &chains, &(begun..=Timestamp::now()));
-        let cluster_id = cluster_id.filter(|id| chains.iter().any(|chain| chain.name.cluster_id == *id));
-        Ok((Inventory::of(&self.archive, chains, cluster_id)?, prospect))
+        Ok((Inventory::of(&self.archive, &chains)?, prospect))
     }
 
     /// Rebuilds the state at `target` in `scratch`. `selector` is the value of [`crate::flags::CHAIN`].

@@ -55,7 +55,7 @@ pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
         return Err(format.unsupported());
     }
 
-    let Inventory { spans, gaps, chains, later_format, .. } = store.open()?.inventory(None)?;
+    let Inventory { spans, gaps, chains, later_format, .. } = store.open()?.inventory()?;
     if let Some(later) = later_format {
         complain!("{later:?} has a newer format. Use a newer quorate to list it.");
     }

@@ -149,8 +149,8 @@ const VERIFY: Command = Command {
             Flag::bool("all", "verify every chain, and check that a restore needs no --chain"),
             Flag::string(
                 "max-age",
-                "",
-                "also fail if the backup's latest restorable state is older than this, such as 10m",
+                "1h",
+                "fail if the latest restorable state is older than this; with --chain, only if given",
             ),
             WORK_DIR,
             Flag::new(

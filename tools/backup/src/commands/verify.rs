@@ -39,6 +39,7 @@ pub struct Options<'a> {
     /// The value of `--chain`; empty with `verifies_all`.
     selector: &'a str,
     verifies_all: bool,
+    /// `None` if the operator has chosen a chain, which may be old on purpose.
     age_max: Option<SignedDuration>,
     /// True if the result is written to the store.
     records: bool,
@@ -50,8 +51,8 @@ impl Options<'_> {
             return Err(Failure::new(exit::BAD_ARGS, "give --all or --chain, not both"));
         }
 
-        let age_max =
-            flags.changed("max-age").then(|| duration("max-age", flags.string("max-age"))).transpose()?;
+        let checks_age = flags.changed("max-age") || flags.string(CHAIN.name).is_empty();
+        let age_max = checks_age.then(|| duration("max-age", flags.string("max-age"))).transpose()?;
         Ok(Options {
             store: StoreOptions::parse(flags),
             work_dir: WorkDir::parse(flags),
@@ -62,9 +63,6 @@ impl Options<'_> {
         })
     }
 }
-
-/// Without `--max-age`, an older backup passes with a warning.
-const STALE_AGE: SignedDuration = SignedDuration::from_hours(1);
 
 pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     let archive = options.store.open()?.archive;
@@ -95,13 +93,6 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
                 age(time)
             ),
         )),
-        None if selector.is_empty() && listed.duration_since(time).abs() > STALE_AGE => {
-            cobra::complain!(
-                "Warning: the backup's latest restorable state is {}. To make that an error, add --max-age.",
-                age(time)
-            );
-            Ok(())
-        }
         _ => Ok(()),
     }
 }

@@ -8,19 +8,24 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, future::ready, stream};
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, path::Path};
+use object_store::{ObjectStoreExt as _, list::PaginatedListOptions, path::Path};
 use tokio::runtime::Handle;
 
-use super::{Cause, Error, Store, settings::Settings};
+use super::{
+    Cause, Error, Store,
+    settings::{Bucket, Settings},
+};
 
 /// A reading command repeats a request for this long after its first failure. A restore cannot resume, and S3 throttles
 /// for a minute or so while it scales.
 const OUTAGE_MAX: Duration = Duration::from_secs(180);
 /// The pause between two rounds of the library's own retries.
 const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
+/// The first page of a listing that ends early has this many names. Most such listings want only a base's few parts.
+const SHORT_PAGE_NAMES: usize = 32;
 
 pub struct Cloud {
-    bucket: Box<dyn ObjectStore>,
+    bucket: Box<dyn Bucket>,
     prefix: Path,
     /// `SCHEME://BUCKET`, for messages.
     shown: String,
@@ -134,31 +139,38 @@ impl Store for Cloud {
     }
 
     fn folders(&self) -> Result<Vec<String>, Error> {
-        let listed = self
-            .run("list", &self.prefix, async || self.bucket.list_with_delimiter(Some(&self.prefix)).await);
-        // A missing prefix has an empty list.
-        let cause = |cause| if cause == Cause::NoObject { Cause::Bucket } else { cause };
-        let folders = listed.map_err(|error| Error { cause: cause(error.cause), ..error })?.common_prefixes;
+        let list = async || self.bucket.list_with_delimiter(Some(&self.prefix)).await;
+        let folders = self.run("list", &self.prefix, list)?.common_prefixes;
         Ok(folders.iter().filter_map(|folder| folder.filename().map(str::to_owned)).collect())
     }
 
     fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
         let path = self.path(&[folder]);
-        let named = |object: ObjectMeta| {
-            let name = object.location.as_ref().strip_prefix(path.as_ref()).unwrap_or_default();
-            (name.trim_start_matches('/').to_owned(), object.size)
+        let prefix = format!("{path}/");
+        let offset = (!after.is_empty()).then(|| self.path(&[folder, after]).to_string());
+        let mut options = PaginatedListOptions {
+            offset,
+            max_keys: before.and(Some(SHORT_PAGE_NAMES)),
+            ..Default::default()
         };
 
-        self.run("list", &path, async || {
-            let objects = match after {
-                "" => self.bucket.list(Some(&path)),
-                after => self.bucket.list_with_offset(Some(&path), &self.path(&[folder, after])),
-            };
-            let is_wanted =
-                |(name, _): &(String, u64)| ready(Ok(before.is_none_or(|end| name.as_str() < end)));
-            let children = objects.map_ok(named).try_filter(|(name, _)| ready(!name.contains('/')));
-            children.try_take_while(is_wanted).try_collect().await
-        })
+        let mut names = Vec::new();
+        loop {
+            let list = async || self.bucket.list_paginated(Some(&prefix), options.clone()).await;
+            let page = self.run("list", &path, list)?;
+            for object in page.result.objects {
+                match object.location.as_ref().strip_prefix(&prefix).filter(|name| !name.contains('/')) {
+                    Some(name) if before.is_some_and(|end| name >= end) => return Ok(names),
+                    Some(name) => names.push((name.to_owned(), object.size)),
+                    None => {}
+                }
+            }
+
+            // Azure ends a listing with an empty token.
+            let Some(token) = page.page_token.filter(|token| !token.is_empty()) else { return Ok(names) };
+            options.page_token = Some(token);
+            options.max_keys = options.max_keys.map(|count| (count * 2).min(1000));
+        }
     }
 
     fn delete(&self, folder: &str, names: &[String]) -> Result<(), Error> {

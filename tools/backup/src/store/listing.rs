@@ -24,6 +24,11 @@ pub fn is_requested(query: &str) -> bool {
     query.split('&').any(|pair| matches!(pair, "list-type=2" | "comp=list"))
 }
 
+/// False for a web page, which the library would read as an empty listing.
+pub fn is_genuine(response: &str) -> bool {
+    ["<ListBucketResult", "<EnumerationResults"].iter().any(|root| response.contains(root))
+}
+
 /// Works on the text, since a listing with control characters is no valid XML.
 pub fn without_odd_names(listing: &[u8]) -> String {
     let mut xml = String::from_utf8_lossy(listing).into_owned();

@@ -51,7 +51,8 @@ const SIGNS: [(Cause, &[&str]); 9] = [
             "worm protected",
         ],
     ),
-    (Cause::NoObject, &["404 not found"]),
+    // A bare 404 may come from a proxy, or from the service that issues the credentials.
+    (Cause::NoObject, &["nosuchkey", "blobnotfound"]),
 ];
 
 /// Words by which a store asks for a later attempt. A bare 503 is not among them: a proxy sends it for a wrong endpoint.
@@ -183,6 +184,8 @@ mod tests {
             ("412 Precondition Failed", "PreconditionFailed", "", Cause::Denied),
             ("404 Not Found", "NoSuchBucket", "", Cause::Bucket),
             ("404 Not Found", "NoSuchKey", "", Cause::NoObject),
+            ("404 Not Found", "BlobNotFound", "", Cause::NoObject),
+            ("404 Not Found", "NoIdentity", "", Cause::Failure),
             ("503 Service Unavailable", "SlowDown", "Wait\x1b[2J", Cause::Failure),
         ] {
             let text = format!(

@@ -7,12 +7,16 @@ use std::{collections::BTreeMap, time::Duration};
 use notation::os_error;
 use object_store::{
     BackoffConfig, ObjectStore, RetryConfig,
-    aws::{AmazonS3Builder, Checksum},
+    aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
     azure::MicrosoftAzureBuilder,
     gcp::GoogleCloudStorageBuilder,
+    list::PaginatedListStore,
 };
 
-use super::{profile, transport::Connector};
+use super::{
+    profile,
+    transport::{Connector, TokenFile},
+};
 
 /// A request is repeated this often within [`RETRY_TIMEOUT`]. The writer then says so, and goes on trying.
 const RETRIES_MAX: usize = 5;
@@ -24,6 +28,24 @@ const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 /// The variables that name the file of a Google key. `object_store` quotes a path that it cannot open.
 const KEY_FILE_VARIABLES: [&str; 3] =
     ["GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
+
+/// A variable with one of these parts in its name goes into a URL or a header, where the library panics on odd text.
+const ADDRESS_PARTS: [&str; 10] = [
+    "ENDPOINT",
+    "_URI",
+    "_HOST",
+    "BASE_URL",
+    "REGION",
+    "TENANT_ID",
+    "ACCOUNT_NAME",
+    "ACCESS_KEY_ID",
+    "_TOKEN",
+    "HEADER",
+];
+
+pub trait Bucket: ObjectStore + PaginatedListStore {}
+
+impl<T: ObjectStore + PaginatedListStore> Bucket for T {}
 
 struct Provider {
     scheme: &'static str,
@@ -152,7 +174,8 @@ impl Settings {
     }
 
     /// The inner error is the library's, and may repeat a setting.
-    pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn ObjectStore>>, String> {
+    pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn Bucket>>, String> {
+        self.check_addresses()?;
         let tls = tls::Settings {
             ca_file: self.get("AWS_CA_BUNDLE").map(Into::into),
             // The service that issues the credentials may have a public certificate.
@@ -165,15 +188,24 @@ impl Settings {
         let tls =
             tls::Connector::new(tls, &["http/1.1"]).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
 
-        let connector = Connector(tls);
+        let service = self.get("AWS_CONTAINER_CREDENTIALS_FULL_URI").and_then(|url| url.parse().ok());
+        let token_file = self
+            .get(TokenFile::VARIABLE)
+            .zip(service)
+            .map(|(path, service)| TokenFile { path: path.into(), service });
+        let has_token_file = token_file.is_some();
+        let connector = Connector { tls, token_file };
         let retry = self.retry.clone();
         Ok(match self.scheme {
             "s3" => {
                 let builder = self.s3_builder()?.with_http_connector(connector).with_retry(retry);
-                self.configure(builder, AmazonS3Builder::with_config)
-                    .with_bucket_name(bucket)
-                    .build()
-                    .map(boxed)
+                let mut builder = self.configure(builder, AmazonS3Builder::with_config);
+                if has_token_file {
+                    // The connector sends the token.
+                    builder =
+                        builder.with_config(AmazonS3ConfigKey::ContainerAuthorizationTokenFile, "/dev/null");
+                }
+                builder.with_bucket_name(bucket).build().map(boxed)
             }
             "gs" => {
                 let builder =
@@ -193,6 +225,27 @@ impl Settings {
         })
     }
 
+    fn check_addresses(&self) -> Result<(), String> {
+        let is_address =
+            |name: &str| ADDRESS_PARTS.iter().any(|part| name.contains(part)) && !name.ends_with("_FILE");
+        for (name, value) in self.variables.iter().filter(|(name, _)| is_address(name)) {
+            let is_url = value.contains("://") || name.contains("ENDPOINT") || name.ends_with("_FULL_URI");
+            let is_switch = name.contains("_USE_");
+            if !value.chars().all(|c| c.is_ascii_graphic() && !"\"<>\\^`{|}".contains(c)) {
+                return Err(format!(
+                    "{name} holds a space, a quotation mark, or another character that it must not have"
+                ));
+            } else if is_url
+                && !is_switch
+                && !(value.parse::<http::Uri>().is_ok()
+                    && reqwest::Url::parse(value).is_ok_and(|url| url.has_host()))
+            {
+                return Err(format!("{name} must be http://HOST[:PORT] or https://HOST[:PORT]"));
+            }
+        }
+        Ok(())
+    }
+
     /// Passes on the variables that the builder knows.
     fn configure<B, K: std::str::FromStr>(&self, builder: B, set: fn(B, K, String) -> B) -> B {
         let known = self
@@ -205,13 +258,6 @@ impl Settings {
     /// Does what AWS's own tools do, and `object_store` does not: allows an `http` endpoint, and sends the
     /// checksum that Object Lock demands.
     fn s3_builder(&self) -> Result<AmazonS3Builder, String> {
-        // The signer panics on a value that cannot stand in a header.
-        for name in ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION"] {
-            if self.get(name).is_some_and(|value| !value.chars().all(|c| c.is_ascii_graphic())) {
-                return Err(format!("{name} holds a space, or a character that is not ASCII"));
-            }
-        }
-
         let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]
             .into_iter()
             .find_map(|name| self.get(name));
@@ -240,6 +286,6 @@ fn unreadable(variable: &str, error: &std::io::Error) -> String {
     format!("{variable}: {}; give the path of a file that holds the credentials", os_error(error))
 }
 
-fn boxed(store: impl ObjectStore) -> Box<dyn ObjectStore> {
+fn boxed(store: impl Bucket) -> Box<dyn Bucket> {
     Box::new(store)
 }

@@ -186,6 +186,74 @@ fn odd_names_do_not_break_a_buckets_listing() {
 }
 
 #[test]
+fn a_listing_that_ends_early_asks_for_few_names() {
+    let page = |name: &str, more: &str| {
+        format!(
+            "<ListBucketResult><Contents><Key>p/f/{name}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z\
+             </LastModified></Contents><NextContinuationToken>{more}</NextContinuationToken></ListBucketResult>"
+        )
+    };
+    let (endpoint, heads) =
+        serve(&[(200, page("base", "1").as_bytes()), (200, page("log", "2").as_bytes())], None);
+    let names = with_bucket(&endpoint, &[], |store| store.list("f", "", Some("l")).unwrap());
+    assert_eq!(names, [("base".into(), 1)]);
+    let heads: Vec<String> = heads.iter().collect();
+    assert!(heads[0].contains("max-keys=32") && heads[1].contains("continuation-token=1"), "{heads:?}");
+}
+
+#[test]
+fn only_the_stores_own_words_say_that_something_is_missing() {
+    for response in [(200, &b"<html><body>Sign in</body></html>"[..]), (200, b""), (404, b"no such page")] {
+        let error = with_bucket(&serve(&[response], None).0, &[], |store| store.folders().unwrap_err());
+        assert_eq!(error.cause, Cause::Failure, "{error}");
+    }
+    let error = with_bucket(&serve(&[(404, b"")], None).0, &[], |store| store.get("f", "n").unwrap_err());
+    assert_eq!(error.cause, Cause::Failure, "{error}");
+}
+
+#[test]
+fn a_token_file_may_end_with_a_newline() {
+    const KEYS: &[u8] =
+        br#"{"AccessKeyId":"key","SecretAccessKey":"0123","Token":"t","Expiration":"2100-01-01T00:00:00Z"}"#;
+    for (text, works) in [("0123456789\r\n", true), ("two\nlines", false)] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, text).unwrap();
+        let (endpoint, heads) = serve(&[(200, KEYS), EMPTY], None);
+        let variables = [
+            ("AWS_ENDPOINT_URL", &endpoint[..]),
+            ("AWS_PROXY_URL", &endpoint),
+            ("AWS_PROXY_EXCLUDES", "127.0.0.1"),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &format!("{endpoint}/credentials")),
+            ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", file.path().to_str().unwrap()),
+        ];
+        match with_cloud("s3", &variables, |store| store.folders()) {
+            Ok(_) => assert!(works && heads.recv().unwrap().contains("authorization: 0123456789\r\n")),
+            Err(error) => assert!(!works && error.detail.contains("on one line"), "{error}"),
+        }
+    }
+}
+
+#[test]
+fn a_variable_on_which_the_library_would_panic_is_refused_by_name() {
+    for (scheme, name, value) in [
+        ("s3", "AWS_SESSION_TOKEN", "a\nb"),
+        ("s3", "AWS_REGION", "\"us-east-1\""),
+        ("s3", "AWS_ENDPOINT_URL", "http://127.0.0.1:99999"),
+        ("s3", "AWS_CONTAINER_CREDENTIALS_FULL_URI", "credentials"),
+        ("s3", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/a b"),
+        ("az", "AZURE_STORAGE_ACCOUNT_NAME", "my account"),
+        ("az", "AZURE_AUTHORITY_HOST", "https://[x"),
+    ] {
+        let settings = Settings {
+            scheme,
+            variables: [(name.into(), value.into())].into(),
+            retry: RetryConfig::default(),
+        };
+        assert!(settings.build("bucket").is_err_and(|error| error.starts_with(name)), "{name}");
+    }
+}
+
+#[test]
 fn only_a_reader_waits_and_only_for_a_real_store() {
     let bad_gateway = (502, &b""[..]);
     let script = [SLOW_DOWN, bad_gateway, SLOW_DOWN, EMPTY, bad_gateway, EMPTY, (403, b"")];

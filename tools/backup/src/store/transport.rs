@@ -8,7 +8,10 @@ use std::{convert::Infallible, error::Error, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::stream;
-use http::header::CONTENT_LENGTH;
+use http::{
+    HeaderValue, Uri,
+    header::{AUTHORIZATION, CONTENT_LENGTH},
+};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use object_store::{
@@ -32,7 +35,31 @@ const BUFFERED_BYTES_MAX: usize = 4 << 20;
 const BYTES_PER_SECOND_MIN: usize = 8 << 10;
 
 #[derive(Debug)]
-pub struct Connector(pub tls::Connector);
+pub struct Connector {
+    pub tls: tls::Connector,
+    pub token_file: Option<TokenFile>,
+}
+
+/// The file whose text authorizes a container at its service for credentials. The platform replaces it now and then.
+#[derive(Clone, Debug)]
+pub struct TokenFile {
+    pub path: String,
+    pub service: Uri,
+}
+
+impl TokenFile {
+    pub const VARIABLE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
+
+    /// `object_store` would send the file as it is, and panic on its final newline.
+    fn read(&self) -> Result<HeaderValue, HttpError> {
+        let failure = |reason: &str| {
+            HttpError::new_boxed(HttpErrorKind::Unknown, format!("{}: {reason}", Self::VARIABLE).into())
+        };
+        let token = std::fs::read(&self.path).map_err(|error| failure(&notation::os_error(&error)))?;
+        HeaderValue::from_str(notation::text::decode_lossy(&token).trim())
+            .map_err(|_| failure("the file must hold the token on one line"))
+    }
+}
 
 impl Connector {
     fn client(&self, options: &ClientOptions) -> reqwest::Result<Client> {
@@ -42,7 +69,7 @@ impl Connector {
 
         let mut builder = Client::builder()
             .user_agent("quorate")
-            .tls_backend_preconfigured(Arc::unwrap_or_clone(self.0.config()))
+            .tls_backend_preconfigured(Arc::unwrap_or_clone(self.tls.config()))
             .https_only(!allows_http)
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_user_timeout(STALL_TIMEOUT);
@@ -60,18 +87,24 @@ impl HttpConnector for Connector {
         let client = self
             .client(options)
             .map_err(|error| object_store::Error::Generic { store: "HTTP", source: error.into() })?;
-        Ok(HttpClient::new(Transport(client)))
+        Ok(HttpClient::new(Transport { client, token_file: self.token_file.clone() }))
     }
 }
 
 #[derive(Debug)]
-struct Transport(Client);
+struct Transport {
+    client: Client,
+    token_file: Option<TokenFile>,
+}
 
 #[async_trait::async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (mut head, body) = request.into_parts();
         let is_listing = head.uri.query().is_some_and(listing::is_requested);
+        if let Some(file) = self.token_file.as_ref().filter(|file| file.service == head.uri) {
+            head.headers.insert(AUTHORIZATION, file.read()?);
+        }
         let content = body.collect().await?.to_bytes();
 
         let progress = Arc::new(Notify::new());
@@ -85,14 +118,20 @@ impl HttpService for Transport {
 
         let request = http::Request::from_parts(head, body).try_into().map_err(failed)?;
         let limit = STALL_TIMEOUT + Duration::from_secs(drain_seconds as u64);
-        let mut response = unless_stalled(self.0.execute(request), &progress, limit).await?;
+        let mut response = unless_stalled(self.client.execute(request), &progress, limit).await?;
 
         let mut content = Vec::new();
         while let Some(piece) = unless_stalled(response.chunk(), &progress, STALL_TIMEOUT).await? {
             content.extend_from_slice(&piece);
         }
-        if is_listing {
-            content = listing::without_odd_names(&content).into();
+        if is_listing && response.status().is_success() {
+            let listing = listing::without_odd_names(&content);
+            if !listing::is_genuine(&listing) {
+                let text =
+                    "the response is no listing of a bucket; is the endpoint that of the storage service?";
+                return Err(HttpError::new_boxed(HttpErrorKind::Decode, text.into()));
+            }
+            content = listing.into();
         }
         Ok(http::Response::from(response).map(|_| content.into()))
     }

@@ -57,7 +57,7 @@ fn empty_hosts_delete_nothing_and_the_operator_chooses_once() {
 }
 
 #[test]
-fn a_clusters_inventory_has_the_chains_from_before_its_restore_and_no_others() {
+fn an_inventory_has_the_chains_from_before_any_restore() {
     for is_restored in [true, false] {
         let mut world = World::settled();
         world.lose_power();
@@ -69,12 +69,9 @@ fn a_clusters_inventory_has_the_chains_from_before_its_restore_and_no_others() {
         world.start(0);
         world.run(80, 1);
 
-        let cluster_id = names(&world)[1].cluster_id;
-        let inventory = Inventory::of(&world.archive(), world.chains(), Some(cluster_id)).unwrap();
-        assert_eq!(
-            (inventory.chains.len(), inventory.other_chains),
-            if is_restored { (2, 0) } else { (1, 1) }
-        );
+        let inventory = Inventory::of(&world.archive(), &world.chains()).unwrap();
+        let histories: Vec<_> = inventory.chains.iter().map(|chain| chain.history).collect();
+        assert_eq!(histories, [Some(if is_restored { 1 } else { 2 }), Some(1)]);
     }
 }
 

@@ -36,14 +36,12 @@ impl Store {
         Store { source, url, uses_instance_credentials, listing: RefCell::default(), wanted: Notify::new() }
     }
 
-    /// Lists the chains of the cluster's histories. If it has none, as after a restore, or if its ID is unknown, lists all.
-    pub async fn run(&self, cluster_id: impl Fn() -> Option<u64>) {
+    pub async fn run(&self) {
         let mut pause = Duration::ZERO;
         loop {
             let source = self.source.clone();
             let begun = Timestamp::now();
-            let id = cluster_id();
-            let listed = spawn_blocking(move || source.overview(id).map_err(|error| error.to_string())).await;
+            let listed = spawn_blocking(move || source.overview().map_err(|error| error.to_string())).await;
 
             let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok((inventory, prospect)) => (Ok(inventory), prospect.map_err(|error| error.to_string())),
@@ -59,12 +57,7 @@ impl Store {
                 prospect,
             })));
 
-            let next_id = async {
-                while cluster_id().is_none_or(|now| Some(now) == id) {
-                    sleep(Duration::from_secs(1)).await;
-                }
-            };
-            tokio::select! { () = sleep(pause) => (), () = self.wanted.notified() => (), () = next_id => () }
+            tokio::select! { () = sleep(pause) => (), () = self.wanted.notified() => () }
         }
     }
 

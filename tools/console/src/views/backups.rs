@@ -57,8 +57,8 @@ fn content(console: &Console) -> Markup {
     };
 
     let cluster_id = console.monitor.health().survey().and_then(|survey| survey.cluster_id);
-    // The inventory has either this cluster's histories or, if there are none, those of the others.
-    let is_foreign = cluster_id.is_some_and(|id| inventory.chains.iter().all(|chain| chain.cluster_id != id));
+    let latest = inventory.spans.iter().max_by_key(|span| span.until).map(|span| span.cluster_id);
+    let is_foreign = cluster_id.zip(latest).is_some_and(|(own, latest)| own != latest);
     let later = html! {
         @if let Some(chain) = &inventory.later_format {
             (notice(
@@ -82,19 +82,16 @@ fn content(console: &Console) -> Markup {
             @if is_foreign {
                 (notice(
                     Tone::Warning,
-                    "No chain belongs to this cluster.",
-                    html! { "The backup location has only backups of other clusters." },
+                    "The latest restorable state is not from this cluster.",
+                    html! { "It is from before a restore, or another cluster writes to this location." },
                 ))
-            }
-            @if inventory.other_chains > 0 {
-                p.muted { "Not shown: " (counted(inventory.other_chains as u64, "chain")) " of other clusters." }
             }
             (facts(inventory, listing.begun))
             (timeline(inventory, listing.begun))
             (restore(store, inventory))
         }
         @if !inventory.gaps.is_empty() { (gaps(&inventory.gaps)) }
-        (chains(&inventory.chains, is_foreign))
+        (chains(&inventory.chains, cluster_id))
     }
 }
 
@@ -220,7 +217,7 @@ fn gaps(gaps: &[Span]) -> Markup {
     }
 }
 
-fn chains(chains: &[ChainSummary], is_foreign: bool) -> Markup {
+fn chains(chains: &[ChainSummary], cluster_id: Option<u64>) -> Markup {
     let tone = |state| match state {
         "restorable" => Tone::Good,
         "damaged" => Tone::Bad,
@@ -248,8 +245,8 @@ fn chains(chains: &[ChainSummary], is_foreign: bool) -> Markup {
                         tr {
                             td.grow {
                                 span.key { (chain.name) }
-                                @if is_foreign {
-                                    " " (badge(Tone::Warning, "another cluster"))
+                                @if cluster_id.is_some_and(|id| id != chain.cluster_id) {
+                                    " " (badge(Tone::Plain, "another cluster ID"))
                                 }
                                 @if let Some(problem) = &chain.problem { p.note { (line(problem)) } }
                             }
