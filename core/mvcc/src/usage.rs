@@ -62,7 +62,13 @@ impl Tally {
         let Some(rest) = key.strip_prefix(&self.prefix[..]) else { return };
         self.total += sums;
 
-        let name = group_of(rest, self.depth);
+        // A folder that has only keys is one group too, and not thousands of small ones.
+        let levels = group_of(rest, self.depth);
+        let name = levels
+            .iter()
+            .rposition(|byte| *byte == b'/')
+            .filter(|at| *at > 0)
+            .map_or(levels, |at| &levels[..=at]);
         if let Some(group) = self.groups.get_mut(name) {
             *group += sums;
             return;
@@ -216,6 +222,16 @@ mod tests {
             assert_eq!(group_of(key.as_bytes(), depth), group.as_bytes());
         }
         assert_eq!(group_of(&[b'k'; 9999], 1).len(), NAME_BYTES_MAX);
+    }
+
+    #[test]
+    fn a_key_above_the_depth_counts_for_its_folder() {
+        let mut tally = Tally::new(b"", 2, Tally::USUAL_BYTES);
+        for (key, bytes) in [("/big/1", 3), ("/big/2", 3), ("/a/b/c", 5), ("/top", 1)] {
+            tally.add(key.as_bytes(), Sums::of(bytes, true));
+        }
+        let names: Vec<_> = tally.finish(9).groups.into_iter().map(|(name, _)| name).collect();
+        assert_eq!(names, [&b"/big/"[..], b"/a/b/", b"/top"]);
     }
 
     #[test]

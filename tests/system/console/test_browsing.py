@@ -67,7 +67,7 @@ def test_long_level(members: Members, tab: Tab) -> None:
 
 def test_search(members: Members, tab: Tab) -> None:
     """The search finds keys by a prefix or by words."""
-    members.put_all({"/search/cart": "wheels", "/search/carton/lid": "flat", "/search/dog": "tail"})
+    members.put_all({"/search/cart": "wheels", "/search/carton/lid": "flat", "/search/dog": "tail", "/team a/db url": "v"})
     tab.open("keys")
     box = tab.main.get_by_role("searchbox", name="Search by prefix")
     tab.page.keyboard.press("/")
@@ -83,6 +83,10 @@ def test_search(members: Members, tab: Tab) -> None:
         box.fill(words)
         tab.sees(f"with {words.split()[-1]}", within=tab.tree)
         expect(tab.tree.get_by_role("listitem")).to_have_text(["/search/carton/lid"])
+    for words in ("db url", "/team a/ db url"):
+        box.fill(words)
+        tab.sees("with \"db url\"", within=tab.tree)
+        expect(tab.tree.get_by_role("listitem")).to_have_text(['"/team a/db url"'])
     box.fill("/search/zebra")
     box.press("Enter")
     tab.sees("No key has this prefix", within=tab.tree)
@@ -105,7 +109,31 @@ def test_keyboard(members: Members, tab: Tab) -> None:
     tab.sees("second value", within=tab.selection)
     press(("ArrowUp", one), ("ArrowLeft", folder), ("ArrowLeft", folder))
     expect(one).to_be_hidden()
-    press(("ArrowDown", last))
+    press(("ArrowDown", last), ("Home", folder), ("Tab", tab.selection))
+
+
+def test_other_scripts(members: Members, tab: Tab) -> None:
+    """Persian, Japanese and emoji are shown as text, with their joiners and spaces."""
+    words = ["\u0645\u06cc\u200c\u0631\u0648\u0645", "\u5c71\u7530\u3000\u592a\u90ce", "\U0001f469\u200d\U0001f4bb"]
+    members.put(f"/scripts/{words[0]}", "\n".join(words))
+    tab.open("keys", key=f"/scripts/{words[0]}")
+    tab.sees("Changed at revision")
+    text = tab.selection.text_content()
+    assert all(word in text for word in words) and "\\u" not in text, text
+
+
+def test_an_error_is_no_value(members: Members, tab: Tab) -> None:
+    """Once an old revision has been compacted, it is neither copied nor downloaded."""
+    old = members.put("/gone/key", "old text")
+    tab.open("keys", key="/gone/key", rev=old)
+    tab.sees("old text")
+    members.call("kv/compaction", {"revision": members.put("/gone/key", "new text"), "physical": True})
+    until("the download fails", lambda: tab.console.request(f"value.bin?key=/gone/key&rev={old}")[0] == 410)
+    tab.expected_error = "status of 410"
+    tab.page.evaluate("navigator.clipboard.writeText('earlier')")
+    tab.button("Copy").click()
+    tab.sees("Not copied")
+    assert tab.page.evaluate("navigator.clipboard.readText()") == "earlier"
 
 
 def test_formats(members: Members, tab: Tab) -> None:
@@ -251,6 +279,7 @@ def test_secret(members: Members, editor: Tab) -> None:
         ("delete", {"secrets": "show"}, "The values of Secrets are hidden"), ("value.bin", {}, "This is a Secret"),
         ("undo", {"to": first, "secrets": "show"}, "Show the Secret's values"), ("keys", {}, "its values are hidden"),
     ):
+        editor.expected_error = "status of 403" if path == "value.bin" else None
         editor.open(path, key=key, **parameters)
         editor.sees(words)
     editor.link("History").click()

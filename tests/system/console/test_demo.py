@@ -183,7 +183,7 @@ def test_actions(host, demo):
         # A second tab may still offer the button. If this action ran, the next would not be the third, and the members would differ.
         assert tab.page.evaluate("fetch('demo', {method: 'POST', body: new URLSearchParams({position: 3})}).then(reply => reply.ok)"), "no reply"
     with played(demo, tab, "Corrupt a disk", "3-damage"):
-        tab.sees("repaired itself")
+        tab.sees("repaired itself", "has repaired corrupted data")
     assert [b"garbage!" in file.read_bytes() for file in demo.dir.glob("m*/member/snap/damaged/db")] == [True]
     assert demo.members() == members
     with played(demo, tab, "Lose a host", "4-lose"):
@@ -192,7 +192,15 @@ def test_actions(host, demo):
     with played(demo, tab, "Delete a prefix by mistake", "5-delete"):
         until("the folder is gone", lambda: not demo.keys("/shop"))
         tab.sees("The keys stay deleted for")
-    assert shop and demo.keys("/shop") == shop, "the folder is not back"
+        keys = tab.context.new_page()
+        keys.goto(f"{demo.url}keys?prefix=/")
+        expect(keys.locator("#tree summary", has_text="demo/")).to_be_visible()
+        expect(keys.locator("#tree summary", has_text="shop/")).to_have_count(0)
+        demo.call(0, "kv/put", key=min(shop), value="newer")
+        expect(keys.locator("#tree summary", has_text="shop/")).to_contain_text(str(len(shop)))
+        keys.close()
+        tab.sees("It has kept your newer value in 1 key")
+    assert demo.keys("/shop") == shop | {min(shop): encoded("newer")}, "the folder is not back"
     tab.audit("3 of 3 members answer")
     tab.page.screenshot(path=host.directory / "demo.png")
 

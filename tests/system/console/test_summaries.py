@@ -72,6 +72,23 @@ def test_usage(members: Members, tab: Tab) -> None:
     expect(tab.fact("Size")).to_have_text("20 kB")
 
 
+def test_a_large_flat_folder(members: Members, tab: Tab) -> None:
+    """A folder of many small keys is one row, and the figures say when they were measured."""
+    members.put_all({f"/big/{n}": "v" * 2000 for n in range(500)})
+    tab.open("usage")
+    tab.button("Measure again").click()
+    expect(tab.main.get_by_role("group", name="Sizes").locator("tbody").get_by_role("link").first).to_have_text("/big/")
+    tab.sees(re.compile(r"measured at \d\d:\d\d:\d\d"))
+
+
+def test_leases_count_down(members: Members, tab: Tab) -> None:
+    """The time that a lease has left stays current."""
+    lease = members.call("lease/grant", {"TTL": 600})["ID"]
+    tab.open("leases")
+    left = tab.main.get_by_role("row").filter(has_text=f"{int(lease):016x}").get_by_role("cell").nth(1)
+    expect(left).not_to_have_text(left.inner_text())
+
+
 def test_callers(members: Members, tab: Tab) -> None:
     """The usage view names the busiest clients, prefixes and methods, or says that Go etcd does not count them."""
     if members.is_go:

@@ -3,10 +3,12 @@
 import re
 
 import pytest
+from kit import until
+from kit.keys import encoded
 from playwright.sync_api import expect
 
 from .browser import Tab
-from .members import Members
+from .members import Members, kubernetes_object
 
 pytestmark = pytest.mark.console
 
@@ -173,9 +175,90 @@ def test_undo_prefix(members: Members, editor: Tab) -> None:
     editor.button("Show the plan").click()
     editor.sees("Restore 1 key", "Change back 2 keys", "Keep 1 key")
     editor.main.get_by_role("checkbox", name="Also delete newer keys").check()
-    editor.button("Show the plan").click()
     editor.sees("Delete 1 key")
     members.put(contested, "newest")
-    editor.button("Write 4 keys").click()
-    editor.sees("Wrote 3 keys", "Skipped 1 key", f"{contested}: it has changed meanwhile")
+    editor.button("Write 3 keys and delete 1 key").click()
+    editor.sees("Wrote 2 keys and deleted 1 key", "Skipped 1 key", f"{contested}: it has changed meanwhile")
     assert [members.get(key) for key in keys] == [b"old", b"old", b"newest", None, b"new"]
+
+
+def test_undo_follows_its_choices(members: Members, editor: Tab) -> None:
+    """A plan whose box has been unticked, or whose revision has been retyped, is not written."""
+    first = members.put("/choices/old", "first")
+    second = members.put("/choices/old", "second")
+    members.put_all({"/choices/old": "third", "/choices/new": "stays"})
+    editor.open("undo", prefix="/choices/", to=first, new="delete")
+    expect(editor.button("Write 1 key and delete 1 key")).to_be_visible()
+    editor.main.get_by_role("checkbox", name="Also delete newer keys").uncheck()
+    editor.sees("Keep 1 key")
+    editor.field("Return to revision").fill(str(second))
+    editor.button("Write 1 key").click()
+    editor.sees(f"back to {second}.")
+    assert members.get("/choices/old") == b"third"
+    editor.button("Write 1 key").click()
+    editor.sees("Wrote 1 key.")
+    assert [members.get("/choices/old"), members.get("/choices/new")] == [b"second", b"stays"]
+
+    editor.link("Back to the keys").click()
+    editor.sees("Changes as they happen")
+    editor.page.go_back()
+    editor.sees("Wrote 1 key.")
+
+
+def test_revert_without_a_common_prefix(members: Members, editor: Tab) -> None:
+    """A deletion of keys that share no prefix can be reverted too."""
+    keys = {"apart": "a", "zapart": "z"}
+    members.put_all(keys)
+    members.call("kv/txn", {"success": [{"request_delete_range": {"key": encoded(key)}} for key in keys]})
+    editor.open("keys")
+    editor.button("Show past deletions").click()
+    editor.link("Revert").first.click()
+    editor.button("Write 2 keys").click()
+    editor.sees("Wrote 2 keys")
+    assert [members.get(key) for key in keys] == [b"a", b"z"]
+
+
+def test_typed_text_stays_with_its_tab(members: Members, editor: Tab) -> None:
+    """Typed text returns with the Back button, whatever other tabs edit meanwhile."""
+    key = "/typed/key"
+    members.put(key, "stored")
+    editor.open("edit", key=key)
+    editor.field("Value").fill("mine")
+    editor.link("Leases", editor.page.get_by_role("banner")).click()
+    expect(editor.heading("Leases")).to_be_visible()
+    editor.page.go_back()
+    expect(editor.field("Value")).to_have_value("mine")
+    editor.button("Review the change").click()
+    editor.sees("Nothing is written yet")
+
+    other = editor.context.new_page()
+    for number in range(9):
+        other.goto(editor.page.url)
+        expect(other.locator("textarea")).to_have_value("stored")
+        other.locator("textarea").fill(f"other {number}")
+        other.get_by_role("button", name="Review the change").click()
+        expect(other.get_by_role("main")).to_contain_text("Nothing is written yet")
+    editor.page.reload()
+    editor.sees_difference(["stored"], ["mine"])
+
+    members.put(key, "meanwhile")
+    editor.button("Change the key").click()
+    editor.link("See the key's history").click()
+    editor.sees("version 2")
+    editor.page.go_back()
+    editor.sees("The key has changed meanwhile")
+    editor.sees_difference(["meanwhile"], ["mine"])
+
+
+def test_an_edited_secret_is_not_kept(members: Members, editor: Tab) -> None:
+    """The browser's history gets no Secret, so leaving its editor needs a confirmation."""
+    key = "/registry/secrets/shop/typed"
+    members.put(key, kubernetes_object("Secret", "typed", {"word": encoded("hidden")}))
+    editor.open("edit", key=key)
+    editor.button("Show its values and edit").click()
+    editor.field("Value").press_sequentially("typed")
+    editor.link("Cancel").click(no_wait_after=True)
+    until("the browser asks", lambda: editor.page.evaluate("1") and editor.faults)
+    assert editor.faults.pop().endswith("opens a dialog")
+    expect(editor.field("Value")).to_have_value(re.compile("typed"))
+    assert editor.page.evaluate("history.state") is None

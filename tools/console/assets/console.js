@@ -16,6 +16,10 @@ let moves = 0;
 let typing = 0;
 /** The query of the address that the page shows. */
 let shown = location.search;
+/** The page's markup as it was loaded, if the browser's history may keep it. */
+let loaded = "";
+/** True while the page has typed text that the browser's history lacks. */
+let isUnkept = false;
 
 /** @param {number} ms */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -113,6 +117,7 @@ async function fill(region, url, placeholder) {
   const tree = region.closest("#tree");
   // The server then chooses the page that has the selection.
   if (tree) url += `${url.includes("?") ? "&" : "?"}at=${encodeURIComponent(tree.getAttribute("data-at-text") ?? "")}`;
+  let isFirst = true;
   while (url && region.isConnected && !task.signal.aborted) {
     const reply = await request(url, task.signal);
     if (task.signal.aborted) return;
@@ -122,7 +127,8 @@ async function fill(region, url, placeholder) {
     }
     clearTimeout(timer);
     region.removeAttribute("aria-busy");
-    if (reply.text !== null) show(region, reply.text);
+    if (reply.text !== null) show(region, reply.text, isFirst);
+    isFirst = false;
     const [pause, next = ""] = reply.next.split(" ");
     url = next;
     if (url) await sleep(Number(pause));
@@ -133,11 +139,12 @@ async function fill(region, url, placeholder) {
 /**
  * @param {Element} region
  * @param {string} markup
+ * @param {boolean} isFirst false for a refresh, which must not move the tree under the reader
  */
-function show(region, markup) {
+function show(region, markup, isFirst) {
   const hadFocus = region.contains(document.activeElement);
   morph(region, parse(markup));
-  if (region.closest("#tree")) reveal(region);
+  if (region.closest("#tree")) reveal(region, isFirst);
   startRegions();
   const first = region.querySelector("a, summary, button");
   if (hadFocus && !region.contains(document.activeElement) && first instanceof HTMLElement) first.focus({ preventScroll: true });
@@ -160,23 +167,24 @@ async function request(url, signal) {
 }
 
 /**
- * Opens the folders below `root` that lead to the selection, and marks that.
+ * Marks the selection below `root`.
  * @param {Element} root
+ * @param {boolean} leadsThere also opens the selection's folders, and scrolls to it
  */
-function reveal(root) {
+function reveal(root, leadsThere) {
   const tree = byId("tree");
   const at = tree?.dataset.at ?? "";
   for (const entry of root.querySelectorAll("[data-name]")) {
     const name = entry.getAttribute("data-name") ?? "";
     const isFolder = entry instanceof HTMLDetailsElement;
     const row = isFolder ? entry.firstElementChild : entry;
-    if (isFolder && at.startsWith(name)) entry.open = true;
+    if (leadsThere && isFolder && at.startsWith(name)) entry.open = true;
     if (name !== at || isFolder !== (tree?.dataset.atKind === "folder")) {
       row?.removeAttribute("aria-current");
     } else if (row && tree) {
       row.setAttribute("aria-current", "true");
       const [inner, outer] = [row, tree].map((element) => element.getBoundingClientRect());
-      if (inner.top < outer.top || inner.bottom > outer.bottom) tree.scrollTop += inner.top - outer.top - outer.height / 3;
+      if (leadsThere && (inner.top < outer.top || inner.bottom > outer.bottom)) tree.scrollTop += inner.top - outer.top - outer.height / 3;
     }
   }
 }
@@ -198,7 +206,7 @@ async function move(url, record) {
   document.title = page.title;
   morph(main, fresh);
   const tree = byId("tree");
-  if (tree) reveal(tree);
+  if (tree) reveal(tree, true);
   startRegions();
 }
 
@@ -212,12 +220,65 @@ function addressOf(form) {
 /** @param {HTMLElement} button */
 async function copy(button) {
   const url = button.dataset.copy;
-  const text = url ? (await request(url, null))?.text : button.previousElementSibling?.textContent;
-  if (!text) return;
-  await navigator.clipboard.writeText(text);
+  const response = url ? await fetch(url) : null;
+  if (response?.ok === false) throw new Error("the value cannot be read any more");
+  await navigator.clipboard.writeText(response ? await response.text() : (button.previousElementSibling?.textContent ?? ""));
   button.classList.add("done");
   await sleep(1200);
   button.classList.remove("done");
+}
+
+/**
+ * Says beside a button that the clipboard still has its earlier content.
+ * @param {HTMLElement} button
+ * @param {Error} error
+ */
+async function reportUncopied(button, error) {
+  const note = Object.assign(document.createElement("span"), { role: "alert", className: "badge bad", textContent: `Not copied: ${error.message}` });
+  button.after(note);
+  await sleep(6000);
+  note.remove();
+}
+
+/** @returns {(HTMLInputElement | HTMLTextAreaElement)[]} */
+const typedFields = () => Array.from(document.querySelectorAll("form.editor :is(input.key, textarea)"));
+
+/**
+ * Keeps the page and its typed text in the browser's history, unless they show a Secret.
+ * @param {string | null} [address]
+ */
+function keep(address) {
+  const state = loaded ? { markup: loaded, title: document.title, values: typedFields().map((field) => field.value) } : null;
+  history.replaceState(state, "", address);
+  if (state) isUnkept = false;
+}
+
+/** The answer to a form gets an address, and returns from the history. Going back to it would otherwise send the form again. */
+function arrive() {
+  const main = byId("main");
+  const address = document.querySelector("[data-address]")?.getAttribute("data-address");
+  const kept = address ? null : history.state;
+  if (main && kept) {
+    document.title = kept.title;
+    main.replaceChildren(parse(kept.markup));
+    typedFields().forEach((field, at) => (field.value = kept.values[at]));
+  }
+  const isSecret = document.querySelector("[data-secret]") !== null;
+  if (main && !isSecret && (address || main.querySelector("form.editor"))) loaded = main.innerHTML;
+  isUnkept = isSecret && document.querySelector("[type=hidden][name=value], textarea") !== null;
+  if (address) keep(address);
+  shown = location.search;
+  startRegions();
+}
+
+/**
+ * True if the choices above an undo's plan are no longer those of the plan.
+ * @param {HTMLFormElement} choices
+ * @param {HTMLFormElement} plan
+ */
+function differ(choices, plan) {
+  const [chosen, planned] = [new FormData(choices), new FormData(plan)];
+  return [...choices.querySelectorAll("input")].some(({ name }) => (chosen.get(name) ?? "") !== (planned.get(name) ?? ""));
 }
 
 function switchTheme() {
@@ -255,7 +316,7 @@ document.addEventListener("click", (event) => {
   } else if (control.id === "theme") {
     switchTheme();
   } else if ("copy" in control.dataset) {
-    copy(control).catch(() => control.setAttribute("title", "The browser does not allow copying"));
+    copy(control).catch((error) => reportUncopied(control, error));
   } else if ("pause" in control.dataset) {
     control.ariaPressed = String(control.ariaPressed !== "true");
   } else if ("reload" in control.dataset) {
@@ -268,7 +329,11 @@ document.addEventListener("click", (event) => {
 document.addEventListener("submit", (event) => {
   const form = event.target;
   if (!(form instanceof HTMLFormElement)) return;
-  if (form.method === "get") {
+  const choices = byId("choices");
+  if (form.id === "plan" && choices instanceof HTMLFormElement && differ(choices, form)) {
+    event.preventDefault();
+    choices.requestSubmit();
+  } else if (form.method === "get") {
     event.preventDefault();
     clearTimeout(typing);
     // The same address may have another answer by now.
@@ -279,10 +344,24 @@ document.addEventListener("submit", (event) => {
     event.preventDefault();
   } else {
     form.ariaBusy = "true";
+    // The answer has the text.
+    isUnkept = false;
   }
 });
 
+document.addEventListener("change", ({ target }) => {
+  if (target instanceof HTMLInputElement && target.form?.id === "choices" && target.type === "checkbox" && target.form.checkValidity()) target.form.requestSubmit();
+});
+
+document.addEventListener("focusout", () => isUnkept && keep());
+addEventListener("beforeunload", (event) => isUnkept && event.preventDefault());
+
 document.addEventListener("input", ({ target }) => {
+  if (target instanceof Element && target.closest("form.editor")) {
+    isUnkept = true;
+    clearTimeout(typing);
+    typing = setTimeout(keep, TYPING_MS);
+  }
   if (!(target instanceof HTMLInputElement && target.id === "search")) return;
   clearTimeout(typing);
   // One search is one step of the browser's history.
@@ -312,6 +391,8 @@ document.addEventListener("keydown", (event) => {
   if (!(target instanceof Element) || event.ctrlKey || event.metaKey || event.altKey) return;
   let next;
   if (key === "/" && !target.matches("input, textarea")) next = byId("search");
+  // The arrows move within the tree, so Tab leaves it.
+  else if (key === "Tab" && !event.shiftKey && target.matches("#tree :is(a.row, summary)")) next = byId("detail");
   else if (target.closest("#tree .region") || (key === "ArrowDown" && target.id === "search")) next = neighbour(target, key);
   if (next instanceof HTMLElement) {
     event.preventDefault();
@@ -320,13 +401,7 @@ document.addEventListener("keydown", (event) => {
 });
 
 document.addEventListener("toggle", startRegions, true);
-document.addEventListener("DOMContentLoaded", startRegions);
-// The answer to a form gets an address of its own. Going back to it would otherwise send the form again, or lose its text.
-document.addEventListener("DOMContentLoaded", () => {
-  const address = document.querySelector("[data-address]")?.getAttribute("data-address");
-  if (address) history.replaceState(null, "", address);
-  shown = location.search;
-});
+document.addEventListener("DOMContentLoaded", arrive);
 addEventListener("popstate", () => location.search !== shown && void move(location.href));
 addEventListener("pageshow", () => document.querySelectorAll("form").forEach((form) => (form.ariaBusy = null)));
 

@@ -1,7 +1,6 @@
 //! Everything that outlives a request. It lives on one thread; only blocking work gets another.
 
 pub mod board;
-mod drafts;
 pub mod feed;
 pub mod meter;
 pub mod monitor;
@@ -18,7 +17,6 @@ use tokio::{
     task::spawn_local,
 };
 
-use drafts::Drafts;
 use feed::Feeds;
 use meter::Meter;
 use monitor::{Health, Monitor};
@@ -38,7 +36,6 @@ pub struct Console {
     pub monitor: Monitor,
     pub meter: Meter,
     pub feeds: Feeds,
-    pub drafts: Drafts,
     /// Locked during a login, so that a page's parts share one.
     connection: Mutex<Option<(Identity, Cluster)>>,
     readers: Semaphore,
@@ -58,7 +55,6 @@ impl Console {
             meter: Meter::new(settings.work_dir.clone()),
             monitor: Monitor::new(),
             feeds: Feeds::default(),
-            drafts: Drafts::default(),
             connection: Mutex::default(),
             long_readers: Semaphore::new(LONG_READERS_MAX),
             readers: Semaphore::new(READERS_MAX),
@@ -68,10 +64,9 @@ impl Console {
         let shared = console.clone();
         spawn_local(async move {
             let Console { settings, monitor, meter, .. } = &*shared;
-            let cluster_id = || monitor.health().survey().and_then(|survey| survey.cluster_id);
             let store = async {
                 if let Some(store) = &settings.store {
-                    store.run(cluster_id).await;
+                    store.run().await;
                 }
             };
             tokio::join!(monitor.run(settings), meter.run(), store)

@@ -1,7 +1,7 @@
 //! Renders pages and parts.
 //!
-//! A trouble of the cluster is content, and has the status 200. Styles are classes, because the security policy forbids
-//! inline ones; sizes that come from data are attributes of SVG.
+//! In a page or a part, a trouble of the cluster is content. In place of a value, it has an error's status. Styles are
+//! classes, because the security policy forbids inline ones; sizes that come from data are attributes of SVG.
 //!
 //! Rust renders all markup. The script only fetches parts and merges them into the page, so it needs no rules of its own
 //! for escaping text from the cluster.

@@ -58,7 +58,8 @@ pub static ACTIONS: [Action; 5] = [
         fault: Fault::Damage,
         word: "damage",
         label: "Corrupt a disk",
-        watch: "Watch the member stop serving, and return with a good copy from a peer. Requests that are in flight on it can fail.",
+        watch: "Watch the events in the console's overview: the member repairs itself with a good copy from a peer. Requests \
+                that are in flight on it can fail.",
     },
     Action {
         fault: Fault::Lose,
@@ -243,8 +244,17 @@ impl Play<'_> {
 
         let undo = format!("undo --revision {revision} --apply");
         self.hosts.run_tool(&undo).await?;
-        self.read_back(SHOP, &keys).await?;
+
+        // The undo keeps a key that the user has created again meanwhile.
+        let found = cluster.read(SHOP).await?;
+        let (rewritten, restored): (Keys, Keys) =
+            keys.into_iter().partition(|(key, value)| found.get(key).is_some_and(|now| now != value));
+        self.read_back(SHOP, &restored).await?;
+        let count = counted(restored.len() as u64, "key");
         self.tell(format!("\"quorate {undo}\" has brought back {count}, with the same values."));
+        if !rewritten.is_empty() {
+            self.tell(format!("It has kept your newer value in {}.", counted(rewritten.len() as u64, "key")));
+        }
         Ok(())
     }
 }

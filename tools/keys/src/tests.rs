@@ -96,6 +96,7 @@ fn undo() {
         Applied {
             restores_objects: true,
             written: 1,
+            deleted: 1,
             already_written: 2,
             skipped: 3,
             skipped_keys: vec![Skipped { key: Raw(b"k".to_vec()), reason: Reason::TooLarge }],

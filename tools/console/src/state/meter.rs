@@ -23,7 +23,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// The results, and a snapshot of Go etcd, are dropped this long after the last request.
+/// The results, and a snapshot of Go etcd, are dropped this long after the first measurement has begun.
 const KEEP: Duration = Duration::from_secs(120);
 /// A measurement gives way to another if no page has asked for it for this long.
 const ABANDONED: Duration = Duration::from_secs(1);
@@ -33,6 +33,8 @@ const GROUPS_MAX: usize = 60;
 
 pub struct Meter {
     work_dir: PathBuf,
+    /// The start of the first measurement. No result is older, not even one from Go etcd's snapshot.
+    begun: Cell<Option<Instant>>,
     /// The last may be unfinished.
     measurements: RefCell<Vec<Rc<Measurement>>>,
     /// Its lock also keeps a second measurement waiting until the first has freed its memory.
@@ -69,20 +71,22 @@ impl Drop for Measurement {
 impl Meter {
     pub fn new(work_dir: PathBuf) -> Meter {
         let download = RefCell::new(Arc::new(Mutex::new(Download::new(work_dir.clone()))));
-        Meter { work_dir, measurements: RefCell::default(), download }
+        Meter { work_dir, begun: Cell::default(), measurements: RefCell::default(), download }
     }
 
-    /// Drops what nobody looks at.
+    /// Drops old results, unless a page is waiting for one.
     pub async fn run(&self) {
         loop {
-            sleep(KEEP / 4).await;
-            if self.measurements.borrow().iter().all(|it| it.asked.get().elapsed() > KEEP) {
+            sleep(KEEP / 24).await;
+            let is_old = self.begun.get().is_some_and(|time| time.elapsed() > KEEP);
+            if is_old && self.measurements.borrow().iter().all(|it| it.asked.get().elapsed() > ABANDONED) {
                 self.forget();
             }
         }
     }
 
     pub fn forget(&self) {
+        self.begun.set(None);
         self.measurements.borrow_mut().clear();
         let old = self.download.replace(Arc::new(Mutex::new(Download::new(self.work_dir.clone()))));
         // A snapshot is freed in steps, each with a sync.
@@ -110,6 +114,7 @@ impl Meter {
             all.remove(0);
         }
 
+        self.begun.set(self.begun.get().or(Some(Instant::now())));
         let work = Arc::<Work>::default();
         let download = self.download.borrow().clone();
         let prefix = prefix.to_vec();

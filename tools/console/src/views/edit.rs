@@ -24,13 +24,14 @@ use crate::{
 
 /// A larger value, in bytes, would not fit into a form. etcd's default limit is 1.5 MiB.
 const VALUE_BYTES_MAX: usize = 1536 << 10;
+const NEW_KEY: &str = "New key";
 const NOT_HEX: &str = "The value is not pairs of hexadecimal digits.";
 
 /// The fields of the form.
 #[derive(Clone, Default)]
 struct Draft {
-    /// The number under which the form is kept for the Back button, or 0.
-    id: i64,
+    /// True if the browser has sent it, so that no address leads to it.
+    is_sent: bool,
     key: Vec<u8>,
     /// 0 for a new key.
     mod_revision: i64,
@@ -43,7 +44,7 @@ struct Draft {
 impl Draft {
     fn read(form: &Params) -> Draft {
         Draft {
-            id: form.number("draft").unwrap_or(0),
+            is_sent: true,
             key: form.key("key"),
             mod_revision: form.number("base").unwrap_or(0),
             // A browser sends each line break as CR LF. A value with a CR of its own is edited in hexadecimal.
@@ -78,21 +79,20 @@ impl Draft {
         if text.is_hex { Err("These bytes are not plain text.") } else { Ok(text) }
     }
 
-    /// The script gives the page this address, so that the browser can come back to it.
-    fn address(&self, path: &'static str) -> Link {
-        Link::to(path)
-            .key(
-                if self.mod_revision == 0 { "in" } else { "key" },
-                &self.key[..self.key.len().min(KEY_BYTES_MAX)],
-            )
-            .revision("draft", self.id)
+    /// The address of the first step, which the script gives to the later ones.
+    fn address(&self) -> Link {
+        let key = &self.key[..self.key.len().min(KEY_BYTES_MAX)];
+        match (self.is_deletion, self.mod_revision) {
+            (true, _) => Link::to("delete").key("key", key),
+            (false, 0) => Link::to("edit").key("in", key),
+            (false, _) => Link::to("edit").key("key", key),
+        }
     }
 
     /// All fields but the key, the value and the format.
     fn context(&self) -> Link {
         let flag = |is_set| if is_set { "yes" } else { "" };
         Link::to("")
-            .revision("draft", self.id)
             .with("base", self.mod_revision)
             .with("delete", flag(self.is_deletion))
             .with("secrets", flag(self.shows_secrets))
@@ -146,14 +146,14 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
     hex::decode(text.replace(char::is_whitespace, "")).ok()
 }
 
-fn sheet(console: &Console, title: &str, key: &[u8], content: Markup) -> Reply {
-    let heading = html! { h1 { (title) @if !key.is_empty() { " " span.key { (name(key)) } } } };
-    frame::page(
-        console,
-        Tab::Keys,
-        title,
-        html! { section.card.sheet { header.title { (heading) } (content) } },
-    )
+fn sheet(console: &Console, title: &str, draft: &Draft, content: Markup) -> Reply {
+    let heading = html! { h1 { (title) @if title != NEW_KEY { " " span.key { (name(&draft.key)) } } } };
+    let content = html! {
+        section.card.sheet data-address=[draft.is_sent.then(|| draft.address())] data-secret[draft.shows_secrets] {
+            header.title { (heading) } (content)
+        }
+    };
+    frame::page(console, Tab::Keys, title, content)
 }
 
 /// Shows the form for `key`, for a new key that begins with `in`, or for a draft that has come back from its review.
@@ -169,7 +169,9 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
         return editor(console, &Draft { key: params.key("in"), ..Draft::default() }, html! {});
     }
 
-    let draft = Draft { key: params.key("key"), shows_secrets: params.has("secrets"), ..Draft::default() };
+    // Only a form can ask for the values of a Secret.
+    let shows_secrets = params.has("secrets");
+    let draft = Draft { key: params.key("key"), shows_secrets, is_sent: shows_secrets, ..Draft::default() };
     let read = async { keys::stored(&console.reader().await?.cluster, &draft.key, 0, secrets(params)).await };
     let obstacle = match read.await {
         Ok(stored) if stored.version.bytes > VALUE_BYTES_MAX => empty(
@@ -199,7 +201,7 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
         Err(error) => trouble::explain(console, &error),
     };
 
-    sheet(console, "Edit", &draft.key, obstacle)
+    sheet(console, "Edit", &draft, obstacle)
 }
 
 fn kubernetes_warning(is_kubernetes: bool) -> Markup {
@@ -211,13 +213,11 @@ fn kubernetes_warning(is_kubernetes: bool) -> Markup {
 }
 
 fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
-    let draft =
-        &Draft { id: if draft.id == 0 { console.drafts.new_id() } else { draft.id }, ..draft.clone() };
     let is_new = draft.mod_revision == 0;
 
     let form = html! {
         (remark)
-        form.editor method="post" action="review" data-address=(draft.address("edit")) {
+        form.editor method="post" action="review" {
             (hidden_fields(&draft.context().with("format", if draft.is_hex { "hex" } else { "text" })))
             @if is_new {
                 label {
@@ -243,7 +243,7 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
         }
     };
 
-    sheet(console, if is_new { "New key" } else { "Edit" }, if is_new { b"" } else { &draft.key }, form)
+    sheet(console, if is_new { NEW_KEY } else { "Edit" }, draft, form)
 }
 
 async fn preview(console: &Console, draft: &Draft, edit: &Edit) -> Result<Preview, Error> {
@@ -261,7 +261,7 @@ pub async fn review_deletion(console: &Console, params: &Params) -> Reply {
         Ok(preview) => {
             confirmation(console, &Draft { mod_revision: preview.mod_revision, ..draft }, &edit, &preview)
         }
-        Err(error) => sheet(console, "Delete", &draft.key, trouble::explain(console, &error)),
+        Err(error) => sheet(console, "Delete", &draft, trouble::explain(console, &error)),
     }
 }
 
@@ -327,7 +327,7 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
             }
             (difference(draft, preview))
         }
-        form.actions method="post" action="write" data-address=[(!draft.is_deletion).then(|| draft.address("review"))] {
+        form.actions method="post" action="write" {
             (draft.fields())
             input type="hidden" name="cluster" value=(preview.cluster_id);
             @if !preview.is_unchanged { button.primary.danger[draft.is_deletion] { (draft.verb()) " the key" } }
@@ -335,7 +335,7 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
         }
     };
 
-    sheet(console, draft.verb(), &draft.key, content)
+    sheet(console, draft.verb(), draft, content)
 }
 
 /// Keeps the draft, and offers it for the key as it is now.
@@ -361,7 +361,7 @@ fn conflict(console: &Console, draft: &Draft, preview: &Preview) -> Reply {
         }
     };
 
-    sheet(console, draft.verb(), &draft.key, content)
+    sheet(console, draft.verb(), draft, content)
 }
 
 fn failure(console: &Console, draft: &Draft, error: &Error, outcome: &str) -> Reply {
@@ -374,7 +374,7 @@ fn failure(console: &Console, draft: &Draft, error: &Error, outcome: &str) -> Re
             a.button href=(to_key(&draft.key, &Params::default())) { "See the key" }
         }
     };
-    sheet(console, draft.verb(), &draft.key, content)
+    sheet(console, draft.verb(), draft, content)
 }
 
 pub async fn write(console: &Console, form: &Params) -> Reply {
@@ -395,7 +395,7 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
         Ok(id) if form.has("cluster") && form.text("cluster") != id.to_string() => {
             let refusal = trouble::other_cluster();
             return if draft.is_deletion {
-                sheet(console, "Delete", &draft.key, refusal)
+                sheet(console, "Delete", &draft, refusal)
             } else {
                 editor(console, &draft, refusal)
             };

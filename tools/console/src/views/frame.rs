@@ -138,7 +138,7 @@ pub fn status(console: &Console) -> Part {
     Part::from(pill(console)).then(1000, Link::to("status.part"))
 }
 
-fn refusal(console: &Console, status: StatusCode, title: &str, content: Markup) -> Reply {
+pub fn refusal(console: &Console, status: StatusCode, title: &str, content: Markup) -> Reply {
     Reply::Page(
         status,
         document(console, None, title, html! { h1.unseen { (title) } section.card { (content) } }),

@@ -41,10 +41,15 @@ fn revision(params: &Params) -> i64 {
     params.number("rev").unwrap_or(0)
 }
 
-/// Splits a search into a prefix and a word. A path or a quoted key is only a prefix.
+/// Splits a search into a prefix and a word, which may have spaces. A prefix ends with a slash, or begins with one, and
+/// a space follows it. A path without a word, or a quoted key, is only a prefix.
 fn word_search(params: &Params) -> Option<(&str, &str)> {
     let text = params.text("search");
-    let parts = text.rsplit_once(' ').or((!text.starts_with('/')).then_some(("", text)));
+    let parts = match text.find("/ ") {
+        Some(at) => Some((&text[..=at], &text[at + 2..])),
+        None if text.starts_with('/') => text.split_once(' '),
+        None => Some(("", text)),
+    };
     parts.filter(|(_, word)| !word.is_empty() && !text.starts_with('"'))
 }
 
@@ -96,7 +101,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
                 (region(&root, loading("Listing the keys")))
                 @if word_search(params).is_some() { (region(&found::part_link(params), loading("Searching"))) }
             }
-            section.card #detail aria-label="Selection" { (detail) }
+            section.card #detail tabindex="-1" aria-label="Selection" { (detail) }
         }
     };
 

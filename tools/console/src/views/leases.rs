@@ -1,6 +1,9 @@
 //! The leases, each with its time and its keys.
 
+use std::time::Instant;
+
 use client::{CallOptions, method};
+use jiff::Timestamp;
 use keys::{Cluster, Error};
 use maud::{Markup, html};
 use proto::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest};
@@ -11,7 +14,7 @@ use super::{
     frame::{self, Tab},
     keys::to_key,
     trouble,
-    widgets::{Icon, empty, key_link, loading, number, region},
+    widgets::{Icon, clock, empty, key_link, loading, number, region},
 };
 use crate::{
     link::{Link, Params},
@@ -22,6 +25,8 @@ use crate::{
 const LEASES_MAX: usize = 25;
 /// The most keys that are listed for a lease.
 const KEYS_MAX: usize = 10;
+/// The shortest pause between two listings.
+const LIST_MS: u64 = 3000;
 
 fn part_link(params: &Params) -> Link {
     Link::to("leases.part").keeping(params, &["from"])
@@ -40,7 +45,14 @@ pub fn page(console: &Console, params: &Params) -> Reply {
 pub async fn part(console: &Console, params: &Params) -> Part {
     let from = u64::from_str_radix(params.text("from"), 16).unwrap_or(0);
     let listed = async { table(&console.long_reader().await?.cluster, from).await };
-    listed.await.map_or_else(|error| trouble::part(console, &error, part_link(params)), Part::from)
+    let begun = Instant::now();
+    match listed.await {
+        // A million leases take long to list, and are then listed seldom.
+        Ok(table) => {
+            Part::from(table).then(LIST_MS.max(20 * begun.elapsed().as_millis() as u64), part_link(params))
+        }
+        Err(error) => trouble::part(console, &error, part_link(params)),
+    }
 }
 
 async fn table(cluster: &Cluster, from: u64) -> Result<Markup, Error> {
@@ -61,7 +73,7 @@ async fn table(cluster: &Cluster, from: u64) -> Result<Markup, Error> {
     ids.sort_unstable();
 
     Ok(html! {
-        p.muted { (counted(all.len() as u64, "lease")) }
+        p.muted { (counted(all.len() as u64, "lease")) ", listed at " (clock(Timestamp::now())) }
         table.listing {
             thead { tr { th { "Lease" } th.number { "Left" } th.number.optional { "Granted" } th.grow { "Keys" } } }
             tbody { @for id in ids.iter().take(LEASES_MAX) { (row(cluster, *id).await?) } }

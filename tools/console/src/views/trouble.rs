@@ -1,6 +1,7 @@
 //! Explains why the cluster has not given what a view has asked for.
 
 use client::{Code, EtcdError, Login};
+use http::StatusCode;
 use keys::Error;
 use maud::{Markup, html};
 
@@ -24,6 +25,15 @@ fn lacks_token(console: &Console, error: &Error) -> bool {
     matches!(console.settings.config.login, Login::Password { .. })
         && console.monitor.health().lacks_leader()
         && error.reported().is_some_and(|error| error.lacks_user() || error.is_unknown_token())
+}
+
+pub fn status(error: &Error) -> StatusCode {
+    match error {
+        Error::NotFound { .. } | Error::FutureRevision(_) => StatusCode::NOT_FOUND,
+        Error::Compacted(_) => StatusCode::GONE,
+        _ if error.is_denied() => StatusCode::FORBIDDEN,
+        _ => StatusCode::BAD_GATEWAY,
+    }
 }
 
 pub fn explain(console: &Console, error: &Error) -> Markup {

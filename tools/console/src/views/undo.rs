@@ -54,9 +54,9 @@ impl Wish {
         }
     }
 
-    /// An undo of all keys at once is left to the command.
+    /// To return all keys to an earlier revision is left to the command. Reverting one write concerns only its keys.
     fn is_complete(&self) -> bool {
-        self.to > 0 && !self.target.is_empty()
+        self.to > 0 && (!self.target.is_empty() || self.write.is_some())
     }
 
     fn undo(&self) -> Undo<'_> {
@@ -101,7 +101,7 @@ impl Wish {
     fn sheet(&self, console: &Console, content: Markup) -> Reply {
         let heading = html! {
             h1 {
-                "Undo " span.key { (name(&self.target)) }
+                "Undo" @if !self.target.is_empty() { " " span.key { (name(&self.target)) } }
                 @if !self.namespace.is_empty() { " in the namespace " span.key { (name(&self.namespace)) } }
             }
         };
@@ -124,7 +124,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
         if wish.write.is_some() { ("Revert revision", "write") } else { ("Return to revision", "to") };
 
     let content = html! {
-        form.toolbar action="undo" {
+        form.toolbar #choices action="undo" autocomplete="off" {
             label.revision {
                 (label)
                 input name=(field) value=(params.text(field)) inputmode="numeric" autocomplete="off" required;
@@ -169,6 +169,8 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
             let mut words = format!("quorate undo --from {from} --to-revision {}", wish.to);
             if wish.is_exact {
                 words += " --exact";
+            } else if wish.target.is_empty() {
+                words += " --all-keys";
             }
             if let Some(namespace) = wish.undo().namespace {
                 words += &format!(" --namespace={}", argument(namespace));
@@ -200,11 +202,23 @@ fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
             }
         }
         @if counts.writes() == 0 { (empty(Icon::CHECK, "There is nothing to write", html! {})) }
-        form.actions method="post" action="undo" {
+        form.actions #plan method="post" action="undo" {
             (hidden_fields(&plan_link(params).with("since", plan.revision).with("plan", plan.fingerprint)))
-            @if counts.writes() > 0 { button.primary { "Write " (counted(counts.writes(), "key")) } }
+            @if counts.writes() > 0 {
+                button.primary.danger[counts.delete > 0] { (deeds(["Write", "Delete"], counts.writes(), counts.delete)) }
+            }
             a.button href=(wish.back()) { "Cancel" }
         }
+    }
+}
+
+/// Names the puts and the deletions among `writes`, such as "Write 3 keys and delete 1 key".
+fn deeds([write, delete]: [&str; 2], writes: u64, deletions: u64) -> String {
+    let [puts, deleted] = [writes - deletions, deletions].map(|count| counted(count, "key"));
+    match deletions {
+        0 => format!("{write} {puts}"),
+        _ if deletions == writes => format!("{delete} {deleted}"),
+        _ => format!("{write} {puts} and {} {deleted}", delete.to_lowercase()),
     }
 }
 
@@ -284,7 +298,7 @@ pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
     };
     wish.sheet(
         console,
-        html! { (content) div.actions { a.button href=(wish.back()) { "Back to the keys" } } },
+        html! { (content) div.actions data-address="undo" { a.button href=(wish.back()) { "Back to the keys" } } },
     )
 }
 
@@ -297,7 +311,7 @@ fn outcome(console: &Console, applied: &Applied) -> Markup {
     };
 
     html! {
-        (notice(tone, &format!("Wrote {}.", counted(applied.written, "key")), rest))
+        (notice(tone, &format!("{}.", deeds(["Wrote", "Deleted"], applied.written, applied.deleted)), rest))
         @if let Some(warning) = &applied.warning { (notice(Tone::Warning, "Warning:", html! { (warning.message) })) }
         ul.steps {
             @for skipped in &applied.skipped_keys {

@@ -160,7 +160,8 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
         (treemap(&rows))
         p.muted {
             "Bytes of keys and values at revision " (number(usage.revision))
-            @if usage.source != Source::Snapshot { ", measured at " (clock(time)) }
+            @if usage.source == Source::Snapshot { ", of a snapshot that was measured at " } @else { ", measured at " }
+            (clock(time))
             ". A compaction removes the history."
         }
         @if usage.source == Source::Listing {

@@ -23,10 +23,7 @@ pub async fn get(console: &Rc<Console>, path: &str, params: Params) -> Reply {
         "usage" => usage::page(console, page),
         "backups" => backups::page(console),
         "edit" | "review" | "delete" | "undo" if !console.settings.may_write => frame::read_only(console),
-        "edit" | "review" => match console.drafts.get(page) {
-            Some(form) if path == "review" => edit::review(console, &form).await,
-            form => edit::form(console, form.as_ref().unwrap_or(page)).await,
-        },
+        "edit" | "review" => edit::form(console, page).await,
         "delete" => edit::review_deletion(console, page).await,
         "undo" => undo::page(console, page),
         "value.bin" => keys::download(console, &params).await,
@@ -72,7 +69,6 @@ pub async fn post(console: &Rc<Console>, path: &str, form: Params) -> Reply {
         return demo::act(board, &form);
     }
 
-    console.drafts.keep(&form);
     match path {
         "check" => {
             console.monitor.ask_for_thorough();

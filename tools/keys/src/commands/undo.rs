@@ -26,7 +26,7 @@ use super::{
 use crate::{
     cluster::Cluster,
     error::Error,
-    undo::{Detail, Past, Undo, apply, plan},
+    undo::{Counts, Detail, Past, Undo, apply, plan},
     writes::{Question, writes},
 };
 
@@ -354,7 +354,12 @@ impl Run<'_> {
         let missing = args.missing_consent(is_foreign, &report);
         let flags: String = missing.iter().map(|(flag, _)| format!(" --{flag}")).collect();
         let mut outcome = Ok(());
-        if !args.applies {
+        if report.plan.counts == Counts::default() {
+            outcome = Err(Failure::new(
+                exit::ERROR,
+                "neither the cluster nor the earlier state has such a key; check the prefix and the source",
+            ));
+        } else if !args.applies {
             let has_time = matches!(args.origin, Some(Origin { target: Target::Time(_), .. }));
             self.print(&report.draw_next_step(undo, has_time, &flags))?;
         } else if !missing.is_empty() {

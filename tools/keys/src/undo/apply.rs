@@ -38,6 +38,9 @@ const WAVE_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, Default, Serialize)]
 pub struct Applied {
     pub written: u64,
+    /// The part of `written` that are deletions.
+    #[serde(skip)]
+    pub deleted: u64,
     /// Keys that already had their past state: an earlier run wrote them, or a request whose response was lost.
     pub already_written: u64,
     pub skipped: u64,
@@ -272,6 +275,7 @@ impl Writer<'_> {
                     self.applied.written_twice += 1;
                 } else {
                     self.applied.written += 1;
+                    self.applied.deleted += u64::from(write.past.is_none());
                 }
             }
             return Ok(());

@@ -57,7 +57,7 @@ pub struct Plan {
 }
 
 /// The number of keys for each [`Action`].
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
     pub restore: u64,
     pub change_back: u64,

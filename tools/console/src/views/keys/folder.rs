@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use jiff::Timestamp;
 use keys::{
     ChangeKind, Error,
     writes::{Question, Write},
@@ -61,7 +62,9 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
                 }
             }
         }
-        @if count > 0 || revision > 0 { p.muted { (counted(count, "key")) } }
+        @if count > 0 || revision > 0 {
+            p.muted { (counted(count, "key")) @if revision == 0 { ", counted at " (clock(Timestamp::now())) } }
+        }
         (staleness)
         div.region { (writes_buttons(params)) }
         @if revision == 0 {
@@ -160,9 +163,10 @@ fn write_row(console: &Console, write: &Write, params: &Params) -> Markup {
             }
             td.grow {
                 @if is_one { (key_link(key, || to_key(key, params).with("tab", "history"))) }
+                @else if key.is_empty() { span.muted { "keys without a common prefix" } }
                 @else { (key_link(key, || to_folder(key, params))) "…" }
             }
-            td { @if console.settings.may_write && (1..=KEY_BYTES_MAX).contains(&key.len()) { a href=(undo) { "Revert" } } }
+            td { @if console.settings.may_write && key.len() <= KEY_BYTES_MAX { a href=(undo) { "Revert" } } }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A selected key. The part follows the key: it is drawn again when the key's mod revision changes.
 
+use http::StatusCode;
 use keys::{Cluster, Error, Stored};
 use maud::{Markup, html};
 use notation::si_size;
@@ -10,9 +11,7 @@ use crate::{
     link::{Link, Params},
     state::Console,
     views::{
-        Part, Reply,
-        frame::{self, Tab},
-        trouble,
+        Part, Reply, frame, trouble,
         widgets::{Icon, Tone, breadcrumbs, empty, fact, notice, number, region},
     },
 };
@@ -172,10 +171,13 @@ pub async fn download(console: &Console, params: &Params) -> Reply {
         keys::stored(&console.reader().await?.cluster, &params.key("key"), revision(params), secrets(params))
             .await
     };
-    let excuse = match stored.await {
+    let (status, excuse) = match stored.await {
         Ok(Stored { bytes: Some(bytes), .. }) => return Reply::Download(bytes),
-        Ok(_) => empty(Icon::LOCK, "This is a Secret", html! { "Show its values before you download it." }),
-        Err(error) => trouble::explain(console, &error),
+        Ok(_) => (
+            StatusCode::FORBIDDEN,
+            empty(Icon::LOCK, "This is a Secret", html! { "Show its values before you download it." }),
+        ),
+        Err(error) => (trouble::status(&error), trouble::explain(console, &error)),
     };
-    frame::page(console, Tab::Keys, "Download", html! { h1.unseen { "Download" } section.card { (excuse) } })
+    frame::refusal(console, status, "Download", excuse)
 }

@@ -19,8 +19,8 @@ use crate::{
     },
 };
 
-/// An empty tree is read again after this pause.
-const EMPTY_MS: u64 = 2000;
+/// An empty tree, and that of the demo, is read again after this pause.
+const FOLLOW_MS: u64 = 2000;
 const ENTRIES_MAX: usize = 100;
 /// A page ends early once its names have this many bytes.
 const NAMES_BYTES_MAX: usize = 1 << 20;
@@ -66,10 +66,12 @@ pub async fn level(console: &Console, params: &Params) -> Part {
             return Ok(entries(&list(Some(wanted.to_vec())).await?, params, Some(earlier)).into());
         }
 
-        let is_empty = first.entries.is_empty();
+        // The demo asks its reader to watch the tree. A page that the reader has turned stays as it is.
+        let is_watched = console.settings.board.is_some() && first.remaining_keys == 0;
+        let awaits_first_key = first.entries.is_empty() && prefix.is_empty();
+        let follows = (is_watched || awaits_first_key) && revision(params) == 0 && !params.has("from");
         let part = Part::from(entries(&first, params, None));
-        let awaits_first_key = is_empty && prefix.is_empty() && revision(params) == 0 && !params.has("from");
-        Ok::<_, Error>(if awaits_first_key { part.then(EMPTY_MS, level_link(b"", params)) } else { part })
+        Ok::<_, Error>(if follows { part.then(FOLLOW_MS, level_link(&prefix, params)) } else { part })
     };
 
     match listed.await {
@@ -119,7 +121,7 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
                 p.muted.more { a href=(to_key(&search, params)) { "Look for a deleted key of this name" } }
             }
         } @else {
-            ul { @for one in &listing.entries { li { (entry(one, parent, params)) } } }
+            ul { @for one in &listing.entries { li data-id={ (one.is_folder) (mark(&one.name.0)) } { (entry(one, parent, params)) } } }
         }
         @if let Some(link) = next {
             div.region {
