@@ -8,6 +8,9 @@ static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
     platform::prepare();
+    if allocator::has_turned_huge_pages_off() {
+        platform::caller::had_huge_pages();
+    }
     daemon::set_commit(env!("QUORATE_COMMIT"));
 
     let called: OsString = std::env::args_os().next().unwrap_or_default();

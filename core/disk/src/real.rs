@@ -11,8 +11,8 @@ use nix::{
     fcntl::{FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice, fallocate, fcntl, posix_fadvise},
     libc,
     sys::{
-        statfs::{BTRFS_SUPER_MAGIC, FsType, TMPFS_MAGIC, fstatfs},
-        statvfs::{fstatvfs, statvfs},
+        statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, FsType, Statfs, TMPFS_MAGIC, fstatfs, statfs},
+        statvfs::{Statvfs, fstatvfs, statvfs},
     },
 };
 use rustix::io::{ReadWriteFlags, preadv2};
@@ -106,7 +106,7 @@ impl Disk for RealDisk {
         let file_system = statvfs(path).ok().filter(|file_system| file_system.blocks() > 0)?;
         let bytes = |blocks: u64| blocks.saturating_mul(file_system.fragment_size());
         Some(Space {
-            free_bytes: bytes(file_system.blocks_available()),
+            free_bytes: bytes(usable_blocks(&file_system, statfs(path))),
             total_bytes: bytes(file_system.blocks()),
         })
     }
@@ -318,7 +318,8 @@ impl RealFile {
         let file_system = fstatvfs(&self.file).map_err(|errno| self.error("statfs", errno))?;
         // A file system that reports no blocks is treated as unlimited.
         let counts = file_system.blocks() > 0;
-        Ok(if counts { file_system.blocks_available() * file_system.fragment_size() } else { u64::MAX })
+        let blocks = usable_blocks(&file_system, fstatfs(&self.file));
+        Ok(if counts { blocks * file_system.fragment_size() } else { u64::MAX })
     }
 
     fn try_lock_description(&self) -> io::Result<bool> {
@@ -352,6 +353,20 @@ impl RealFile {
             Err((_, errno)) => Err(self.error("flock", errno)),
         }
     }
+}
+
+/// ext4 keeps blocks for root beside those that it reports as available, and up to 4,096 for itself.
+fn usable_blocks(counts: &Statvfs, kind: nix::Result<Statfs>) -> u64 {
+    let is_ext4 = kind.is_ok_and(|kind| kind.filesystem_type() == EXT4_SUPER_MAGIC);
+    let own_blocks = (counts.blocks() / 50).min(4096);
+    let for_root =
+        if is_ext4 && is_host_root() { counts.blocks_free().saturating_sub(own_blocks) } else { 0 };
+    counts.blocks_available().max(for_root)
+}
+
+/// False for the root of a user namespace, to whom the kernel's own files belong to somebody else.
+fn is_host_root() -> bool {
+    rustix::process::geteuid().is_root() && rustix::fs::stat("/proc").is_ok_and(|proc| proc.st_uid == 0)
 }
 
 #[cfg(test)]

@@ -13,7 +13,9 @@ use libmimalloc_sys::{mi_arenas_purge, mi_option_arena_purge_mult, mi_option_pur
 use mimalloc::MiMalloc;
 use std::{
     alloc::{GlobalAlloc, Layout},
-    io, thread,
+    io,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    thread,
     time::Duration,
 };
 
@@ -21,6 +23,24 @@ use std::{
 const FRAMES_MAX: usize = 128;
 /// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Whether the process had transparent huge pages when it started.
+static HAD_HUGE_PAGES: AtomicBool = AtomicBool::new(false);
+
+/// mimalloc's constructor turns huge pages off for the whole process. The low number makes this one run before it.
+#[used]
+#[unsafe(link_section = ".init_array.00001")]
+static NOTE_HUGE_PAGES: extern "C" fn() = {
+    extern "C" fn note() {
+        HAD_HUGE_PAGES.store(rustix::thread::transparent_huge_pages_are_disabled() == Ok(false), Relaxed);
+    }
+    note
+};
+
+/// True if it was the allocator, and not the caller of this program, that has turned transparent huge pages off.
+pub fn has_turned_huge_pages_off() -> bool {
+    HAD_HUGE_PAGES.load(Relaxed)
+}
 
 /// The allocator. A program selects it by declaring a static of this type with `#[global_allocator]`.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! Makes a process behave like a Go program on its host: it survives the same signals and filters of system calls, it may
 //! open as many files, and a panic prints its stack.
 
+pub mod caller;
 pub mod descriptors;
 pub mod filter;
 pub mod signals;

@@ -9,7 +9,7 @@
 use nix::{
     libc,
     sys::signal::{
-        SigSet,
+        SigSet, SigmaskHow,
         Signal::{
             self, SIGALRM, SIGIO, SIGPIPE, SIGPROF, SIGPWR, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ,
         },
@@ -18,7 +18,7 @@ use nix::{
 use std::{
     process,
     sync::{
-        Arc, LazyLock,
+        Arc, LazyLock, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -31,6 +31,9 @@ const EXIT_STOPPED: i32 = 2;
 /// The real-time signals are harmless too. A write that causes SIGPIPE or SIGXFSZ returns an error.
 const HARMLESS: [Signal; 10] =
     [SIGUSR1, SIGUSR2, SIGPIPE, SIGALRM, SIGXCPU, SIGXFSZ, SIGVTALRM, SIGPROF, SIGIO, SIGPWR];
+
+/// The signals that were blocked when the program started.
+static ORIGINAL_MASK: OnceLock<SigSet> = OnceLock::new();
 
 /// True until the program handles the stopping signals itself.
 static EXITS_AT_ONCE: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(AtomicBool::new(true)));
@@ -57,7 +60,18 @@ pub(crate) fn discard_harmless() {
         let _ = signal_hook::flag::register(signal, Arc::default());
     }
 
-    let _ = harmless_set().thread_unblock();
+    if let Ok(original) = harmless_set().thread_swap_mask(SigmaskHow::SIG_UNBLOCK) {
+        ORIGINAL_MASK.get_or_init(|| original);
+    }
+}
+
+pub(crate) fn with_original_mask<T>(work: impl FnOnce() -> T) -> T {
+    let own = ORIGINAL_MASK.get().and_then(|mask| mask.thread_swap_mask(SigmaskHow::SIG_SETMASK).ok());
+    let outcome = work();
+    if let Some(own) = own {
+        let _ = own.thread_set_mask();
+    }
+    outcome
 }
 
 /// Keeps the harmless signals pending while the calling thread executes this program again, which removes their handlers.

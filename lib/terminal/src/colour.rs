@@ -1,6 +1,6 @@
 //! Colours for standard output, if that is a terminal and `NO_COLOR` is not set.
 
-use std::io::{IsTerminal as _, stdout};
+use std::io::{IsTerminal, stdout};
 
 /// The value is the code in the terminal's escape sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,5 +39,9 @@ impl Palette {
 /// True if standard output is a terminal that understands escape sequences.
 #[must_use]
 pub fn is_capable() -> bool {
-    stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
+    understands_escapes(&stdout())
+}
+
+pub(crate) fn understands_escapes(stream: &impl IsTerminal) -> bool {
+    stream.is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }

@@ -1,13 +1,13 @@
-//! A line of progress on standard error, if that is a terminal.
+//! A line of progress on standard error, if that is a terminal that can erase it.
 
 use std::{
-    io::{IsTerminal as _, Write as _, stderr},
+    io::{Write as _, stderr},
     time::{Duration, Instant},
 };
 
 use notation::{GoDuration, si_size};
 
-use crate::grouped;
+use crate::{colour::understands_escapes, grouped};
 
 /// The time between two updates, and before the first, so that short work shows nothing.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -33,7 +33,7 @@ pub struct Progress {
 impl Progress {
     #[must_use]
     pub fn bytes(label: &'static str, total: u64) -> Progress {
-        let due = stderr().is_terminal().then(|| Instant::now() + INTERVAL);
+        let due = understands_escapes(&stderr()).then(|| Instant::now() + INTERVAL);
         Progress { label, done: 0, total, unit: si_size, due, is_shown: false, started: None }
     }
 

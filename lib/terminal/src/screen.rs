@@ -40,22 +40,32 @@ impl SingleKeys {
     /// Returns `None` unless standard input is a terminal with this process in the foreground.
     #[must_use]
     pub fn begin() -> Option<SingleKeys> {
-        let before = tcgetattr(stdin()).ok()?;
-        // A background process that changes the terminal's modes is stopped by SIGTTOU.
-        if tcgetpgrp(stdin()) != Ok(rustix::process::getpgrp()) {
-            return None;
-        }
-
-        let mut single = before.clone();
-        single.local_modes -= LocalModes::ICANON | LocalModes::ECHO;
-        tcsetattr(stdin(), OptionalActions::Now, &single).ok()?;
-        Some(SingleKeys(before))
+        let keys = SingleKeys(tcgetattr(stdin()).ok()?);
+        keys.resume().then_some(keys)
     }
+
+    /// Sets the terminal's modes, which a shell resets while it suspends the process. Returns false in the background.
+    pub fn resume(&self) -> bool {
+        let mut single = self.0.clone();
+        single.local_modes -= LocalModes::ICANON | LocalModes::ECHO;
+        set_modes(&single)
+    }
+
+    /// Gives the terminal its earlier modes back.
+    pub fn suspend(&self) {
+        set_modes(&self.0);
+    }
+}
+
+/// A background process that changed the terminal's modes would be stopped by SIGTTOU.
+fn set_modes(modes: &Termios) -> bool {
+    tcgetpgrp(stdin()) == Ok(rustix::process::getpgrp())
+        && tcsetattr(stdin(), OptionalActions::Now, modes).is_ok()
 }
 
 impl Drop for SingleKeys {
     fn drop(&mut self) {
-        let _is_gone = tcsetattr(stdin(), OptionalActions::Now, &self.0);
+        self.suspend();
     }
 }
 

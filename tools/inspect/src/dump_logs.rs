@@ -121,7 +121,7 @@ impl Log {
         let schema = Schema::new();
         let mut count = 0;
         for entry in
-            self.entries.iter().filter(|entry| types.split(',').any(|kind| matches_type(entry, kind)))
+            self.entries.iter().filter(|entry| notation::items(types).any(|kind| matches_type(entry, kind)))
         {
             count += 1;
             let mut line =
@@ -202,11 +202,10 @@ struct Decoder {
 
 impl Decoder {
     fn start(command: &str) -> std::io::Result<Decoder> {
-        platform::descriptors::restore_limit();
-
         let mut words = command.split(' ');
         let mut command = Command::new(words.next().unwrap_or_default());
-        let mut child = command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = platform::caller::with_settings(|| command.spawn())?;
         let (Some(input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
             unreachable!("both are piped")
         };

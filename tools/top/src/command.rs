@@ -9,11 +9,13 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
+use rustix::process::{Signal, getpid, kill_process};
 use session::{Session, reports::Unseen};
 use terminal::{
     Palette, json,
     screen::{self, SingleKeys},
 };
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
     load::{Load, Order},
@@ -133,9 +135,11 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             Ok(())
         };
 
+        let Some(keys) = &keys else { return rounds.await };
         tokio::select! {
             outcome = rounds => outcome,
-            outcome = follow_keys(&view), if keys.is_some() => outcome,
+            outcome = follow_keys(&view) => outcome,
+            Err(error) = follow_suspensions(keys) => Err(Failure::new(exit::ERROR, error.to_string())),
         }
     })
 }
@@ -176,6 +180,21 @@ async fn follow_keys(view: &RefCell<View>) -> Outcome {
             () = signals.next() => return Ok(()),
         }
         view.borrow_mut().change_order()?;
+    }
+}
+
+/// Not every shell resets the terminal's modes at Ctrl-Z, and none sets ours again at `fg`.
+async fn follow_suspensions(keys: &SingleKeys) -> std::io::Result<()> {
+    let mut suspended = signal(SignalKind::from_raw(Signal::TSTP.as_raw()))?;
+    let mut continued = signal(SignalKind::from_raw(Signal::CONT.as_raw()))?;
+    loop {
+        tokio::select! {
+            _ = suspended.recv() => {
+                keys.suspend();
+                kill_process(getpid(), Signal::STOP)?;
+            }
+            _ = continued.recv() => { keys.resume(); }
+        }
     }
 }
 

@@ -115,6 +115,22 @@ fn the_command_of_a_user_has_the_original_limit() {
 }
 
 #[test]
+fn a_command_under_a_lock_has_the_signal_mask_and_the_huge_pages_of_the_caller() {
+    let site = with_programs(Site::new(1, ""));
+    let caller = ["/usr/bin/env", "--block-signal=USR1,HUP"];
+    let show = "/bin/grep -E ^(SigBlk|THP_enabled) /proc/self/status";
+    let outputs =
+        [show, &format!("./etcdctl --endpoints=unix://localhost:11 lock name -- {show}")].map(|line| {
+            let mut command = std::process::Command::new(caller[0]);
+            let output =
+                command.arg(caller[1]).args(line.split(' ')).current_dir(site.dir()).output().unwrap();
+            String::from_utf8(output.stdout).unwrap()
+        });
+    assert!(outputs[0].contains("0000000000000201"), "{outputs:?}");
+    assert_eq!(outputs[0], outputs[1]);
+}
+
+#[test]
 fn pid_1_exits_with_the_code_of_go() {
     if !has_containers() {
         return;

@@ -86,8 +86,9 @@ fn start(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) -> Result<
         command.env(name, value);
     }
 
-    platform::descriptors::restore_limit();
-    command.spawn().map(Job::new).map_err(|error| Failure::new(exit::ERROR, spawn_text(program, &error)))
+    platform::caller::with_settings(|| command.spawn())
+        .map(Job::new)
+        .map_err(|error| Failure::new(exit::ERROR, spawn_text(program, &error)))
 }
 
 /// Fails with the command's exit code if that is not zero.

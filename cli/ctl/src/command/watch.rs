@@ -139,14 +139,14 @@ fn print(printer: &Printer, notification: &Notification) -> Outcome {
 /// Runs the command once per event, and passes the event in environment variables.
 fn run_command(command: &[Arg], notification: &Notification) -> Outcome {
     let Some((program, args)) = command.split_first() else { return Ok(()) };
-    platform::descriptors::restore_limit();
 
     for event in &notification.events {
-        let result = Command::new(OsString::from_vec(program.clone()))
+        let mut child = Command::new(OsString::from_vec(program.clone()));
+        child
             .args(args.iter().cloned().map(OsString::from_vec))
             .stdin(Stdio::null())
-            .envs(environment(event, notification.header.revision))
-            .status();
+            .envs(environment(event, notification.header.revision));
+        let result = platform::caller::with_settings(|| child.spawn()).and_then(|mut child| child.wait());
         let error = match result {
             Ok(status) if status.success() => continue,
             Ok(status) => match status.code() {
