@@ -41,8 +41,8 @@ feature-gates: InitialCorruptCheck=true
 
 log-level: info
 log-outputs: [stderr]
-# Logs requests that take over 300 ms. In this file, etcd's own durations are in nanoseconds.
-warning-unary-request-duration: 300000000
+# Logs requests that take over 300 ms.
+warning-unary-request-duration: 300ms
 
 # For TLS, change the client and peer URLs to https and enable these sections.
 # client-transport-security:

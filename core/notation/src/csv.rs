@@ -13,6 +13,11 @@ pub enum ListError {
     Quote { first_line: usize, line: usize, column: usize, is_field_quoted: bool },
 }
 
+/// The items of a plain list, without the white space around its commas.
+pub fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim)
+}
+
 /// Returns the fields of the first record, or an empty list for empty input. Fails on a misplaced quote, and on input
 /// that has only line breaks.
 pub fn parse_list(text: &str) -> Result<Vec<String>, ListError> {

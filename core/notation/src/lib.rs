@@ -18,7 +18,7 @@ mod size;
 pub mod text;
 mod url;
 
-pub use csv::{ListError, parse_list};
+pub use csv::{ListError, items, parse_list};
 pub use duration::{DurationError, GoDuration, parse_duration, parse_duration_with_days};
 pub use grpc_message::grpc_message;
 pub use grpc_timeout::split_grpc_timeout;

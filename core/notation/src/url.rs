@@ -145,7 +145,7 @@ impl serde::Serialize for Url {
 
 /// Parses and sorts a comma-separated list of URLs, keeping duplicates.
 pub fn parse_urls(text: &str) -> Result<Vec<Url>, UrlError> {
-    let mut urls = text.split(',').map(Url::parse).collect::<Result<Vec<_>, _>>()?;
+    let mut urls = crate::items(text).map(Url::parse).collect::<Result<Vec<_>, _>>()?;
     urls.sort();
     Ok(urls)
 }

@@ -139,7 +139,10 @@ fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::DurationWithDays => {
             Value::Duration(parse_duration_with_days(text).map_err(|error| error.to_string())?)
         }
-        Kind::Strings => Value::Strings(parse_list(text).map_err(|error| error.to_string())?),
+        Kind::Strings => {
+            let items = parse_list(text).map_err(|error| error.to_string())?;
+            Value::Strings(items.iter().map(|item| item.trim().to_owned()).collect())
+        }
     })
 }
 

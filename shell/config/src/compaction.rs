@@ -46,7 +46,7 @@ impl Compaction {
     }
 
     /// Parses the retention. An integer means hours in periodic mode and revisions in revision mode. Any other text is
-    /// parsed as a duration; in revision mode, each of its nanoseconds counts as one revision. An error aborts startup.
+    /// parsed as a duration, which fits only the periodic mode. An error aborts startup.
     pub fn auto(&self) -> Result<AutoCompaction, Unusable> {
         let retention = self.retention_duration()?;
         Ok(match (retention.0, self.mode) {
@@ -58,6 +58,10 @@ impl Compaction {
                 return Err(Unusable::ShortRetention { min: RETENTION_MIN, retention });
             }
             (_, Mode::Periodic) => AutoCompaction::Periodic(retention.to_std()),
+            // etcd would keep one revision for each nanosecond, and so never compact.
+            (_, Mode::Revision) if self.retention.parse::<i64>().is_err() => {
+                return Err(Unusable::RetentionOfOtherMode(self.retention.clone()));
+            }
             (count, Mode::Revision) => AutoCompaction::Revision(count),
         })
     }
@@ -88,7 +92,14 @@ mod tests {
             (Mode::Periodic, "2", Ok(AutoCompaction::Periodic(2 * HOUR))),
             (Mode::Periodic, "30m", Ok(AutoCompaction::Periodic(HOUR / 2))),
             (Mode::Revision, "1000", Ok(AutoCompaction::Revision(1000))),
-            (Mode::Revision, "1us", Ok(AutoCompaction::Revision(1000))),
+            (
+                Mode::Revision,
+                "1h",
+                Err(
+                    "--auto-compaction-retention=1h is a duration, but --auto-compaction-mode=revision needs a \
+                     number of revisions; give a number, or set the mode to periodic",
+                ),
+            ),
             (Mode::Revision, "0s", Ok(AutoCompaction::Off)),
             (Mode::Periodic, "x", Err("error parsing CompactionRetention: time: invalid duration \"x\"")),
             (

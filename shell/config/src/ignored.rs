@@ -87,8 +87,8 @@ impl Ignored {
     fn new(name: &str, kind: Kind, meant: Option<&'static str>, values: &[impl AsRef<str>]) -> Ignored {
         let values = values
             .iter()
-            .flat_map(|value| value.as_ref().split(','))
-            .filter(|item| !OFF.contains(&item.trim().to_lowercase().as_str()))
+            .flat_map(|value| notation::items(value.as_ref()))
+            .filter(|item| !OFF.contains(&item.to_lowercase().as_str()))
             .map(str::to_owned)
             .collect();
         Ignored { name: name.to_owned(), kind, meant, values }

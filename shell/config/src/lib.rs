@@ -390,10 +390,9 @@ impl Config {
         validate::validate(flags, logging)
     }
 
-    /// Logs two warnings a second time, as etcd does: that HTTP and gRPC share a port, and that the member has the
-    /// default name.
+    /// Logs a second time, as etcd does, that the member has the default name.
     pub fn repeat_warnings(&self) {
-        validate::warn(&self.flags);
+        validate::warn_default_name(&self.flags);
     }
 
     /// Logs custom batch limits and an oversized request limit, as etcd does before it opens its data.

@@ -98,7 +98,7 @@ impl Settings<'_> {
         let in_force = self.flags.items(flag);
         let asked: BTreeSet<&Path> = ignored.values.iter().map(Path::new).collect();
         in_force.is_empty()
-            || !in_force.iter().flat_map(|it| it.split(',')).all(|it| asked.contains(Path::new(it)))
+            || !in_force.iter().flat_map(|it| notation::items(it)).all(|it| asked.contains(Path::new(it)))
     }
 
     /// Refuses the settings that contradict the secret.

@@ -10,6 +10,11 @@ pub enum Unusable {
     Retention(DurationError),
     #[error("--auto-compaction-retention must not be negative")]
     NegativeRetention,
+    #[error(
+        "--auto-compaction-retention={0} is a duration, but --auto-compaction-mode=revision needs a number of \
+         revisions; give a number, or set the mode to periodic"
+    )]
+    RetentionOfOtherMode(String),
     #[error("--auto-compaction-retention must be at least {min} (set to {retention})")]
     ShortRetention { min: GoDuration, retention: GoDuration },
 }

@@ -47,15 +47,10 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     Ok(build(flags, logging, mode, release, auto, audit))
 }
 
-pub(super) fn warn(flags: &Flags) {
-    warn_single_port(flags);
-    warn_default_name(flags);
-}
-
 fn warn_doubtful_durations(flags: &Flags) {
     for (row, duration) in &flags.doubtful_durations {
         let key = row.yaml.unwrap_or(row.name);
-        log::warn!("{key} has no unit, and is taken as {duration}; this key counts nanoseconds");
+        log::warn!("{key} has no unit, and is taken as {duration}; write a unit, as in 5s");
     }
 }
 
@@ -74,13 +69,7 @@ fn mend_own_settings(flags: &mut Flags) {
     }
 }
 
-fn warn_single_port(flags: &Flags) {
-    if flags.urls("listen-client-http-urls").is_empty() {
-        log::warn!("Running http and grpc server on single port. This is not recommended for production.");
-    }
-}
-
-fn warn_default_name(flags: &Flags) {
+pub(super) fn warn_default_name(flags: &Flags) {
     let name = flags.text("name");
     if name == "default" {
         log::warn!(
@@ -138,7 +127,6 @@ fn check_urls(flags: &Flags) -> Result<(), Invalid> {
     check_bind(flags.urls("listen-peer-urls"))?;
     check_bind(flags.urls("listen-client-urls"))?;
     check_bind(flags.urls("listen-client-http-urls"))?;
-    warn_single_port(flags);
     check_bind(flags.urls("listen-metrics-urls"))?;
 
     let joined = |flag: &str| {

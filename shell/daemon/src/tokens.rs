@@ -58,7 +58,7 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), Error> {
 
 /// Splits the flag into the token type and its `name=value` options. Duplicate options are an error.
 fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), Error> {
-    let mut parts = text.split(',');
+    let mut parts = notation::items(text);
     let kind = parts.next().unwrap_or_default();
 
     let mut options = BTreeMap::new();

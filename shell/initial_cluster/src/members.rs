@@ -16,7 +16,7 @@ impl InitialMembers {
     /// Parses `name=URL,name=URL`. A member with several URLs repeats its name.
     pub fn parse(text: &str) -> Result<InitialMembers, UrlError> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
-        for item in text.split(',').filter(|item| !item.is_empty()) {
+        for item in notation::items(text).filter(|item| !item.is_empty()) {
             let (name, url) = item.split_once('=').unwrap_or((item, ""));
             let urls = parse_urls(url)?;
             members.entry(name.to_string()).or_default().extend(urls);

@@ -78,7 +78,7 @@ pub fn peer_urls(flags: &Flags) -> Result<Vec<String>, Failure> {
     if urls.is_empty() {
         return Err(bad_args("member peer urls not provided"));
     }
-    Ok(urls.split(',').map(str::to_owned).collect())
+    Ok(notation::items(urls).map(str::to_owned).collect())
 }
 
 /// Validates peer URLs before they are sent to the server.

@@ -71,7 +71,6 @@ const CHECKS: &[Check] = &[
     backup::prospect,
     host::past_damage,
     host::old_data,
-    host::cluster_state,
 ];
 
 /// Runs all checks.

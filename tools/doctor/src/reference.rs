@@ -336,11 +336,6 @@ const SECTIONS: &[Section] = &[
                 "A member's clock differs by 30 s or more from the clock of the host that runs the doctor. Certificates, JWTs and backups depend on the time.",
                 "Compare `date -u` on both hosts, and correct the wrong clock. The member needs no restart.",
             ),
-            note(
-                "cluster-state-new",
-                "A member was started with `--initial-cluster-state=new`, which is the default. Hosts that lose their data can then bootstrap a new, empty cluster.",
-                "Once the cluster runs, [change the setting to `existing`](../production.md) on every host. You do not need to restart the members, but the note lasts until their next restart.",
-            ),
             finding(
                 "descriptors",
                 "A member uses 80 % of the file descriptors that it allows for clients.",

@@ -164,8 +164,16 @@ pub(crate) fn check_command_line(member: &Member, report: &mut Report) -> Vec<St
         Err(error) => report.add(refusal(&whose, &error).about([member])),
         Ok(inspection) => {
             // The member runs, so variables may well complete these flags.
-            if let (Err(error), Ok(())) = (&inspection.config, protections) {
-                report.skip("settings", Some(member), format!("the flags alone are not valid: {error}"));
+            match (&inspection.config, protections) {
+                (Err(error), Ok(())) => {
+                    report.skip("settings", Some(member), format!("the flags alone are not valid: {error}"));
+                }
+                (Err(_), Err(_)) => {}
+                (Ok(config), _) => {
+                    if let Err(error) = config.compaction.auto() {
+                        report.add(refusal(&whose, &error.to_string()).about([member]));
+                    }
+                }
             }
             return former_notes(&inspection);
         }
@@ -180,7 +188,9 @@ pub fn check_host(process: &Process, now: i64) -> Report {
     let mut next = Vec::new();
     match process.inspect().and_then(|inspection| {
         next = former_notes(&inspection);
-        inspection.config.map_err(|error| error.to_string())
+        let config = inspection.config.map_err(|error| error.to_string())?;
+        config.compaction.auto().map_err(|error| error.to_string())?;
+        Ok(config)
     }) {
         Ok(config) => check_files(process, &config, now, &mut report),
         Err(error) => report.add(refusal("these", &error)),

@@ -336,14 +336,19 @@ impl Member {
 
     /// True if the member is known to have an `--auto-compaction-retention`. One of zero, in any unit, turns it off.
     pub(crate) fn compacts_automatically(&self) -> bool {
-        self.flag("auto-compaction-retention")
-            .is_some_and(|value| value.contains(|c| ('1'..='9').contains(&c)))
+        // In revision mode, Go etcd keeps one revision for each nanosecond of a duration.
+        let counts_revisions = self.flag("auto-compaction-mode") == Some("revision");
+        self.flag("auto-compaction-retention").is_some_and(|value| {
+            value.contains(|c| ('1'..='9').contains(&c))
+                && (!counts_revisions || value.parse::<u64>().is_ok())
+        })
     }
 
     /// Returns `urls` if none of them is in the member list.
     pub(crate) fn unlisted<'a>(&self, urls: &'a str) -> Option<&'a str> {
         let is_listed = |url: &str| self.peer_urls.iter().any(|listed| listed == url);
-        (!urls.is_empty() && !self.peer_urls.is_empty() && !urls.split(',').any(is_listed)).then_some(urls)
+        (!urls.is_empty() && !self.peer_urls.is_empty() && !notation::items(urls).any(is_listed))
+            .then_some(urls)
     }
 
     /// The peer URLs of the member's settings, if the member list has others.

@@ -10,9 +10,6 @@ use kit::{
 use serde_json::Value;
 use std::{fs, os::unix::process::ExitStatusExt};
 
-const SINGLE_PORT: &str =
-    "warn Running http and grpc server on single port. This is not recommended for production.";
-
 #[test]
 fn version_and_help_are_printed() {
     let ran = etcd("--version").run();
@@ -68,7 +65,7 @@ fn an_invalid_configuration_is_logged() {
     let ran = etcd("--name x --heartbeat-interval 0").run();
     assert_eq!((ran.code, ran.stdout.as_str()), (Some(1), ""));
     let lines = ran.lines();
-    assert_eq!(ran.messages(), [SINGLE_PORT, "info Running: ", "warn failed to verify flags"]);
+    assert_eq!(ran.messages(), ["info Running: ", "warn failed to verify flags"]);
     let arguments: Vec<&str> =
         lines[1].2["args"].as_array().expect("a list").iter().filter_map(Value::as_str).collect();
     assert_eq!(arguments[1..], ["--name", "x", "--heartbeat-interval", "0"]);
@@ -82,12 +79,7 @@ fn an_invalid_configuration_is_logged() {
     assert_eq!(ran.code, Some(1));
     assert_eq!(
         ran.messages(),
-        [
-            SINGLE_PORT,
-            "info Running: ",
-            "warn failed to verify flags",
-            "warn advertise client URLs are not set"
-        ]
+        ["info Running: ", "warn failed to verify flags", "warn advertise client URLs are not set"]
     );
 }
 
@@ -170,7 +162,6 @@ fn deprecated_flags_are_warned_of() {
     assert_eq!(
         ran.messages(),
         [
-            SINGLE_PORT,
             "warn --max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
             "warn --v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, \
              ignoring user input.",

@@ -34,18 +34,6 @@ fn it_follows_a_cluster_until_no_member_is_left() {
 }
 
 #[test]
-fn the_cluster_state_new_is_noted_until_the_member_restarts_without_it() {
-    let mut site = Site::new(1, SMALL);
-    let text = until(&site, "@1", 0, "note cluster-state-new: --initial-cluster-state is still new on m1,");
-    assert!(text.contains("\nNo findings."), "{text}");
-
-    site.kill(&[1]);
-    site.start(1, &format!("{SMALL} --initial-cluster-state existing"));
-    let text = until(&site, "@1", 0, "No findings.");
-    assert!(!text.contains("cluster-state-new"), "{text}");
-}
-
-#[test]
 fn wrong_tls_flags_are_no_reason_for_a_restore() {
     let site = Site::stopped(1);
     let mut member = site.describe(1, "--auto-tls");

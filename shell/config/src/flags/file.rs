@@ -2,8 +2,8 @@
 //! here.
 //!
 //! Keys are case-insensitive, and unknown keys set nothing. Types and error texts follow etcd's Go structs: a duration
-//! is a number of nanoseconds, and a list of URLs is one comma-separated string. Quorate's own durations must
-//! have a unit.
+//! is a number of nanoseconds, and a list of URLs is one comma-separated string. A duration may also have a unit,
+//! and Quorate's own durations must.
 
 mod wrapped;
 mod yaml;
@@ -190,7 +190,7 @@ impl Reader {
             return Ok(());
         }
 
-        if let Some(text) = own_text(row, json) {
+        if let Some(text) = flag_text(row, json) {
             return self.flags.set(row, &text).map_err(|reason| format!("{path}: {reason}"));
         }
 
@@ -231,11 +231,11 @@ fn note_ignored(keys: &mut IgnoredKeys, path: String, json: &Json) {
     }
 }
 
-/// The text of a value that only Quorate's own settings take.
-fn own_text(row: &Row, json: &Json) -> Option<String> {
+/// The text of a value that is written as on the command line, and that etcd's Go structs would refuse.
+fn flag_text(row: &Row, json: &Json) -> Option<String> {
     match (row.kind, json) {
-        _ if !row.is_own() => None,
         (Kind::Duration, Json::String(text)) => Some(text.clone()),
+        _ if !row.is_own() => None,
         (Kind::Duration, Json::Number(number)) => Some(number.to_string()),
         (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),
         _ => None,

@@ -62,7 +62,7 @@ impl Gates {
     /// Applies a comma-separated list of `Name=bool` settings. On error nothing changes.
     pub fn set(&mut self, text: &str) -> Result<(), String> {
         let mut settings = BTreeMap::new();
-        for item in text.split(',').filter(|item| !item.is_empty()) {
+        for item in notation::items(text).filter(|item| !item.is_empty()) {
             let (key, value) = item.split_once('=').map_or((item, None), |(key, value)| (key, Some(value)));
             let key = key.trim();
             let value = value.ok_or_else(|| format!("missing bool value for {key}"))?.trim();

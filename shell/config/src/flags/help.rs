@@ -20,7 +20,7 @@ Usage:
 
   etcd --config-file
     Take the configuration from a file. All other flags and variables are then ignored, except Quorate's
-    own; etcd's durations in the file are whole nanoseconds.
+    own. Give each duration a unit, as in 5s; a bare number counts nanoseconds.
 
   etcd gateway
     Forward connections to members.

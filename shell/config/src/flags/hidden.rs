@@ -11,7 +11,7 @@ pub fn shown_value(flag: &str, value: &str) -> String {
         }
         // This is how etcdctl takes a password.
         ("discovery-user", Some((user, _))) => format!("{user}:{HIDDEN}"),
-        ("auth-token", _) => value.split(',').map(shown_token_option).collect::<Vec<_>>().join(","),
+        ("auth-token", _) => notation::items(value).map(shown_token_option).collect::<Vec<_>>().join(","),
         _ => value.to_owned(),
     }
 }

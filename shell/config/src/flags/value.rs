@@ -2,8 +2,8 @@
 
 use super::gates::Gates;
 use notation::{
-    GoDuration, NumberError, Url, UrlParts, parse_bool, parse_duration, parse_duration_with_days, parse_int,
-    parse_uint, parse_urls, quote,
+    GoDuration, NumberError, Url, UrlParts, items, parse_bool, parse_duration, parse_duration_with_days,
+    parse_int, parse_uint, parse_urls, quote,
 };
 
 /// The type of a flag.
@@ -117,8 +117,8 @@ impl Kind {
             Kind::Text => Value::Text(text.to_string()),
             Kind::Choice(words) if words.contains(&text) => Value::Text(text.to_string()),
             Kind::Choice(_) => return Err("invalid value".to_string()),
-            Kind::TextSet => Value::Texts(sorted_set(text.split(',').map(ToString::to_string).collect())),
-            Kind::TextList => Value::Texts(text.split(',').map(ToString::to_string).collect()),
+            Kind::TextSet => Value::Texts(sorted_set(items(text).map(str::to_owned).collect())),
+            Kind::TextList => Value::Texts(items(text).map(str::to_owned).collect()),
             Kind::Ignored => Value::Ignored,
             Kind::Urls | Kind::Origins | Kind::ChoiceList(_) | Kind::Gates => {
                 panic!("{self:?} does not hold {value:?}")
@@ -149,20 +149,20 @@ fn set_origins(texts: &mut Vec<String>, text: &str) -> Result<(), String> {
         return Ok(());
     }
 
-    *texts = sorted_set(text.split(',').map(parse_origin).collect::<Result<_, _>>()?);
+    *texts = sorted_set(items(text).map(parse_origin).collect::<Result<_, _>>()?);
     Ok(())
 }
 
 /// Accepts an origin as a browser sends it, which may lack the port, and any other URL that etcd accepts.
 fn parse_origin(text: &str) -> Result<String, String> {
-    match UrlParts::parse(text.trim()) {
+    match UrlParts::parse(text) {
         Ok(url) if !url.scheme.is_empty() && !url.host.is_empty() && url.path.is_empty() => Ok(url.text),
         _ => Url::parse(text).map(|url| url.to_string()).map_err(|error| error.to_string()),
     }
 }
 
 fn add_choices(words: &[&str], texts: &mut Vec<String>, text: &str) -> Result<(), String> {
-    for choice in text.split(',') {
+    for choice in items(text) {
         if !words.contains(&choice) {
             return Err(format!("invalid value {}", quote(choice)));
         }

@@ -1,7 +1,7 @@
-//! Checks a member's process and its past: descriptors, repairs, failed reads, old data and the state in which it was started.
+//! Checks a member's process and its past: descriptors, repairs, failed reads and old data.
 
 use crate::{
-    report::{Finding, Report, Severity, Step, names},
+    report::{Finding, Report, Severity, Step},
     shell::Shell,
     survey::Survey,
 };
@@ -73,18 +73,5 @@ pub fn old_data(survey: &Survey, _: &Shell, report: &mut Report) {
                 Finding::new("old-data", Severity::Warning, message).about([member]).figure(bytes, "bytes"),
             );
         }
-    }
-}
-
-/// This is only a note, because a correct setup has it too: a corrected setting takes effect at the member's next start.
-pub fn cluster_state(survey: &Survey, _: &Shell, report: &mut Report) {
-    let members = || survey.members.iter().filter(|it| it.flag("initial-cluster-state") == Some("new"));
-    if members().next().is_some() {
-        let message = format!(
-            "--initial-cluster-state is still new on {}, so hosts that lose their data can bootstrap an empty cluster. \
-             Change it to existing. You need not restart, but this note lasts until each member's next restart",
-            names(members())
-        );
-        report.notes.push(Finding::new("cluster-state-new", Severity::Warning, message).about(members()));
     }
 }

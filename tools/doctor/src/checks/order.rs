@@ -1,5 +1,7 @@
 //! Holds back the steps that are safe alone, but not beside another finding.
 
+use std::cmp::Reverse;
+
 use super::links::is_out_of_date;
 use crate::report::{Finding, Report, Step};
 
@@ -67,7 +69,17 @@ fn refer_to_causes(report: &mut Report) {
     }
 }
 
+/// A client's certificate, or one that is still valid, has not cost the quorum, and so can wait until that is back.
+fn put_quorum_first(report: &mut Report) {
+    if report.findings.iter().any(|finding| WEAK_QUORUM.contains(&finding.id)) {
+        let can_wait =
+            |it: &Finding| it.id == "certificate-expiry" && (it.members.is_empty() || !is_out_of_date(it));
+        report.findings.sort_by_key(|finding| (Reverse(finding.severity), can_wait(finding)));
+    }
+}
+
 pub fn hold_back(report: &mut Report) {
+    put_quorum_first(report);
     refer_to_causes(report);
     hold(report, &["disk-hung", "member-repairing", "member-returning"], needs_margin);
     hold(report, &["member-refusing"], needs_margin);

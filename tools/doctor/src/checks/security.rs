@@ -166,7 +166,7 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
         ("listen-client-urls", &member.client_urls)
     };
     let mut urls: Vec<&str> = match member.flag(flag) {
-        Some(urls) => urls.split(',').collect(),
+        Some(urls) => notation::items(urls).collect(),
         None => {
             let cause = match member.is_quorate() {
                 Some(true) => "which Quorate shows only to root",
@@ -184,7 +184,7 @@ fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<
         && let Some(http_urls) = member.flag("listen-client-http-urls")
         && !http_urls.is_empty()
     {
-        urls.extend(http_urls.split(','));
+        urls.extend(notation::items(http_urls));
     }
 
     let mut handshakes = member.handshakes.iter().filter(|handshake| handshake.is_peer == is_peer);

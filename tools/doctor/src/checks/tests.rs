@@ -389,6 +389,22 @@ fn an_expired_certificate_comes_before_the_silence_that_it_causes() {
 }
 
 #[test]
+fn a_lost_quorum_comes_before_a_certificate_that_cannot_have_caused_it() {
+    for (file, days) in [("client:app", -1), ("tls.crt", 2)] {
+        let mut survey = cluster(3);
+        let label = format!("{{file=\"{file}\"}}");
+        let text =
+            format!("quorate_certificate_days_left{label} {days}\nquorate_certificate_percent_left{label} 0");
+        set_metrics(&mut survey, &[1], &text);
+        silence(&mut survey, 2);
+        silence(&mut survey, 3);
+        let report = diagnose(&survey, &Shell::default());
+        let ids: Vec<&str> = report.findings.iter().map(|finding| finding.id).collect();
+        assert!(ids[0] == "quorum-lost" && ids.contains(&"certificate-expiry"), "{ids:?}");
+    }
+}
+
+#[test]
 fn a_short_certificate_is_critical_only_late_in_its_life() {
     for (percent, severity) in [(49, Warning), (24, Critical)] {
         let mut survey = cluster(1);

@@ -29,7 +29,7 @@ pub async fn gather(survey: &mut Survey, answered: &[(Probe, Instant)], options:
         let is_only_http = member
             .flag("listen-client-http-urls")
             .zip(probe_of(member.id))
-            .is_some_and(|(urls, probe)| urls.split(',').any(|url| port(url) == port(&probe.endpoint)));
+            .is_some_and(|(urls, probe)| notation::items(urls).any(|url| port(url) == port(&probe.endpoint)));
         // A learner refuses the request.
         if member.is_learner {
             return;

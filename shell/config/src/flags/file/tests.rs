@@ -54,8 +54,8 @@ fn type_errors_match_go() {
         ("max-wals: 1.5", "number 1.5 into Go struct field configYAML.Config.max-wals of type uint"),
         ("pre-vote: 'true'", "string into Go struct field configYAML.Config.pre-vote of type bool"),
         (
-            "grpc-keepalive-timeout: 5s",
-            "string into Go struct field configYAML.Config.grpc-keepalive-timeout of type time.Duration",
+            "grpc-keepalive-timeout: true",
+            "bool into Go struct field configYAML.Config.grpc-keepalive-timeout of type time.Duration",
         ),
         ("log-outputs: a", "string into Go struct field configYAML.Config.log-outputs of type []string"),
         ("cipher-suites: [1]", "number into Go struct field configYAML.Config.cipher-suites of type string"),
@@ -121,10 +121,14 @@ fn only_our_own_durations_have_a_unit() {
     for (line, part) in [
         ("quorate-reclaim: 5x", "quorate-reclaim: unknown unit"),
         ("quorate-reclaim: true", "a duration such as 5m"),
-        ("corrupt-check-time: 5m", "of type time.Duration"),
+        ("corrupt-check-time: 5x", "corrupt-check-time: "),
     ] {
         assert!(error(line).to_string().contains(part), "{line}: {}", error(line));
     }
+    assert_eq!(
+        parse("corrupt-check-time: 5m").unwrap().duration("corrupt-check-time"),
+        GoDuration::from_secs(300)
+    );
 }
 
 #[test]

@@ -153,19 +153,6 @@ fn a_past_repair_is_a_note_and_few_descriptors_are_a_finding() {
 }
 
 #[test]
-fn the_cluster_state_new_is_one_note_for_all_members_that_have_it() {
-    let mut survey = cluster(5);
-    set_flags(&mut survey, &[2], "--initial-cluster-state=existing");
-    set_flags(&mut survey, &[4], "--initial-cluster-state auto");
-    assert!(!expect(&survey, &[]).contains("note"));
-
-    set_flags(&mut survey, &[1, 3], "--initial-cluster-state new");
-    let text = expect(&survey, &[]);
-    has(&text, "note cluster-state-new: --initial-cluster-state is still new on m1, m3, so");
-    has(&text, "lasts until each member's next restart\n");
-}
-
-#[test]
 fn waits_for_memory_are_a_finding_once_they_reach_other_clients_than_the_slow() {
     let waiting = |work: &str, seconds: u32| {
         let mut survey = cluster(1);
