@@ -150,6 +150,7 @@ release_rust() { provide rust from_conda --no-deps "rust=$RELEASE_RUST" rust-std
 
 part_linters() {
     release_rust
+    part_go
     provide linters from_conda ruff=0.16.9 shellcheck=0.11.0 actionlint=1.7.12 helm-docs=1.14.2 cargo-deny=0.19.0
     provide node from_conda nodejs=26
     provide script-linters from_npm typescript@7.1.2 eslint@10.17.0 @eslint/js@10.0.1
