@@ -41,8 +41,8 @@ feature-gates: InitialCorruptCheck=true
 
 log-level: info
 log-outputs: [stderr]
-# Logs requests that take over 300 ms.
-warning-unary-request-duration: 300ms
+# Logs requests that take over 300 ms. A bare number counts nanoseconds. Quorate also takes 300ms, but Go etcd does not.
+warning-unary-request-duration: 300000000
 
 # For TLS, change the client and peer URLs to https and enable these sections.
 # client-transport-security:

@@ -262,6 +262,7 @@ impl Page {
     }
 
     /// The key of the element at `index`, in a branch or a leaf.
+    #[inline]
     pub fn key(&self, index: usize) -> &[u8] {
         let range = if self.leaf { self.element(index).key() } else { self.child_key(index) };
         &self.bytes[range]

@@ -9,13 +9,13 @@ pub const PATH: &str = "/quorate/settings";
 
 /// The only flags whose values a member reports. None of them holds a secret.
 pub const FLAGS: [&str; 14] = [
+    "auto-compaction-mode",
     "auto-compaction-retention",
     "cert-file",
     "data-dir",
     "election-timeout",
     "heartbeat-interval",
     "initial-advertise-peer-urls",
-    "initial-cluster-state",
     "listen-client-http-urls",
     "listen-client-urls",
     "listen-peer-urls",

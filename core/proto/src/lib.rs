@@ -56,7 +56,7 @@ mod varint;
 mod writer;
 
 pub use prost::Message;
-pub use varint::put_varint;
+pub use varint::{put_varint, varint};
 pub use writer::SharedWriter;
 
 /// All `.proto` files as one encoded `FileDescriptorSet`, for code that uses reflection.

@@ -18,24 +18,21 @@ pub fn put_varint(number: u64, out: &mut impl BufMut) {
 }
 
 fn put_long_varint(number: u64, out: &mut impl BufMut) {
-    let bytes = spread(number) | MORE;
-    match encoded_len_varint(number) {
-        len @ ..=8 => {
-            // The last byte has no continuation bit.
-            let last = 8 * (len - 1);
-            out.put_slice(&(bytes & !(0x80 << last)).to_le_bytes()[..len]);
-        }
-        len => {
-            out.put_u64_le(bytes);
+    let (bytes, len) = varint(number);
+    out.put_slice(&bytes[..len]);
+}
 
-            // Bit 63 doubles as the ninth byte's continuation bit: it is set exactly if a tenth byte follows.
-            let rest = (number >> 56) as u8;
-            out.put_u8(rest);
-            if len == 10 {
-                out.put_u8(1);
-            }
-        }
-    }
+/// Returns an array that begins with a varint, and the length of that varint.
+#[inline]
+pub fn varint(number: u64) -> ([u8; 10], usize) {
+    let len = encoded_len_varint(number);
+    // The last byte has no continuation bit.
+    let more = if len > 8 { MORE } else { MORE & ((1 << (8 * (len - 1))) - 1) };
+    let mut bytes = [1; 10];
+    bytes[..8].copy_from_slice(&(spread(number) | more).to_le_bytes());
+    // Bit 63 doubles as the ninth byte's continuation bit: it is set exactly if a tenth byte follows.
+    bytes[8] = (number >> 56) as u8;
+    (bytes, len)
 }
 
 /// Spreads the lowest 56 bits over eight bytes, by splitting them into groups of 28, then 14, then 7 bits.

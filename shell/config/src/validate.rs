@@ -50,7 +50,7 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
 fn warn_doubtful_durations(flags: &Flags) {
     for (row, duration) in &flags.doubtful_durations {
         let key = row.yaml.unwrap_or(row.name);
-        log::warn!("{key} has no unit, and is taken as {duration}; write a unit, as in 5s");
+        log::warn!("{key} has no unit, and is taken as {duration}; this key counts nanoseconds");
     }
 }
 

@@ -14,6 +14,7 @@ from kit import PATIENCE, until
 from playwright.sync_api import (
     Browser,
     ConsoleMessage,
+    Dialog,
     Error,
     Locator,
     Request,
@@ -85,7 +86,9 @@ class Tab:
         self.page = page = self.context.new_page()
         page.on("console", self.note_message)
         page.on("pageerror", lambda error: self.faults.append(f"{page.url} throws {error}"))
-        page.on("dialog", lambda dialog: (self.faults.append(f"{page.url} opens a dialog"), dialog.dismiss()))
+        # How often the browser has asked before it left unsaved text.
+        self.questions = 0
+        page.on("dialog", self.note_dialog)
         page.on("request", self.note_request)
         if reads_responses:
             page.on("requestfinished", self.note_response)
@@ -96,6 +99,13 @@ class Tab:
     def note_message(self, message: ConsoleMessage) -> None:
         if message.type == "error" and not (self.expected_error and self.expected_error in message.text):
             self.faults.append(f"{self.page.url} logs {message.text} at {message.location['url']}")
+
+    def note_dialog(self, dialog: Dialog) -> None:
+        if dialog.type == "beforeunload":
+            self.questions += 1
+        else:
+            self.faults.append(f"{self.page.url} opens a dialog")
+        dialog.accept()
 
     def note_request(self, request: Request) -> None:
         if not request.url.startswith(self.console.url):

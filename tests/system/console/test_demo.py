@@ -197,9 +197,12 @@ def test_actions(host, demo):
         expect(keys.locator("#tree summary", has_text="demo/")).to_be_visible()
         expect(keys.locator("#tree summary", has_text="shop/")).to_have_count(0)
         demo.call(0, "kv/put", key=min(shop), value="newer")
+        demo.call(0, "kv/put", key=max(shop), value="brief")
+        demo.call(0, "kv/deleterange", key=max(shop))
+        del shop[max(shop)]
         expect(keys.locator("#tree summary", has_text="shop/")).to_contain_text(str(len(shop)))
         keys.close()
-        tab.sees("It has kept your newer value in 1 key")
+        tab.sees("It has kept your later changes to 2 keys")
     assert demo.keys("/shop") == shop | {min(shop): encoded("newer")}, "the folder is not back"
     tab.audit("3 of 3 members answer")
     tab.page.screenshot(path=host.directory / "demo.png")

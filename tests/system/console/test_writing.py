@@ -3,7 +3,6 @@
 import re
 
 import pytest
-from kit import until
 from kit.keys import encoded
 from playwright.sync_api import expect
 
@@ -69,6 +68,7 @@ def test_create_edit_delete(members: Members, editor: Tab) -> None:
     assert members.get(key) == b"\nroses\nare red\n"
     editor.button("Change the key").click()
     editor.sees("are blue", within=editor.selection)
+    assert editor.questions == 0
     assert members.get(key) == b"\nroses\nare blue\n"
 
     editor.link("Delete").click()
@@ -226,6 +226,7 @@ def test_typed_text_stays_with_its_tab(members: Members, editor: Tab) -> None:
     editor.field("Value").fill("mine")
     editor.link("Leases", editor.page.get_by_role("banner")).click()
     expect(editor.heading("Leases")).to_be_visible()
+    assert editor.questions == 1
     editor.page.go_back()
     expect(editor.field("Value")).to_have_value("mine")
     editor.button("Review the change").click()
@@ -257,8 +258,9 @@ def test_an_edited_secret_is_not_kept(members: Members, editor: Tab) -> None:
     editor.open("edit", key=key)
     editor.button("Show its values and edit").click()
     editor.field("Value").press_sequentially("typed")
-    editor.link("Cancel").click(no_wait_after=True)
-    until("the browser asks", lambda: editor.page.evaluate("1") and editor.faults)
-    assert editor.faults.pop().endswith("opens a dialog")
-    expect(editor.field("Value")).to_have_value(re.compile("typed"))
-    assert editor.page.evaluate("history.state") is None
+    editor.button("Review the change").click()
+    editor.sees("Nothing is written yet")
+    assert editor.page.evaluate("history.state") is None and editor.questions == 0
+    editor.page.go_back()
+    editor.sees("This is a Secret")
+    assert editor.questions == 1

@@ -18,8 +18,8 @@ let typing = 0;
 let shown = location.search;
 /** The page's markup as it was loaded, if the browser's history may keep it. */
 let loaded = "";
-/** True while the page has typed text that the browser's history lacks. */
-let isUnkept = false;
+/** True while the page has text that is not written yet, so that leaving it needs a confirmation. */
+let hasText = false;
 
 /** @param {number} ms */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -250,7 +250,6 @@ const typedFields = () => Array.from(document.querySelectorAll("form.editor :is(
 function keep(address) {
   const state = loaded ? { markup: loaded, title: document.title, values: typedFields().map((field) => field.value) } : null;
   history.replaceState(state, "", address);
-  if (state) isUnkept = false;
 }
 
 /** The answer to a form gets an address, and returns from the history. Going back to it would otherwise send the form again. */
@@ -265,7 +264,7 @@ function arrive() {
   }
   const isSecret = document.querySelector("[data-secret]") !== null;
   if (main && !isSecret && (address || main.querySelector("form.editor"))) loaded = main.innerHTML;
-  isUnkept = isSecret && document.querySelector("[type=hidden][name=value], textarea") !== null;
+  hasText = Boolean(address || kept) && document.querySelector("[type=hidden][name=value], textarea") !== null;
   if (address) keep(address);
   shown = location.search;
   startRegions();
@@ -307,6 +306,7 @@ function follow(control, event) {
 document.addEventListener("click", (event) => {
   const control = event.target instanceof Element && event.target.closest("a[href], summary[data-href], button");
   if (!(control instanceof HTMLElement || control instanceof SVGElement)) return;
+  if ("discard" in control.dataset) hasText = false;
   const region = control.closest(".region");
   if (control.dataset.swap && region) {
     event.preventDefault();
@@ -344,8 +344,11 @@ document.addEventListener("submit", (event) => {
     event.preventDefault();
   } else {
     form.ariaBusy = "true";
-    // The answer has the text.
-    isUnkept = false;
+    // The answer has the text. A review is over once its write is sent.
+    clearTimeout(typing);
+    if ((event.submitter?.getAttribute("formaction") ?? form.getAttribute("action")) === "write") loaded = "";
+    keep();
+    hasText = false;
   }
 });
 
@@ -353,12 +356,13 @@ document.addEventListener("change", ({ target }) => {
   if (target instanceof HTMLInputElement && target.form?.id === "choices" && target.type === "checkbox" && target.form.checkValidity()) target.form.requestSubmit();
 });
 
-document.addEventListener("focusout", () => isUnkept && keep());
-addEventListener("beforeunload", (event) => isUnkept && event.preventDefault());
+document.addEventListener("focusout", () => hasText && keep());
+addEventListener("hashchange", () => hasText && keep());
+addEventListener("beforeunload", (event) => hasText && event.preventDefault());
 
 document.addEventListener("input", ({ target }) => {
   if (target instanceof Element && target.closest("form.editor")) {
-    isUnkept = true;
+    hasText = true;
     clearTimeout(typing);
     typing = setTimeout(keep, TYPING_MS);
   }

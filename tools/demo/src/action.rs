@@ -243,17 +243,21 @@ impl Play<'_> {
         sleep(DELETED).await;
 
         let undo = format!("undo --revision {revision} --apply");
+        // The undo keeps what the user has done to a key meanwhile.
+        let touched = cluster.keys_since(SHOP, revision).await?;
         self.hosts.run_tool(&undo).await?;
-
-        // The undo keeps a key that the user has created again meanwhile.
         let found = cluster.read(SHOP).await?;
-        let (rewritten, restored): (Keys, Keys) =
-            keys.into_iter().partition(|(key, value)| found.get(key).is_some_and(|now| now != value));
+        let (rewritten, restored): (Keys, Keys) = keys.into_iter().partition(|(key, value)| {
+            touched.contains(key) || found.get(key).is_some_and(|now| now != value)
+        });
         self.read_back(SHOP, &restored).await?;
         let count = counted(restored.len() as u64, "key");
         self.tell(format!("\"quorate {undo}\" has brought back {count}, with the same values."));
         if !rewritten.is_empty() {
-            self.tell(format!("It has kept your newer value in {}.", counted(rewritten.len() as u64, "key")));
+            self.tell(format!(
+                "It has kept your later changes to {}.",
+                counted(rewritten.len() as u64, "key")
+            ));
         }
         Ok(())
     }

@@ -1,6 +1,9 @@
 //! The calls that the demo makes, through an ordinary client.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use client::{CallOptions, Client, Config, method, metrics, prefix_range_end};
@@ -52,6 +55,27 @@ impl Remote {
         let request = RangeRequest { key: prefix.to_owned().into(), range_end, ..Default::default() };
         let response = self.0.call(&method::RANGE, call(), request).await?;
         Ok(response.kvs.into_iter().map(|kv| (kv.key, kv.value)).collect())
+    }
+
+    /// Returns the keys that have existed at any revision from `revision` on.
+    pub async fn keys_since(&self, prefix: &'static str, mut revision: i64) -> Result<BTreeSet<Bytes>> {
+        let mut keys = BTreeSet::new();
+        loop {
+            let range_end = prefix_range_end(prefix.as_bytes()).into();
+            let request = RangeRequest {
+                key: prefix.into(),
+                range_end,
+                revision,
+                keys_only: true,
+                ..Default::default()
+            };
+            let response = self.0.call(&method::RANGE, call(), request).await?;
+            keys.extend(response.kvs.into_iter().map(|kv| kv.key));
+            if revision >= response.header.unwrap_or_default().revision {
+                return Ok(keys);
+            }
+            revision += 1;
+        }
     }
 
     /// Returns the revision of the deletion, and the deleted keys.

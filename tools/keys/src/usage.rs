@@ -77,6 +77,14 @@ pub struct Size {
 }
 
 impl Usage {
+    /// The words that follow the name of a folder whose subfolders are groups of their own.
+    #[must_use]
+    pub fn remark(&self, group: &Group) -> &'static str {
+        let name = &group.name.0;
+        let is_below = |other: &Group| other.name.0.len() > name.len() && other.name.0.starts_with(name);
+        if name.ends_with(b"/") && self.groups.iter().any(is_below) { " (without subfolders)" } else { "" }
+    }
+
     /// The part of the total that no group has, if there is any.
     #[must_use]
     pub fn others(&self) -> Option<Size> {

@@ -9,7 +9,7 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use rustix::process::{Signal, getpid, kill_process};
+use rustix::process::{Signal, getpgrp, getpid, getsid, kill_process};
 use session::{Session, reports::Unseen};
 use terminal::{
     Palette, json,
@@ -190,8 +190,11 @@ async fn follow_suspensions(keys: &SingleKeys) -> std::io::Result<()> {
     loop {
         tokio::select! {
             _ = suspended.recv() => {
-                keys.suspend();
-                kill_process(getpid(), Signal::STOP)?;
+                // The first program of a terminal, as under `ssh -t`, has no shell that could resume it.
+                if getsid(None)? != getpgrp() {
+                    keys.suspend();
+                    kill_process(getpid(), Signal::STOP)?;
+                }
             }
             _ = continued.recv() => { keys.resume(); }
         }

@@ -123,6 +123,7 @@ impl Sources {
         index
     }
 
+    #[inline]
     pub fn bytes(&self, at: At, len: usize) -> &[u8] {
         let start = at.offset as usize;
         match &self.list[at.source as usize] {

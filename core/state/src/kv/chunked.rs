@@ -34,6 +34,11 @@ impl Chunk {
         self.0[start..HEAD_BYTES_MAX].copy_from_slice(head);
         Bytes::from(self.0).split_off(start)
     }
+
+    /// The memory that the chunk holds, of which only its length is charged to the budget.
+    pub fn capacity(&self) -> usize {
+        self.0.capacity()
+    }
 }
 
 impl Deref for Chunk {
@@ -160,6 +165,9 @@ impl ChunkedResponse {
         let head = |len: usize, chunk: &mut Vec<u8>| {
             chunk.push(tag.byte());
             put_varint(len as u64, chunk);
+        };
+        let head_of_whole = |len: usize, chunk: &mut Vec<u8>| {
+            head(len, chunk);
             // If the last fields outgrew the buffer, the row would be copied.
             chunk.reserve(len + TAIL_BYTES);
         };
@@ -169,7 +177,10 @@ impl ChunkedResponse {
             || piece_bytes == usize::MAX || reader.known_len(at.into()).is_some_and(|len| len <= piece_bytes);
         if self.row_offset == 0 && fits() {
             self.encoded_rows += 1;
-            return reader.append(at.into(), chunk, head)?.then_some(()).ok_or_else(|| missing_row(at));
+            return reader
+                .append(at.into(), chunk, head_of_whole)?
+                .then_some(())
+                .ok_or_else(|| missing_row(at));
         }
 
         let row = self.view.row(at)?;

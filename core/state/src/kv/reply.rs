@@ -6,7 +6,7 @@ use crate::Error;
 use bytes::{BufMut, Bytes, BytesMut};
 use mvcc::{KeyInfo, json_len};
 use prost::{DecodeError, encoding::encoded_len_varint};
-use proto::{Message, etcdserverpb::ResponseHeader, mvccpb::KeyValue, put_varint};
+use proto::{Message, etcdserverpb::ResponseHeader, mvccpb::KeyValue, put_varint, varint};
 use units::{MemberId, Term};
 
 /// The header fields that the API layer supplies.
@@ -35,19 +35,23 @@ impl HeaderFields {
     /// Appends the `header` field of a response, several times faster than prost. The other fields follow it.
     pub fn encode(self, revision: i64, out: &mut BytesMut) {
         let HeaderFields { cluster_id, member_id: MemberId(member_id), raft_term: Term(raft_term) } = self;
-        out.put_slice(&[HEADER_TAG, 0]);
-        let start = out.len();
+        // A tag and a length, and four fields of a tag and up to ten bytes.
+        let mut field = [HEADER_TAG; 2 + 4 * 11];
+        let mut end = 2;
 
         // The tags are those of the varint fields 1 to 4.
         for (tag, number) in [(8, cluster_id), (16, member_id), (24, revision as u64), (32, raft_term)] {
             if number != 0 {
-                out.put_u8(tag);
-                put_varint(number, out);
+                let (bytes, len) = varint(number);
+                field[end] = tag;
+                field[end + 1..end + 11].copy_from_slice(&bytes);
+                end += 1 + len;
             }
         }
 
-        // Fill in the header's length prefix. The four fields take at most 44 bytes, so the length is a one-byte varint.
-        out[start - 1] = (out.len() - start) as u8;
+        // The length is below 128, and so a varint of one byte.
+        field[1] = (end - 2) as u8;
+        out.put_slice(&field[..end]);
     }
 }
 

@@ -243,8 +243,11 @@ impl Sending {
             }
         } else if let Some(rest) = &mut self.rest {
             rest.view_mut().renew(view, compacted);
-            rest.limit_chunks(*rng.pick(&[20_000, 100_000, usize::MAX]));
-            self.bytes.extend_from_slice(&rest.next_chunk().unwrap());
+            let bytes_max = *rng.pick(&[20_000, 100_000, usize::MAX]);
+            rest.limit_chunks(bytes_max);
+            let chunk = rest.next_chunk().unwrap();
+            assert!(chunk.capacity() / 5 <= bytes_max, "a slow client holds {} bytes", chunk.capacity());
+            self.bytes.extend_from_slice(&chunk);
             self.rest.take_if(|rest| rest.remaining() == 0);
         }
 

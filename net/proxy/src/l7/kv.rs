@@ -1,5 +1,5 @@
-//! The KV service. Serializable reads are served from a cache. Any other call drops the cached responses for its keys,
-//! so that a client's next read is at least as fresh.
+//! The KV service. Serializable reads are served from a cache, which linearizable reads only fill. Any other call drops the
+//! cached responses for its keys.
 
 mod cache;
 
@@ -36,18 +36,15 @@ impl Kv {
     }
 
     pub async fn range(&self, caller: Caller, request: RangeRequest) -> Result<Raw, Status> {
-        if !request.serializable {
-            let _fresh = self.invalidate(vec![KeyRange::new(request.key.clone(), request.range_end.clone())]);
-            return self.read(&caller, request).await;
-        }
-
         let query =
             Query::new(&request, caller.token.as_ref().map(AsciiMetadataValue::as_bytes), Instant::now());
-        if let Some(cached) = self.cache.get(&query) {
-            metrics::CACHE_HITS.add(1);
-            return Ok(Raw(cached));
+        if request.serializable {
+            if let Some(cached) = self.cache.get(&query) {
+                metrics::CACHE_HITS.add(1);
+                return Ok(Raw(cached));
+            }
+            metrics::CACHE_MISSES.add(1);
         }
-        metrics::CACHE_MISSES.add(1);
 
         let read = self.cache.begin_read(query);
         let Raw(response) = self.read(&caller, request).await?;

@@ -84,19 +84,12 @@ async fn serializable_reads_are_cached_until_the_key_is_written() {
     // On a busy machine, an entry may expire before it is read.
     let mut has_hit = false;
     for _ in 0..100 {
-        read(true).await;
+        read(false).await;
         let calls = member.calls().len();
         read(true).await;
         has_hit |= member.calls().len() == calls;
     }
     assert!(has_hit);
-
-    // A client's serializable read is never older than its linearizable one.
-    read(true).await;
-    let calls = member.calls().len();
-    read(false).await;
-    read(true).await;
-    assert_eq!(member.calls().len(), calls + 2);
 
     let put = pb::PutRequest { key: "k".into(), ..pb::PutRequest::default() };
     let response = client.call(&method::PUT, client::CallOptions::default(), put).await.unwrap();

@@ -196,6 +196,12 @@ impl Reader {
 
         let value = typed(row.kind, json).map_err(|(found, wanted)| match row.kind {
             Kind::Duration if row.is_own() => format!("{path} must be a duration such as 5m (found {found})"),
+            _ if json.is_string() && ["heartbeat-interval", "election-timeout"].contains(&row.name) => {
+                format!("{path} must be a number of milliseconds, without a unit or quotation marks")
+            }
+            _ if json.is_string() && row.name == "auth-token-ttl" => {
+                format!("{path} must be a number of seconds, without a unit or quotation marks")
+            }
             _ => mismatch(path, &found, wanted),
         })?;
         match value {
@@ -235,6 +241,7 @@ fn note_ignored(keys: &mut IgnoredKeys, path: String, json: &Json) {
 fn flag_text(row: &Row, json: &Json) -> Option<String> {
     match (row.kind, json) {
         (Kind::Duration, Json::String(text)) => Some(text.clone()),
+        (_, Json::Number(count)) if row.name == "auto-compaction-retention" => Some(count.to_string()),
         _ if !row.is_own() => None,
         (Kind::Duration, Json::Number(number)) => Some(number.to_string()),
         (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),

@@ -20,7 +20,7 @@ Usage:
 
   etcd --config-file
     Take the configuration from a file. All other flags and variables are then ignored, except Quorate's
-    own. Give each duration a unit, as in 5s; a bare number counts nanoseconds.
+    own. Write a duration as for its flag. Where the flag needs a unit, a bare number counts nanoseconds.
 
   etcd gateway
     Forward connections to members.

@@ -161,8 +161,9 @@ impl Store for Cloud {
             for object in page.result.objects {
                 match object.location.as_ref().strip_prefix(&prefix).filter(|name| !name.contains('/')) {
                     Some(name) if before.is_some_and(|end| name >= end) => return Ok(names),
-                    Some(name) => names.push((name.to_owned(), object.size)),
-                    None => {}
+                    // Not every store heeds the offset.
+                    Some(name) if name > after => names.push((name.to_owned(), object.size)),
+                    _ => {}
                 }
             }
 

@@ -29,18 +29,28 @@ const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 const KEY_FILE_VARIABLES: [&str; 3] =
     ["GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
 
-/// A variable with one of these parts in its name goes into a URL or a header, where the library panics on odd text.
-const ADDRESS_PARTS: [&str; 10] = [
-    "ENDPOINT",
-    "_URI",
-    "_HOST",
-    "BASE_URL",
-    "REGION",
-    "TENANT_ID",
-    "ACCOUNT_NAME",
-    "ACCESS_KEY_ID",
-    "_TOKEN",
-    "HEADER",
+/// The library panics if one of these variables cannot stand in a header.
+const HEADER_VARIABLES: [&str; 5] =
+    ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_TOKEN", "AZURE_STORAGE_TOKEN", "GOOGLE_BEARER_TOKEN"];
+/// It also panics if one of these is no URL, or no part of one.
+const URL_VARIABLES: [&str; 10] = [
+    "AWS_ENDPOINT",
+    "AWS_ENDPOINT_URL",
+    "AWS_ENDPOINT_URL_S3",
+    "AWS_ENDPOINT_URL_STS",
+    "AWS_METADATA_ENDPOINT",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AZURE_STORAGE_ENDPOINT",
+    "AZURE_AUTHORITY_HOST",
+    "AZURE_MSI_ENDPOINT",
+    "GOOGLE_BASE_URL",
+];
+const URL_PART_VARIABLES: [&str; 5] = [
+    "AWS_REGION",
+    "AWS_DEFAULT_REGION",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AZURE_STORAGE_ACCOUNT_NAME",
+    "AZURE_TENANT_ID",
 ];
 
 pub trait Bucket: ObjectStore + PaginatedListStore {}
@@ -226,24 +236,28 @@ impl Settings {
     }
 
     fn check_addresses(&self) -> Result<(), String> {
-        let is_address =
-            |name: &str| ADDRESS_PARTS.iter().any(|part| name.contains(part)) && !name.ends_with("_FILE");
-        for (name, value) in self.variables.iter().filter(|(name, _)| is_address(name)) {
-            let is_url = value.contains("://") || name.contains("ENDPOINT") || name.ends_with("_FULL_URI");
-            let is_switch = name.contains("_USE_");
-            if !value.chars().all(|c| c.is_ascii_graphic() && !"\"<>\\^`{|}".contains(c)) {
-                return Err(format!(
-                    "{name} holds a space, a quotation mark, or another character that it must not have"
-                ));
-            } else if is_url
-                && !is_switch
-                && !(value.parse::<http::Uri>().is_ok()
-                    && reqwest::Url::parse(value).is_ok_and(|url| url.has_host()))
-            {
-                return Err(format!("{name} must be http://HOST[:PORT] or https://HOST[:PORT]"));
-            }
-        }
-        Ok(())
+        let check = |names: &[&str], is_valid: fn(&str) -> bool, fault: &str| {
+            let wrong = names.iter().find(|name| self.get(name).is_some_and(|value| !is_valid(value)));
+            wrong.map_or(Ok(()), |name| Err(format!("{name} {fault}")))
+        };
+        check(
+            &HEADER_VARIABLES,
+            |value| value.chars().all(|c| c.is_ascii_graphic()),
+            "holds a space, or a character that is not ASCII",
+        )?;
+        check(
+            &URL_PART_VARIABLES,
+            |value| value.chars().all(|c| c.is_ascii_alphanumeric() || "-._/?=&".contains(c)),
+            "holds a space, or another character that does not fit into a URL",
+        )?;
+        check(
+            &URL_VARIABLES,
+            |value| {
+                value.parse::<http::Uri>().is_ok()
+                    && reqwest::Url::parse(value).is_ok_and(|url| url.has_host())
+            },
+            "must be http://HOST[:PORT] or https://HOST[:PORT]",
+        )
     }
 
     /// Passes on the variables that the builder knows.

@@ -254,6 +254,18 @@ fn a_variable_on_which_the_library_would_panic_is_refused_by_name() {
 }
 
 #[test]
+fn the_other_variables_of_a_pod_on_eks_are_no_obstacle() {
+    let more = [
+        ("AWS_STS_REGIONAL_ENDPOINTS", "regional"),
+        ("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "IPv6"),
+        ("AWS_DEFAULT_REGION", "eu-central-1"),
+        ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/backup"),
+        ("AWS_ACCOUNT_NAME", "Acme Prod"),
+    ];
+    assert!(with_bucket(&serve(&[EMPTY], None).0, &more, |store| store.folders()).is_ok());
+}
+
+#[test]
 fn only_a_reader_waits_and_only_for_a_real_store() {
     let bad_gateway = (502, &b""[..]);
     let script = [SLOW_DOWN, bad_gateway, SLOW_DOWN, EMPTY, bad_gateway, EMPTY, (403, b"")];

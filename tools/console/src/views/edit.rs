@@ -238,7 +238,7 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
                 button formaction="edit" formnovalidate name="convert" value="yes" {
                     @if draft.is_hex { "Convert to text" } @else { "Convert to hexadecimal" }
                 }
-                a.button href=(draft.back()) { "Cancel" }
+                a.button href=(draft.back()) data-discard { "Cancel" }
             }
         }
     };
@@ -307,7 +307,7 @@ fn difference(draft: &Draft, preview: &Preview) -> Markup {
 fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview) -> Reply {
     let back = html! {
         @if !draft.is_deletion { button formaction="edit" { "Back to the editor" } }
-        a.button href=(draft.back()) { "Cancel" }
+        a.button href=(draft.back()) data-discard { "Cancel" }
     };
 
     let content = html! {

@@ -169,17 +169,18 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
             let mut words = format!("quorate undo --from {from} --to-revision {}", wish.to);
             if wish.is_exact {
                 words += " --exact";
-            } else if wish.target.is_empty() {
-                words += " --all-keys";
             }
             if let Some(namespace) = wish.undo().namespace {
                 words += &format!(" --namespace={}", argument(namespace));
             }
 
             let words = console.settings.shell.again(&words);
-            html! {
-                (trouble::explain(console, &error)) (command(&format!("{words} -- {}", argument(&wish.target))))
-            }.into()
+            let target = if wish.target.is_empty() { "PREFIX".into() } else { argument(&wish.target) };
+            Part::from(html! {
+                (trouble::explain(console, &error))
+                @if wish.write.is_some() { p.muted { "This command also takes back the later writes that it finds." } }
+                (command(&format!("{words} -- {target}")))
+            })
         }
         Err(error) => trouble::part(console, &error, plan_link(params)),
     }

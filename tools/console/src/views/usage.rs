@@ -136,7 +136,11 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
             _ if rest.len() >= keys::usage::NAME_BYTES_MAX => Link::to("keys").key("search", whole),
             _ => to_key(whole, &Params::default()),
         };
-        Row { label: name(if rest.is_empty() { whole } else { rest }), link: Some(link), size: group.size }
+        Row {
+            label: name(if rest.is_empty() { whole } else { rest }) + usage.remark(group),
+            link: Some(link),
+            size: group.size,
+        }
     };
 
     let mut rows: Vec<Row> = usage.groups.iter().map(row).collect();

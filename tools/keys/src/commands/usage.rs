@@ -149,7 +149,8 @@ fn print(usage: &Usage, input: Input<'_>) -> Outcome {
         let versions = size.history_versions.map_or_else(unknown, grouped);
         [grouped(size.keys), si_size(size.live_bytes), history, versions, label]
     };
-    let mut rows: Vec<_> = usage.groups.iter().map(|group| row(group.size, name(&group.name))).collect();
+    let mut rows: Vec<_> =
+        usage.groups.iter().map(|group| row(group.size, name(&group.name) + usage.remark(group))).collect();
     rows.extend(usage.others().map(|others| row(others, "(all others)".into())));
     rows.push(row(usage.total, format!("(total at revision {})", usage.revision)));
 

@@ -87,8 +87,9 @@ struct Entry {
 }
 
 impl<'a> Query<'a> {
+    /// The query ignores `serializable`, so that a linearizable read fills the cache too.
     pub fn new(request: &RangeRequest, token: Option<&'a [u8]>, began: Instant) -> Query<'a> {
-        let id = exact(request.encode_to_vec());
+        let id = exact(RangeRequest { serializable: true, ..request.clone() }.encode_to_vec());
         Query { id, token, keys: KeyRange::new(request.key.clone(), request.range_end.clone()), began }
     }
 }

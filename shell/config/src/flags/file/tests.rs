@@ -122,9 +122,12 @@ fn only_our_own_durations_have_a_unit() {
         ("quorate-reclaim: 5x", "quorate-reclaim: unknown unit"),
         ("quorate-reclaim: true", "a duration such as 5m"),
         ("corrupt-check-time: 5x", "corrupt-check-time: "),
+        ("election-timeout: 1s", "a number of milliseconds"),
+        ("auth-token-ttl: 5m", "a number of seconds"),
     ] {
         assert!(error(line).to_string().contains(part), "{line}: {}", error(line));
     }
+    assert_eq!(parse("auto-compaction-retention: 1000").unwrap().text("auto-compaction-retention"), "1000");
     assert_eq!(
         parse("corrupt-check-time: 5m").unwrap().duration("corrupt-check-time"),
         GoDuration::from_secs(300)

@@ -22,22 +22,30 @@ pub fn part_link(params: &Params) -> Link {
 }
 
 pub async fn found(console: &Console, params: &Params) -> Part {
-    let (prefix, word) = word_search(params).unwrap_or_default();
-    let search = Search {
-        word: word.as_bytes(),
-        prefix: prefix.as_bytes(),
-        after: params.has("after").then(|| params.key("after")),
-        revision: revision(params),
-        values: None,
-        found_max: FOUND_MAX,
-        searched_max: SEARCHED_MAX,
-    };
-
-    let searched = async {
+    let (prefix, mut word) = word_search(params).unwrap_or_default();
+    let search = async |prefix: &str, word: &str| {
+        let search = Search {
+            word: word.as_bytes(),
+            prefix: prefix.as_bytes(),
+            after: params.has("after").then(|| params.key("after")),
+            revision: revision(params),
+            values: None,
+            found_max: FOUND_MAX,
+            searched_max: SEARCHED_MAX,
+        };
         keys::find(&console.long_reader().await?.cluster, &search, &mut |_, _| ControlFlow::Continue(()))
             .await
     };
-    let found = match searched.await {
+
+    let mut searched = search(prefix, word).await;
+    // A user who may not read all keys has typed a prefix, even one without a slash.
+    if let ("", Some((first, rest))) = (prefix, word.split_once(' '))
+        && searched.as_ref().is_err_and(keys::Error::is_denied)
+    {
+        word = rest;
+        searched = search(first, rest).await;
+    }
+    let found = match searched {
         Ok(found) => found,
         Err(error) if error.is_denied() => {
             return html! { p.muted.more { "To search for a word, type a prefix that this user may read, a space, and the word." } }.into();
