@@ -51,7 +51,7 @@ def test_after_restores(host, kind):
     serve_and_compare()
     host.run("quorate", "restore", "--data-dir", data, "--from", snapshot, "--use", snapshot, "--yes")
     serve_and_compare()
-    host.run("quorate", "restore", "--data-dir", data, "--from", store.url, "--chain", chains()[-1]["name"], "--yes")
+    host.run("quorate", "restore", "--data-dir", data, "--from", store.url, "--use", store.url, "--chain", chains()[-1]["name"], "--yes")
     serve_and_compare()
     shutil.rmtree(data)
     host.run("etcdutl", "snapshot", "restore", snapshot, "--data-dir", data, "--initial-cluster-token", "restored")
