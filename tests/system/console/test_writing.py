@@ -232,13 +232,14 @@ def test_typed_text_stays_with_its_tab(members: Members, editor: Tab) -> None:
     editor.button("Review the change").click()
     editor.sees("Nothing is written yet")
 
-    other = editor.context.new_page()
     for number in range(9):
+        other = editor.context.new_page()
         other.goto(editor.page.url)
         expect(other.locator("textarea")).to_have_value("stored")
         other.locator("textarea").fill(f"other {number}")
         other.get_by_role("button", name="Review the change").click()
         expect(other.get_by_role("main")).to_contain_text("Nothing is written yet")
+        other.close()
     editor.page.reload()
     editor.sees_difference(["stored"], ["mine"])
 

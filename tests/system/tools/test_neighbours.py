@@ -50,18 +50,15 @@ def test_top_after_a_suspension(host, programs):
     alone.press(b"q", "the view ends", lambda: alone.process.poll() == 0)
 
 
-def test_reserved_blocks(host):
+def test_reserved_blocks(host, programs):
     """A member that runs as root defragments into the blocks that ext4 reserves for root."""
-    image, volume = host.directory / "image", host.directory / "volume"
+    image, volume = host.directory / "image", host.directory / "members"
     volume.mkdir()
     host.run("mkfs.ext4", "-q", "-m", "40", image, "300M")
     host.run("mount", "-o", "loop", image, volume)
     host.cleanup.callback(host.run, "umount", "--lazy", volume)
     image.unlink()
-    with (host.directory / "etcd.log").open("w") as log:
-        member = subprocess.Popen(["etcd", "--data-dir", volume / "data", "--wal-dir", host.directory / "wal"], stderr=log)
-    host.cleanup.callback(member.kill)
-    until("the member serves", lambda: host.run("etcdctl", "put", "key", "value", check=False).returncode == 0)
+    host.members(programs.server("ours"), "--members", 1, "--flag", f"--wal-dir={host.directory}/wal")
 
     counts = os.statvfs(volume)
     host.run("fallocate", "--length", counts.f_bavail * counts.f_frsize + 1_000_000, volume / "logs")

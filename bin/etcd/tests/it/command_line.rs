@@ -67,9 +67,9 @@ fn an_invalid_configuration_is_logged() {
     let lines = ran.lines();
     assert_eq!(ran.messages(), ["info Running: ", "warn failed to verify flags"]);
     let arguments: Vec<&str> =
-        lines[1].2["args"].as_array().expect("a list").iter().filter_map(Value::as_str).collect();
+        lines[0].2["args"].as_array().expect("a list").iter().filter_map(Value::as_str).collect();
     assert_eq!(arguments[1..], ["--name", "x", "--heartbeat-interval", "0"]);
-    assert_eq!(lines[2].2, serde_json::json!({"error": "--heartbeat-interval must be >0 (set to 0ms)"}));
+    assert_eq!(lines[1].2, serde_json::json!({"error": "--heartbeat-interval must be >0 (set to 0ms)"}));
 
     let ran = etcd("foo --version").run();
     assert_eq!(ran.code, Some(1));
@@ -132,16 +132,16 @@ fn variables_are_used_reported_or_refused() {
 #[test]
 fn lines_go_where_the_flags_send_them() {
     let ran = etcd("--name x --heartbeat-interval 0 --log-outputs stdout").run();
-    assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.lines().count()), (Some(1), "", 3));
+    assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.lines().count()), (Some(1), "", 2));
     let ran = etcd("--name x --heartbeat-interval 0 --log-outputs stdout,/dev/null").run();
     assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.as_str()), (Some(1), "", ""));
 
     let mut call = etcd("--name x --heartbeat-interval 0 --log-outputs log,stderr");
     for runs in 1..=2 {
         let ran = call.run();
-        assert_eq!(ran.stderr.lines().count(), 3);
+        assert_eq!(ran.stderr.lines().count(), 2);
         let file = fs::read_to_string(call.dir.join("log")).expect("written");
-        assert_eq!(file.lines().map(line).count(), 3 * runs);
+        assert_eq!(file.lines().map(line).count(), 2 * runs);
         assert!(file.ends_with(&ran.stderr));
     }
 

@@ -104,7 +104,7 @@ fn an_undo_skips_rules_and_needs_room() {
     assert!(text.contains("the prefix stores 1.3 kB, and the undo adds 1.3 kB"), "{text}");
     site.expect("limit set /a/ 4kB @1", 0, "4kB");
     site.expect(undo, 0, "Wrote 1 key");
-    site.expect("undo quorate/ --to-revision 2 --delete-new --apply @1", 0, "Wrote 0 keys");
+    site.expect("undo quorate/ --to-revision 2 --delete-new --apply @1", 1, "has such a key");
     site.expect("limit list @1", 0, "4kB");
 }
 

@@ -395,9 +395,8 @@ fn a_lost_quorum_comes_before_a_certificate_that_cannot_have_caused_it() {
         let label = format!("{{file=\"{file}\"}}");
         let text =
             format!("quorate_certificate_days_left{label} {days}\nquorate_certificate_percent_left{label} 0");
-        set_metrics(&mut survey, &[1], &text);
-        silence(&mut survey, 2);
-        silence(&mut survey, 3);
+        [2, 3].into_iter().for_each(|id| silence(&mut survey, id));
+        set_metrics(&mut survey, &[1], &format!("{text}\netcd_network_active_peers{{Remote=\"2\"}} 0"));
         let report = diagnose(&survey, &Shell::default());
         let ids: Vec<&str> = report.findings.iter().map(|finding| finding.id).collect();
         assert!(ids[0] == "quorum-lost" && ids.contains(&"certificate-expiry"), "{ids:?}");

@@ -22,7 +22,7 @@ fn the_plan_writes_nothing_and_new_keys_stay() {
     assert_eq!(fixture.expect("undo /a/ --to-revision 2", 0, ""), plan);
     let counts = r#"{"restore":1,"change_back":1,"delete":1,"keep":0,"lease_ended":0,"unchanged":1,"#;
     fixture.expect("undo /a/ --to-revision 2 --delete-new -w json", 0, counts);
-    fixture.expect("undo /a/ --to-revision 2 --exact", 0, "There is nothing to write.");
+    fixture.expect("undo /a/same --to-revision 2 --exact", 0, "There is nothing to write.");
     for more in ["", " --apply", " -w json"] {
         fixture.expect(&format!("undo /typo/ --to-revision 2{more}"), 1, "has such a key");
     }
