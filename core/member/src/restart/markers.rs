@@ -1,7 +1,7 @@
 //! The small files that Quorate adds to etcd's data directory, and what a restore does with each.
 //!
 //! They are directly in `member/`, a directory that Go etcd never lists. Their names are part of the stored format.
-//! A test compares the list of files in this module with the table in `docs/data-directory.md`.
+//! A test compares the list of files in this module with `docs/data-directory.md` and `tools/restore/README.md`.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnRestore {
@@ -77,16 +77,19 @@ mod tests {
         let (_, section) = page.split_once("## Marker files").unwrap();
         let rows: Vec<_> = section.lines().filter(|line| line.starts_with("| `")).collect();
         assert_eq!(rows.len(), ALL.len());
+        let readme = include_str!("../../../../tools/restore/README.md");
+        let (_, lists) = readme.split_once("## What a restore does with the marker files").unwrap();
 
         for (row, (name, way)) in rows.iter().zip(ALL) {
             let words = match way {
-                OnRestore::SetAside => "moves it to `aside`",
-                OnRestore::Deleted => "deletes it",
-                OnRestore::Rewritten => "rewrites it",
-                OnRestore::Kept => "keeps it",
+                OnRestore::SetAside => "- It moves to `aside`",
+                OnRestore::Deleted => "- It deletes:",
+                OnRestore::Rewritten => "- It rewrites:",
+                OnRestore::Kept => "It keeps the others:",
             };
             assert!(row.starts_with(&format!("| `{name}` |")), "{row}");
-            assert!(row.ends_with(&format!("| {words} |")), "{row}");
+            let list = lists.lines().find(|line| line.starts_with(words)).unwrap();
+            assert!(list.contains(&format!("`{name}`")), "{name} is missing from: {list}");
         }
     }
 }
