@@ -127,8 +127,8 @@ pub struct Autopilot {
     leader: Option<Leader>,
     host_poller: HostPoller,
     relocation: Relocation,
-    /// Who is waiting for each request for permission to stop that this member has forwarded to the leader. The key is
-    /// the token that the leader's response will carry.
+    /// The requester of each permission to stop for which this member has asked the leader. The key is the token that
+    /// the leader's response will carry.
     forwarded: BTreeMap<u64, StopRequester>,
     /// Delays the shutdown until it is safe. Set once the local member has been told to stop.
     stop_guard: Option<StopGuard>,

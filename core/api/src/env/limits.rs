@@ -16,8 +16,7 @@ use call::{CallId, Status};
 use member::proposal::Payload;
 use state::{auth::Caller, limits::Write};
 
-/// Of the writes that are delayed by the size limit of their key prefix, one iteration of the main loop retries at most
-/// this many.
+/// One iteration of the main loop retries at most this many writes that the limit of their prefix has delayed.
 const HELD_PER_TURN_MAX: usize = 256;
 
 /// The outcome for a request that was not refused: it was proposed, or it must wait because of a key prefix's size limit.

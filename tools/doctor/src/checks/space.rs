@@ -22,7 +22,7 @@ const LOG_BYTES: f64 = 1e9;
 const FORECAST_SECONDS: f64 = 3600.0;
 /// Below this share of the quota, growth is no warning: any burst of writes would be one.
 const FORECAST_SHARE_MIN: f64 = 0.1;
-/// The same share for a growth that was measured only between the doctor's two readings, as on Go etcd.
+/// This share applies instead if the growth was measured only between the doctor's two readings, as on Go etcd.
 const MEASURED_FORECAST_SHARE_MIN: f64 = 0.5;
 /// Below this share of the quota, a database under the alarm NOSPACE has room again.
 const AMPLE_SHARE: f64 = 0.5;
