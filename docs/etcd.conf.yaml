@@ -1,5 +1,5 @@
 # A sample for `etcd --config-file`. As it is, it runs one local member without TLS.
-# With a configuration file, other flags and ETCD_* variables are ignored, except Quorate's own. Unknown keys are ignored too.
+# With a configuration file, other flags and ETCD_* variables are ignored, except Quorate's own. An unknown key causes a warning.
 
 name: a
 data-dir: a.etcd

@@ -211,7 +211,7 @@ part_promtool() { provide promtool unpack_promtool; }
 part_browser() {
     provide browser link_chromium
     provide node from_conda nodejs=26
-    provide axe from_npm axe-core@4.14.1
+    provide axe from_npm axe-core@4.14.2
 }
 
 part_clients() {

@@ -69,6 +69,11 @@ member s1 "$ours" 127.0.3.1 --discovery-srv cluster.test
 member s2 "$go" 127.0.3.2 --discovery-srv cluster.test
 member s3 "$ours" 127.0.3.3 --discovery-srv cluster.test
 started 127.0.3.1 3
+# Only plaintext endpoints have records, and a client with TLS settings must not use them.
+etcdctl=("$(dirname "$ours")/etcdctl" --discovery-srv cluster.test --command-timeout 2s)
+"${etcdctl[@]}" get any
+"${etcdctl[@]}" --insecure-skip-tls-verify get any 2>"$dir/etcdctl.log" && exit 1
+grep -q 'ignoring discovered insecure endpoint' "$dir/etcdctl.log"
 member s4 "$ours" 127.0.3.4 --discovery-srv cluster.test
 status=0
 wait $! || status=$?

@@ -160,7 +160,7 @@ fn the_environment() {
 }
 
 #[test]
-fn a_write_with_a_leftover_argument_is_refused() {
+fn a_command_with_a_leftover_argument_is_refused() {
     for (line, cause) in [
         ("put key two words", "at most 2 arguments"),
         ("role grant-permission app read a b c", "at most one endkey"),
@@ -168,10 +168,26 @@ fn a_write_with_a_leftover_argument_is_refused() {
         ("role grant-permission app read  z", "an empty key cannot have an endkey"),
         ("user add app --no-password --new-user-password x", "mutually exclusive"),
         ("defrag 10.0.0.2:2379", "accepts 0 arg"),
+        ("defrag --cluster false", "accepts 0 arg"),
+        ("endpoint health 10.0.0.2:2379", "accepts 0 arg"),
+        ("endpoint status 10.0.0.2:2379", "accepts 0 arg"),
+        ("endpoint hashkv 10.0.0.2:2379", "accepts 0 arg"),
+        ("member list 10.0.0.2:2379", "accepts 0 arg"),
+        ("check perf large", "accepts 0 arg"),
+        ("get three word key", "needs one argument as key"),
     ] {
         let words: Vec<&str> = [DEAD].into_iter().chain(line.split(' ')).collect();
         let ran = run(&words, &[], "");
         assert!(ran.err.contains(cause) && ran.code != Some(0), "{line}: {}", ran.err);
+    }
+}
+
+#[test]
+fn a_leftover_argument_that_says_nothing_is_ignored() {
+    for line in ["defrag --cluster true", "endpoint status ", "get a z --keys-only true", "put key value "] {
+        let words: Vec<&str> = [DEAD, "--command-timeout=1ms"].into_iter().chain(line.split(' ')).collect();
+        let ran = run(&words, &[], "");
+        assert!(ran.err.contains("deadline exceeded"), "{line}: {}", ran.err);
     }
 }
 

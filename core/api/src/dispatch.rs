@@ -130,7 +130,7 @@ impl Services {
             return Err(status);
         }
 
-        if !env.is_auth_enabled() && !methods::makes_later_requests(rpc) {
+        if !env.is_auth_enabled() && !metadata.needs_authentication && !methods::makes_later_requests(rpc) {
             return Ok(Credentials::default());
         }
         let credentials = Credentials::resolve(metadata, env.tokens);

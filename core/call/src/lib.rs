@@ -77,6 +77,8 @@ pub struct Metadata {
     pub peer: Option<SocketAddr>,
     /// The common name of the client's TLS certificate, if client certificate authentication is enabled.
     pub common_name: Option<Arc<str>>,
+    /// See [`Origin::needs_authentication`].
+    pub needs_authentication: bool,
 }
 
 impl Metadata {
@@ -85,8 +87,14 @@ impl Metadata {
         let headers =
             request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
         let headers = headers.collect::<Vec<_>>().into();
-        let common_name = origin.common_name.clone();
-        Metadata { headers, timeout: None, peer: origin.peer, common_name }
+        let Origin { peer, needs_authentication, .. } = *origin;
+        Metadata {
+            headers,
+            timeout: None,
+            peer,
+            common_name: origin.common_name.clone(),
+            needs_authentication,
+        }
     }
 }
 
@@ -100,6 +108,9 @@ pub struct Origin {
     pub peer: Option<SocketAddr>,
     /// The common name of the client's TLS certificate, if client certificate authentication is enabled.
     pub common_name: Option<Arc<str>>,
+    /// The port has admitted the client without a certificate only because authentication was enabled. Its connection is
+    /// closed soon after an `auth disable`, and until then it has no permission at all.
+    pub needs_authentication: bool,
 }
 
 /// A network thread reports progress on a response to the request handlers, with an [`Event::Sent`], each time it has sent

@@ -42,7 +42,7 @@ pub enum PeerTls {
     Unset,
     #[default]
     Optional,
-    /// The cluster's shared secret protects the member's peer port, so it refuses a peer with an `http` URL.
+    /// The member verifies its peers' certificates, so it refuses a peer with an `http` URL.
     Required,
 }
 

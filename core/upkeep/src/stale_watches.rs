@@ -1,7 +1,7 @@
-//! Cancels the watches that clients resume from before an `etcdutl snapshot restore`.
+//! Cancels the watches that clients resume from before an `etcdutl snapshot restore` or a `--force-new-cluster`.
 //!
-//! Such a restore turns the revision back. Its result must equal that of Go's `etcdutl`, because each host restores by
-//! itself. A client that resumes a watch beyond the new revision would silently miss all writes up to there. So for a
+//! Both can turn the revision back, and both count as a restore here. The revision cannot be raised instead: each host runs
+//! `etcdutl` by itself, perhaps Go's, and the tools that force a cluster expect Go's revision. A client that resumes a watch beyond the new revision would silently miss all writes up to there. So for a
 //! while, a watch that starts at a future revision is cancelled as compacted, and its client reads its keys again.
 //!
 //! A watch may also seem to start in the future because this member lags behind the one that the client used before. So a
@@ -34,7 +34,8 @@ pub(crate) fn time_left_ms(
     unix_ms: u64,
 ) -> io::Result<u64> {
     let path = layout.snap_dir.with_file_name(markers::RESTORED_AT);
-    if let Some(text) = small_file::read(disk, &path)? {
+    let is_forced = opened.forced.is_some();
+    if !is_forced && let Some(text) = small_file::read(disk, &path)? {
         let first_unix_ms = String::from_utf8_lossy(&text).parse().unwrap_or(0);
         return Ok(CHECKED_MS.saturating_sub(unix_ms.abs_diff(first_unix_ms)));
     }
@@ -43,7 +44,7 @@ pub(crate) fn time_left_ms(
     // The first election would have raised the term.
     let is_first_start =
         opened.log.index > Index::ZERO && opened.log.hard_state.raft_term() == EntryId::FIRST.term;
-    if !is_first_start {
+    if !is_first_start && !is_forced {
         return Ok(0);
     }
     small_file::replace(disk, &path, unix_ms.to_string().as_bytes())?;

@@ -112,7 +112,7 @@ pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Fi
     }
     match command.positional {
         Positional::OneOf(words) => (with_prefix(words, &last), Files::Forbidden),
-        Positional::Any | Positional::Exactly(_) => (Vec::new(), Files::Allowed),
+        Positional::Any | Positional::None | Positional::Exactly(_) => (Vec::new(), Files::Allowed),
     }
 }
 

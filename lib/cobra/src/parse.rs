@@ -13,6 +13,12 @@ pub fn text(arg: &Arg) -> String {
     String::from_utf8_lossy(arg).into_owned()
 }
 
+/// True if a command may ignore this leftover argument: an empty one, or the second word of `--cluster true`.
+#[must_use]
+pub fn says_nothing(arg: &Arg) -> bool {
+    arg.is_empty() || arg == b"true"
+}
+
 /// Why the flags cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ParseError {

@@ -4,7 +4,7 @@ use notation::quote;
 use strsim::levenshtein;
 
 use crate::flag::{Flag, Flags};
-use crate::parse::{Arg, parse, unknown_flag};
+use crate::parse::{Arg, parse, says_nothing, unknown_flag};
 use crate::spec::{Command, Positional};
 
 /// The `--help` flag, which every command has.
@@ -183,6 +183,8 @@ fn child_named<A>(command: &'static Command<A>, word: &[u8], strict: bool) -> Op
 fn check_positional<A>(path: &Path<A>, args: &[Arg]) -> Result<(), String> {
     let (count, words) = match path.command().positional {
         Positional::Any => return Ok(()),
+        Positional::None if args.iter().all(says_nothing) => return Ok(()),
+        Positional::None => (0, None),
         Positional::Exactly(count) => (count, None),
         Positional::OneOf(words) => (1, Some(words)),
     };

@@ -53,6 +53,8 @@ pub struct Command<A: 'static> {
 pub enum Positional {
     /// Any arguments; the command validates them itself.
     Any,
+    /// No arguments, apart from those that [say nothing](crate::parse::says_nothing).
+    None,
     /// Exactly this number of arguments.
     Exactly(usize),
     /// Exactly one of these words.
@@ -60,6 +62,13 @@ pub enum Positional {
 }
 
 impl<A> Command<A> {
+    /// Returns the same command, which now refuses arguments.
+    #[must_use]
+    pub const fn without_arguments(mut self) -> Command<A> {
+        self.positional = Positional::None;
+        self
+    }
+
     /// An empty command, as the base for struct update syntax.
     pub const NONE: Command<A> = Command {
         usage: "",

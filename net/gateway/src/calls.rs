@@ -324,7 +324,8 @@ impl Gateway {
         }
 
         let route = route.clone();
-        let metadata = Metadata { peer: origin.peer, ..headers::metadata(request)? };
+        let Origin { peer, needs_authentication, .. } = *origin;
+        let metadata = Metadata { peer, needs_authentication, ..headers::metadata(request)? };
         self.calls_created += 1;
         let id = CallId {
             connection: self.worker << CallId::WORKER_SHIFT | self.calls_created,

@@ -66,7 +66,7 @@ pub(crate) fn metadata(request: &HttpRequest) -> Result<Metadata, Status> {
         Some(text) if !text.is_empty() => timeout(&String::from_utf8_lossy(text))?,
         _ => None,
     };
-    Ok(Metadata { headers: headers.into(), timeout, peer: None, common_name: None })
+    Ok(Metadata { headers: headers.into(), timeout, ..Metadata::default() })
 }
 
 /// Parses an integer and a unit. Zero means no timeout.

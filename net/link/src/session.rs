@@ -70,6 +70,10 @@ impl Session {
         tls::Subject::of(leaf).map(|subject| subject.common_name)
     }
 
+    pub(crate) fn needs_authentication(&self) -> bool {
+        self.pass.as_ref().is_some_and(Pass::needs_authentication)
+    }
+
     pub(crate) fn protocol(&self) -> Option<&[u8]> {
         self.connection.alpn_protocol()
     }

@@ -116,6 +116,11 @@ impl Stream {
         self.session.as_ref()?.common_name()
     }
 
+    /// See [`tls::Pass::needs_authentication`].
+    pub fn needs_authentication(&self) -> bool {
+        self.session.as_deref().is_some_and(Session::needs_authentication)
+    }
+
     /// True if the TLS handshake negotiated HTTP/2 (ALPN).
     pub fn agreed_on_http2(&self) -> bool {
         self.session.as_ref().is_some_and(|session| session.protocol() == Some(b"h2"))

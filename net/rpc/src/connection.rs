@@ -333,6 +333,7 @@ impl Connection {
             secure: self.stream.is_secure(),
             peer: self.peer,
             common_name: common_name.map(Arc::from),
+            needs_authentication: self.stream.needs_authentication(),
         }
     }
 

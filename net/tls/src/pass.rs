@@ -73,6 +73,11 @@ impl Pass {
         }
     }
 
+    /// True if the client has no certificate on a port that a secret guards. It may stay only while authentication is enabled.
+    pub fn needs_authentication(&self) -> bool {
+        self.admitted.is_none() && self.identity.is_some()
+    }
+
     /// True if the client has no certificate, and now needs one. This is cheap enough for every read.
     #[inline]
     pub fn is_shut_out(&self) -> bool {

@@ -19,28 +19,34 @@ use std::{
 const PASSWORD_BYTES_MAX: usize = 72;
 /// No more of the file is read.
 const FILE_BYTES_MAX: u64 = 4096;
+/// With this variable, Bitnami's image starts without a password.
+const ALLOW_NONE: &str = "ALLOW_NONE_AUTHENTICATION";
 
 #[derive(Clone)]
 pub enum RootPassword {
     Flag(PathBuf),
     FileVariable(PathBuf),
     Variable(String),
+    /// The variable of this name is set, and has no value.
+    EmptyVariable(&'static str),
 }
 
 impl RootPassword {
-    /// The file wins if both variables are set. An empty variable counts as unset.
+    /// The file wins if both variables have a value. An empty variable is more likely a failed substitution than a wish
+    /// for an open cluster, so it counts as a password that cannot be used, unless [`ALLOW_NONE`] says otherwise.
     pub(super) fn from_variables(variables: &Variables) -> Option<RootPassword> {
-        let find = |name: &str| {
-            let (_, value) = variables.iter().find(|(key, _)| key == name)?;
-            if value.is_empty() {
-                log::warn!("{name} is empty, and sets no password");
-                return None;
-            }
-            Some(value)
-        };
+        let find =
+            |name: &str| variables.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
+        let allows_none =
+            find(ALLOW_NONE).is_some_and(|value| ["yes", "true", "1"].contains(&&*value.to_lowercase()));
 
-        let file = find(ROOT_PASSWORD_FILE).map(|path| RootPassword::FileVariable(path.into()));
-        file.or_else(|| find(ROOT_PASSWORD).map(|text| RootPassword::Variable(text.clone())))
+        match (find(ROOT_PASSWORD_FILE), find(ROOT_PASSWORD)) {
+            (Some(path), _) if !path.is_empty() => Some(RootPassword::FileVariable(path.into())),
+            (_, Some(text)) if !text.is_empty() => Some(RootPassword::Variable(text.into())),
+            (Some(_), _) if !allows_none => Some(RootPassword::EmptyVariable(ROOT_PASSWORD_FILE)),
+            (_, Some(_)) if !allows_none => Some(RootPassword::EmptyVariable(ROOT_PASSWORD)),
+            _ => None,
+        }
     }
 
     /// # Errors
@@ -49,6 +55,11 @@ impl RootPassword {
         let password = match self {
             RootPassword::Flag(path) | RootPassword::FileVariable(path) => read_password_file(path),
             RootPassword::Variable(text) => Ok(text.clone()),
+            RootPassword::EmptyVariable(name) => {
+                return Err(format!(
+                    "{name} is empty; give it a value, or unset it to run without a password"
+                ));
+            }
         };
 
         let checked = password.and_then(|password| match password.len() {
@@ -106,6 +117,32 @@ impl fmt::Debug for RootPassword {
             RootPassword::Flag(_) => write!(f, "the file of --{PASSWORD_FILE}"),
             RootPassword::FileVariable(_) => write!(f, "the file of {ROOT_PASSWORD_FILE}"),
             RootPassword::Variable(_) => f.write_str(ROOT_PASSWORD),
+            RootPassword::EmptyVariable(name) => f.write_str(name),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_variable_does_not_open_a_cluster() {
+        let read = |line: &str| {
+            let pairs = line.split_whitespace().map(|pair| pair.split_once('=').unwrap());
+            let variables = Vec::from_iter(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            RootPassword::from_variables(&variables).map(|source| source.read())
+        };
+
+        for name in [ROOT_PASSWORD, ROOT_PASSWORD_FILE] {
+            for other in ["", "ALLOW_NONE_AUTHENTICATION=no"] {
+                let error = read(&format!("{name}= {other}")).unwrap().unwrap_err();
+                assert!(error.starts_with(&format!("{name} is empty")), "{error}");
+            }
+            assert_eq!(read(&format!("{name}= ALLOW_NONE_AUTHENTICATION=Yes")), None);
+        }
+        assert_eq!(read("ETCD_ROOT_PASSWORD_FILE= ETCD_ROOT_PASSWORD=a"), Some(Ok("a".into())));
+        assert_eq!(read("ETCD_ROOT_PASSWORD=a ALLOW_NONE_AUTHENTICATION=yes"), Some(Ok("a".into())));
+        assert_eq!(read(""), None);
     }
 }

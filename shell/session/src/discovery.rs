@@ -8,9 +8,11 @@ use cobra::flag::Flags;
 
 /// Returns the discovered endpoints, those with TLS first, or an empty list if no domain is given.
 ///
+/// A client that has TLS settings gets no plaintext endpoint. Otherwise a forged DNS answer would receive its password.
+///
 /// # Errors
 /// The lookup finds no SRV records.
-pub fn endpoints(flags: &Flags) -> Result<Vec<String>, Failure> {
+pub fn endpoints(flags: &Flags, has_tls: bool) -> Result<Vec<String>, Failure> {
     let domain = flags.string("discovery-srv");
     let name = flags.string("discovery-srv-name");
     if domain.is_empty() {
@@ -19,7 +21,7 @@ pub fn endpoints(flags: &Flags) -> Result<Vec<String>, Failure> {
 
     let found = srv::client_endpoints(domain, name).map_err(exit::with(exit::ERROR))?;
     let mut endpoints: Vec<String> = found.into_iter().map(|(endpoint, _)| endpoint).collect();
-    if !flags.bool("insecure-discovery") {
+    if has_tls || !flags.bool("insecure-discovery") {
         endpoints.retain(|endpoint| {
             let secure = endpoint.starts_with("https://");
             if !secure {

@@ -25,7 +25,12 @@ pub static GLOBAL: [Flag; 22] = [
     Flag::int("max-request-bytes", "largest request to send, in bytes (0 means 2 MiB)"),
     Flag::int("max-recv-bytes", "largest response to accept, in bytes (0 means 2 GiB)"),
     Flag::new("insecure-transport", Kind::Bool, "true", "connect without TLS unless certificates are given"),
-    Flag::new("insecure-discovery", Kind::Bool, "true", "accept plaintext endpoints from DNS discovery"),
+    Flag::new(
+        "insecure-discovery",
+        Kind::Bool,
+        "true",
+        "accept plaintext endpoints from DNS discovery, unless TLS flags are given",
+    ),
     Flag::bool("insecure-skip-tls-verify", "accept any server certificate (for tests only)"),
     Flag::string("cert", "", "client TLS certificate file"),
     Flag::string("key", "", "client TLS key file"),

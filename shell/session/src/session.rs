@@ -66,7 +66,9 @@ impl Session {
 
         let raw_endpoints: Vec<String> =
             flags.strings("endpoints").iter().map(|url| without_logins(url)).collect();
-        let mut endpoints = discovery::endpoints(flags)?;
+        let login = login(flags)?;
+        let tls = load_tls(flags, "", flags.bool("insecure-skip-tls-verify"))?;
+        let mut endpoints = discovery::endpoints(flags, tls.is_some())?;
         if endpoints.is_empty() {
             endpoints = raw_endpoints.iter().map(|endpoint| endpoint.trim().to_owned()).collect();
         }
@@ -78,8 +80,8 @@ impl Session {
             keepalive_timeout: flags.duration("keepalive-timeout").to_std(),
             max_send_bytes: size(flags.int("max-request-bytes")),
             max_recv_bytes: size(flags.int("max-recv-bytes")),
-            login: login(flags)?,
-            tls: load_tls(flags, "", flags.bool("insecure-skip-tls-verify"))?,
+            login,
+            tls,
             ..Config::default()
         };
         hints::remember(&config);

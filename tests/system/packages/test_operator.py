@@ -10,6 +10,7 @@ import pytest
 from backup import stores
 from harness import oracle, tool
 from kit import until
+from kit.ledger import go_client
 
 from . import package
 from .reader import GATEWAY, Block, Machine, Section, create_network
@@ -46,7 +47,6 @@ def test_pages(host, programs):
     check_data(members, "replaced")
     check_backup(members)
     verify_daily(third, first)
-    upgrade(second)
 
     roll_back_to_copy(members)
     check_data(members, "copy")
@@ -70,6 +70,51 @@ def test_pages(host, programs):
     assert first.run("etcdctl get --prefix config/ --print-value-only").split() == ["copy", "deployed", "migrated", "package", "replaced"]
 
     back_up_to_directory(first)
+
+
+@pytest.mark.timeout(2400)
+def test_last_release(host, programs, native):
+    """Under load, the manual's steps upgrade a cluster of the last release and roll it back. No write is lost, and the backup has them all."""
+    earlier, later = package(programs, native, "previous"), package(programs, native)
+    create_network(host)
+    stores.Garage(host.directory)
+    members = [Machine(host, number) for number in range(1, 4)]
+    for member in members:
+        member.upload(earlier, "quorate_VERSION_amd64.deb")
+        member.run(CLIENT_PATIENCE)
+    deploy(members)
+    add_users(members)
+    start_backup(members)
+
+    secret, tls = host.directory / "secret", host.directory / "tls"
+    secret.write_text(members[0].run("cat /etc/etcd/secret"))
+    host.run("quorate", "secret", "issue", "--secret-file", secret, "--user=root", "--output", tls)
+    endpoints = ",".join(f"https://{member.address}:2379" for member in members)
+    for member in members:
+        member.upload(later, "quorate_VERSION_amd64.deb")
+        member.upload(earlier, "quorate_OLD-VERSION_amd64.deb")
+
+    health, settings = Section("upgrade.md", "Prepare").blocks
+    check_health, save = health.text.splitlines()
+    consult(members[0], Block(check_health))
+    members[0].run(save)
+    for member in members:
+        member.run(settings)
+
+    ask, install = Section("upgrade.md", "Upgrade the Debian package").blocks
+    go_back = Section("upgrade.md", "Go back to an earlier version").quote("apt install --allow-downgrades ./quorate_OLD-VERSION_amd64.deb")
+    for stage, command, deb in [("upgraded", install, later), ("rolled-back", go_back, earlier)]:
+        version = host.run("dpkg-deb", "--field", deb, "Version").stdout.strip().replace("~", "-")
+        with go_client(f"--endpoints={endpoints}", f"--tls={tls}", f"--round={stage}", "--interval=10ms") as tally:
+            for member in sorted(members, key=leads):
+                member.run(ask.replace("m2", f"m{members.index(member) + 1}"))
+                member.run(command.replace("apt install", "apt install -y"))
+                report = check_upgraded(member, version)
+            assert report.count(f"-quorate.{version}") == len(members), report
+        print(f"{stage}: {tally.failed} failed calls, the slowest {tally.slowest_ms} ms")
+        assert tally.failed == 0
+        check_data(members, stage)
+        check_backup(members)
 
 
 def check_data(members, stage):
@@ -119,10 +164,10 @@ def leads(member):
     return found["leader"] == found["header"]["member_id"]
 
 
-def deploy(members, successor):
+def deploy(members, *spares):
     section = Section("production.md", "Start a cluster with systemd")
     install, create, install_secrets, settings, start, check, founded = section.blocks
-    for machine in [*members, successor]:
+    for machine in [*members, *spares]:
         machine.run(install)
     members[0].run(create)
     members[0].send("secret", *members[1:])
@@ -226,14 +271,12 @@ def verify_daily(machine, member):
     machine.wait_for(Block("journalctl -u quorate-backup-verify", "…verified; restored…"))
 
 
-def upgrade(member):
-    """Installs the same version again. `test_from_last_release` changes the version."""
-    ask, install = Section("upgrade.md", "Upgrade the Debian package").blocks
-    member.run(ask)
-    member.run(install.replace("apt install", "apt install -y --reinstall"))
-    version, doctor = Section("upgrade.md", "Check an upgraded member").blocks
-    member.run(version.replace("VERSION", "…"))
-    consult(member, doctor)
+def check_upgraded(member, version):
+    """Returns the doctor's report."""
+    installed, doctor = Section("upgrade.md", "Check an upgraded member").blocks
+    # The last release may follow another patch release of etcd.
+    member.run(Block(installed.text, installed.output.splitlines()[0].replace("VERSION", version) + "…"))
+    return consult(member, doctor)
 
 
 def issue_certificates(member):

@@ -116,7 +116,7 @@ def sees_death(cluster: Patient, endpoints: str, answering: int, may_not_know: b
 
     cluster.ctl("put", "/a/b", "c")
     green = until("the doctor is green", lambda: report(0, f"No findings. {answering} of 3 "))
-    assert "/a/b" in cluster.must(["quorate", "usage", f"--endpoints={endpoints}"])
+    assert " /a/\n" in cluster.must(["quorate", "usage", f"--endpoints={endpoints}"])
     cluster["m3"].kill()
     until("the doctor sees the death", lambda: report(2, "member-down") or may_not_know and report(1, "member-unknown"))
     cluster.launch("m3")

@@ -446,8 +446,8 @@ const SECTIONS: &[Section] = &[
         entries: &[
             finding(
                 "migrate-setting",
-                "Quorate would refuse a setting of a Go member.",
-                "[Change the setting](../migrate.md#flags), and restart Go etcd with it before you migrate.",
+                "This version of Quorate would refuse a setting of a member.",
+                "[Change the setting](../migrate.md#flags), and restart the member with it before you migrate or upgrade.",
             ),
             finding(
                 "migrate-certificate",

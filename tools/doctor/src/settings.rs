@@ -103,8 +103,7 @@ impl Process {
 }
 
 fn refusal(whose: &str, error: &str) -> Finding {
-    let advice =
-        "Change that setting, and restart Go etcd with it, before you migrate (docs/migrate.md, \"Flags\").";
+    let advice = "Change that setting, and restart the member with it, before you migrate or upgrade (docs/migrate.md, \"Flags\").";
     Finding::new("migrate-setting", Severity::Critical, format!("Quorate refuses {whose} settings: {error}"))
         .fix([Step::note(advice)])
 }

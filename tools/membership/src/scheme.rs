@@ -5,7 +5,7 @@ use session::Session;
 pub const PLAIN: &str = "http:";
 pub const TLS: &str = "https:";
 pub const NEEDS_TLS: &str =
-    "the members' secret cannot protect an http:// URL; write https:// in --peer-urls";
+    "the members' certificates cannot protect an http:// URL; write https:// in --peer-urls";
 
 /// True if one of `urls` has the scheme `own`, and all of `others` have `other`.
 pub fn is_alone_with(own: &str, other: &str, urls: &[String], others: &[String]) -> bool {

@@ -16,6 +16,8 @@ use follow::{Replica, Scratch};
 
 use crate::{finds::Finds, rebuild, rows::Rows};
 
+const WITHOUT_AUTH: &str = "without-authentication";
+
 pub static COMMAND: Command<()> = Command {
     usage: "salvage FILE --output SNAPSHOT [options]",
     short: "Saves what is left of a torn or corrupted database",
@@ -25,6 +27,7 @@ pub static COMMAND: Command<()> = Command {
     flags: &[
         Flag::string("output", "", "the snapshot to create, for `quorate restore` (required)").required(),
         Flag::int("revision", "leave out later changes of keys (default: keep all that are found)"),
+        Flag::bool(WITHOUT_AUTH, "write the snapshot even if the file's authentication cannot be saved"),
     ],
     action: Some(()),
     positional: Positional::Exactly(1),
@@ -54,7 +57,7 @@ impl Options<'_> {
 }
 
 /// # Errors
-/// The file holds no key, or the snapshot cannot be written.
+/// The file holds no key or has lost its authentication, or the snapshot cannot be written.
 pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     let Options { input, output, revision } = Options::parse(&run)?;
 
@@ -89,6 +92,14 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     let report = Committer::open(Arc::new(RealDisk), &scratch.path(), options)
         .and_then(|mut target| rebuild::write(&pages, &finds, &rows, revision, &mut target))
         .map_err(|error| unwritten(&error))?;
+
+    if report.may_open_cluster && !run.flags.bool(WITHOUT_AUTH) {
+        return Err(unwritten(&format!(
+            "the user root or the state of authentication is lost, so the restored cluster would be open to every client. \
+             Add --{WITHOUT_AUTH}. If the cluster had authentication, start the restored member with \
+             --quorate-root-password-file"
+        )));
+    }
 
     // This also shows that a member can open the result.
     let snapshot = Replica::open_database(scratch)

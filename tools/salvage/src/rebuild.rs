@@ -20,6 +20,8 @@ use crate::{
 
 /// Bytes of rows in one commit, which are held in memory.
 const BATCH_BYTES: usize = 16 << 20;
+/// The row of the bucket `auth` that says whether authentication is enabled.
+const AUTH_ENABLED: &[u8] = b"authEnabled";
 
 /// Fills `target` with the state at `revision`, which must not be compacted.
 pub fn write(
@@ -103,9 +105,15 @@ fn copy_tables(
     let users = copy(Bucket::AuthUsers)?;
     let roles = copy(Bucket::AuthRoles)?;
 
-    // Without root, nobody could administer the restored cluster.
-    report.has_lost_root = users.condition == Condition::Incomplete && !users.rows.contains_key(&b"root"[..]);
-    if !report.has_lost_root {
+    // Without root, nobody could administer a cluster that has authentication.
+    let switch = tables::read(pages, &finds.roots, Bucket::Auth)?;
+    let has_root = users.rows.contains_key(&b"root"[..]);
+    let has_lost_root = users.condition == Condition::Incomplete && !has_root;
+    report.may_open_cluster = match switch.rows.get(AUTH_ENABLED) {
+        Some(value) => value[..] == [1] && has_lost_root,
+        None => switch.condition == Condition::Incomplete && (has_root || has_lost_root),
+    };
+    if !report.may_open_cluster {
         copy(Bucket::Auth)?;
     }
 

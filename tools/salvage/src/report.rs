@@ -21,7 +21,8 @@ pub struct Report {
     pub without_lease: Vec<Vec<u8>>,
     /// Leases, users and roles.
     pub tables: [TableSummary; 3],
-    pub has_lost_root: bool,
+    /// Authentication is off in the snapshot, although it may have been on in the file.
+    pub may_open_cluster: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,8 +67,8 @@ impl Report {
             text +=
                 &format!("  --revision {} gives the state before the first lost write.\n", first.start() - 1);
         }
-        if self.has_lost_root {
-            text += "Lost: the user root, if there was one. AUTHENTICATION IS OFF in the snapshot.\n";
+        if self.may_open_cluster {
+            text += "Lost: the user root, or whether authentication was enabled. AUTHENTICATION IS OFF in the snapshot.\n";
         }
         text += &key_list("Lost: the leases of these keys, so the keys will not expire", &self.without_lease);
 

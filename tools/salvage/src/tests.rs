@@ -187,3 +187,35 @@ fn lost_pages_are_reported() {
     }
     assert!(wrong > 0);
 }
+
+#[test]
+fn authentication_is_kept_or_reported() {
+    let root = proto::authpb::User { name: "root".into(), ..Default::default() }.encode_to_vec();
+    // Large rows give each bucket a page of its own.
+    let [in_users, in_switch] = ["u", "s"].map(|letter| letter.repeat(2000));
+    for (is_enabled, spoiled, may_open_cluster) in [
+        (1, None, false),
+        (1, Some(&in_users), true),
+        (1, Some(&in_switch), true),
+        (0, Some(&in_users), false),
+    ] {
+        let mut source = Source::new(0);
+        let mut tx = source.store.begin();
+        let other =
+            proto::authpb::User { name: "z".into(), password: in_users.clone().into(), ..Default::default() };
+        tx.put(b"authUsers", b"root", &root).unwrap();
+        tx.put(b"authUsers", b"z", &other.encode_to_vec()).unwrap();
+        tx.put(b"auth", b"authEnabled", &[is_enabled]).unwrap();
+        tx.put(b"auth", b"filler", in_switch.as_bytes()).unwrap();
+        tx.commit().unwrap();
+        // The older root must not have whole buckets from before.
+        source.write();
+
+        let mut copy = source.copy(0);
+        if let Some(text) = spoiled {
+            let at = copy.windows(text.len()).position(|bytes| bytes == text.as_bytes()).unwrap();
+            copy[at] ^= 1;
+        }
+        assert_eq!(source.salvage(&copy, None).0.may_open_cluster, may_open_cluster);
+    }
+}

@@ -101,7 +101,7 @@ fn a_bad_token_is_no_healthy_cluster() {
 #[test]
 fn without_a_member_each_tool_names_the_address_and_the_cause() {
     let site = Site::stopped(0);
-    for tool in ["ls", "find a", "show a", "history a", "undo a --rev 1", "usage", "top", "doctor"] {
+    for tool in ["ls", "find a", "show a", "history a", "undo a --to-revision 1", "usage", "top", "doctor"] {
         let line = format!("{tool} --endpoints unix://localhost:11 --command-timeout 300ms");
         let attempt = || {
             let finished = command("quorate", site.dir(), &line).run();

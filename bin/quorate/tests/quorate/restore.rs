@@ -605,6 +605,22 @@ fn a_join_names_other_users() {
 }
 
 #[test]
+fn after_a_forced_start_a_watch_beyond_the_revision_is_cancelled() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1"]);
+    site.kill(&[1]);
+    // An earlier restore has left its time.
+    fs::write(site.dir().join("m1/member/restored-at"), "1").unwrap();
+
+    for flags in ["--force-new-cluster", ""] {
+        site.start(1, flags);
+        site.until("get key @1", 0, "1");
+        site.expect("watch key --rev 4 @1", 5, "has been compacted");
+        site.kill(&[1]);
+    }
+}
+
+#[test]
 fn after_etcdutl_a_watch_beyond_the_revision_is_cancelled() {
     let mut site = Site::new(1, "");
     site.prepare(&["put key 1", "snapshot save file"]);

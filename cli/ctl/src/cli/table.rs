@@ -162,7 +162,7 @@ const LEASE: Command = Command {
             &[Flag::bool("keys", "print the keys attached to the lease")],
             Action::LeaseTimeToLive,
         ),
-        Command::leaf("list", "Lists the leases", &[], Action::LeaseList),
+        Command::leaf("list", "Lists the leases", &[], Action::LeaseList).without_arguments(),
         Command::leaf(
             "keep-alive [options] <leaseID>",
             "Renews a lease until interrupted",
@@ -191,7 +191,7 @@ const DEFRAG: Command = Command {
     group: group::MAINTENANCE,
     persistent: &[CLUSTER],
     action: Some(Action::Defrag),
-    positional: Positional::Exactly(0),
+    positional: Positional::None,
     ..Command::NONE
 };
 
@@ -202,8 +202,10 @@ const ENDPOINT: Command = Command {
     group: group::MAINTENANCE,
     persistent: &[CLUSTER],
     children: &[
-        Command::leaf("health", "Checks the health of each endpoint", &[], Action::EndpointHealth),
-        Command::leaf("status", "Prints the status of each endpoint", &[], Action::EndpointStatus),
+        Command::leaf("health", "Checks the health of each endpoint", &[], Action::EndpointHealth)
+            .without_arguments(),
+        Command::leaf("status", "Prints the status of each endpoint", &[], Action::EndpointStatus)
+            .without_arguments(),
         Command {
             persistent: &[Flag::int("rev", "highest revision to hash (0 means the newest)")],
             ..Command::leaf(
@@ -212,6 +214,7 @@ const ENDPOINT: Command = Command {
                 &[],
                 Action::EndpointHashKv,
             )
+            .without_arguments()
         },
     ],
     ..Command::NONE
@@ -269,7 +272,7 @@ const DOWNGRADE: Command = Command {
             Action::DowngradeValidate,
         ),
         Command::leaf("enable <TARGET_VERSION>", "Starts a downgrade", &[], Action::DowngradeEnable),
-        Command::leaf("cancel", "Stops a downgrade", &[], Action::DowngradeCancel),
+        Command::leaf("cancel", "Stops a downgrade", &[], Action::DowngradeCancel).without_arguments(),
     ],
     ..Command::NONE
 };
@@ -411,7 +414,8 @@ const CHECK: Command = Command {
                 AUTO_DEFRAG,
             ],
             Action::CheckPerf,
-        ),
+        )
+        .without_arguments(),
         Command::leaf(
             "datascale [options]",
             "Measures the memory a server needs for a number of keys",
@@ -422,7 +426,8 @@ const CHECK: Command = Command {
                 AUTO_DEFRAG,
             ],
             Action::CheckDatascale,
-        ),
+        )
+        .without_arguments(),
     ],
     ..Command::NONE
 };

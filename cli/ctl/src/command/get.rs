@@ -10,7 +10,7 @@ use crate::print::Printer;
 use cobra::exit::{self, Failure, Outcome, bad_args};
 use cobra::flag::Flags;
 use cobra::format::Format;
-use cobra::parse::Arg;
+use cobra::parse::{Arg, says_nothing};
 use session::Session;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
@@ -63,7 +63,7 @@ async fn streamed(
 
 /// Builds the request from flags and arguments.
 pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::RangeRequest, Failure> {
-    let Some(key) = args.first() else {
+    let Some(key) = args.first().filter(|_| args.iter().skip(2).all(says_nothing)) else {
         return Err(bad_args("get command needs one argument as key and an optional argument as range_end"));
     };
 

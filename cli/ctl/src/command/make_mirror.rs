@@ -115,7 +115,7 @@ impl Mirror {
 
         // Revision 1 has no changes, so `--rev 1` is treated like no `--rev`.
         let start = (flags.int("rev") - 1).max(0);
-        let keeps_prefix = start == 0 && !drops_prefix && replacement.is_empty();
+        let keeps_prefix = !drops_prefix && replacement.is_empty();
         Ok(Mirror {
             from,
             to,
@@ -288,8 +288,8 @@ mod tests {
         check("--prefix a/", "a/a/b", "a/a/b").await;
         check("--prefix a/ --dest-prefix c/", "a/a/b", "c/a/b").await;
         check("--prefix a/ --no-dest-prefix", "a/b", "b").await;
-        // With `--rev`, the destination prefix does not default to `--prefix`.
-        check("--prefix a/ --rev 5", "a/b", "b").await;
+        // Go's etcdctl drops the prefix here, and so overwrites other keys.
+        check("--prefix a/ --rev 5", "a/b", "a/b").await;
         check("--dest-prefix c/", "b", "c/b").await;
     }
 

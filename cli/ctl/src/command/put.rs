@@ -22,8 +22,10 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::PutRequest, Failure> {
     let needs = || bad_args("put command needs 1 argument and input from stdin or 2 arguments");
     let key = args.first().ok_or_else(needs)?;
-    if args.len() > 2 {
-        return Err(bad_args("put command needs at most 2 arguments; quote a value that has spaces"));
+    if args.iter().skip(2).any(|arg| !arg.is_empty()) {
+        return Err(bad_args(
+            "put command needs at most 2 arguments; quote a value that has spaces, and write a switch as --flag=true",
+        ));
     }
 
     let ignore_value = flags.bool("ignore-value");

@@ -9,7 +9,7 @@ use state::{
     auth::{Access, Caller, Refusal},
 };
 
-/// Applies `rule` to the caller and the current state. Everything passes while authentication is off.
+/// Applies `rule` to the caller and the current state. No rule applies while authentication is off.
 #[inline]
 pub fn check(
     credentials: &Credentials,
@@ -17,7 +17,7 @@ pub fn check(
     rule: impl FnOnce(&State, &Caller) -> Result<(), Refusal>,
 ) -> Result<(), Refusal> {
     if !env.is_auth_enabled() {
-        return Ok(());
+        return credentials.check_without_authentication();
     }
     let caller = env.caller(credentials)?;
     rule(env.member.state(), &caller)

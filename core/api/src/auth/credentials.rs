@@ -14,10 +14,14 @@ use state::auth::{Auth, Caller, Refusal};
 use std::sync::Arc;
 use units::Time;
 
-/// The token or certificate name with which a call identifies its user, if it has one. Boxed to keep waiting calls
-/// small while authentication is off.
 #[derive(Clone, Debug, Default)]
-pub struct Credentials(Option<Box<Proof>>);
+pub struct Credentials {
+    /// The token or certificate name with which a call identifies its user, if it has one. Boxed to keep waiting calls
+    /// small while authentication is off.
+    proof: Option<Box<Proof>>,
+    /// See [`Origin::needs_authentication`].
+    needs_authentication: bool,
+}
 
 #[derive(Clone, Debug)]
 enum Proof {
@@ -31,10 +35,15 @@ enum Proof {
 
 impl Credentials {
     pub fn resolve(metadata: &Metadata, tokens: &Tokens) -> Credentials {
-        if let Some(token) = metadata::token(metadata) {
-            return Credentials::resolve_token(token, tokens);
-        }
-        Credentials(certified_name(metadata).map(|name| Box::new(Proof::Certificate(name))))
+        let credentials = match metadata::token(metadata) {
+            Some(token) => Credentials::resolve_token(token, tokens),
+            None => Credentials::of(certified_name(metadata).map(Proof::Certificate)),
+        };
+        Credentials { needs_authentication: metadata.needs_authentication, ..credentials }
+    }
+
+    fn of(proof: Option<Proof>) -> Credentials {
+        Credentials { proof: proof.map(Box::new), needs_authentication: false }
     }
 
     /// Takes the credentials of a plain HTTP request, by the same rules as for a gRPC call.
@@ -44,22 +53,28 @@ impl Credentials {
 
     pub fn resolve_token(token: Bytes, tokens: &Tokens) -> Credentials {
         let proof = tokens.session(token_text(&token)).map_or(Proof::UnknownToken(token), Proof::Session);
-        Credentials(Some(Box::new(proof)))
+        Credentials::of(Some(proof))
     }
 
     pub fn is_token(&self) -> bool {
-        matches!(self.0.as_deref(), Some(Proof::Session(_) | Proof::UnknownToken(_)))
+        matches!(self.proof.as_deref(), Some(Proof::Session(_) | Proof::UnknownToken(_)))
+    }
+
+    /// The only permission check that applies while authentication is off.
+    #[inline]
+    pub fn check_without_authentication(&self) -> Result<(), Refusal> {
+        if self.needs_authentication { Err(Refusal::UserEmpty) } else { Ok(()) }
     }
 
     /// Returns the user that these credentials identify at this time. That is the anonymous caller if they are empty or
-    /// authentication is off. Only an invalid token is an error.
+    /// authentication is off. It fails for an invalid token, and for a client that needs authentication while it is off.
     pub fn identify(&self, auth: &Auth, tokens: &mut Tokens, now: Time) -> Result<Caller, Refusal> {
         if !auth.is_enabled() {
-            return Ok(Caller::default());
+            return self.check_without_authentication().map(|()| Caller::default());
         }
 
         let revision = auth.revision();
-        let caller = match self.0.as_deref() {
+        let caller = match self.proof.as_deref() {
             None => Some(Caller::default()),
             Some(Proof::Certificate(name)) => Some(Caller { name: name.to_string(), revision }),
             Some(Proof::Session(session)) => tokens.holder(session, revision, now),
@@ -116,7 +131,7 @@ impl Forwarded {
         match self {
             Forwarded::Anonymous => Credentials::default(),
             Forwarded::Token(token) => Credentials::resolve_token(token.to_string().into(), tokens),
-            Forwarded::User(name) => Credentials(Some(Box::new(Proof::Certificate(name.clone())))),
+            Forwarded::User(name) => Credentials::of(Some(Proof::Certificate(name.clone()))),
         }
     }
 }

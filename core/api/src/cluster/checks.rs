@@ -4,7 +4,7 @@
 use crate::{env::Env, status};
 use call::Status;
 use member::Member;
-use notation::hex;
+use notation::{Url, hex, is_loopback};
 use state::{Reject, member as membership};
 use units::{Index, MemberId, quorum};
 
@@ -113,13 +113,15 @@ fn voters(member: &Member) -> Vec<MemberId> {
     member.state().members().voters().map(|voter| voter.id).collect()
 }
 
-/// Refuses an `http` peer URL if the members authenticate each other with a shared secret. Without TLS, the host at
-/// that URL would get all data without proving that it has the secret.
+/// Refuses an `http` peer URL if the members verify each other's certificates. The host at that URL would get all data
+/// without one. With certificate files, a loopback address is allowed, as it is for a listen URL.
 pub(super) fn peer_tls(urls: &[String], env: &Env<'_>) -> Result<(), Status> {
-    if env.config.needs_peer_tls && urls.iter().any(|url| url.starts_with("http:")) {
+    let is_local = |url: &str| Url::parse(url).is_ok_and(|url| is_loopback(url.host()));
+    let is_refused = |url: &str| env.config.needs_peer_tls || env.config.verifies_peers && !is_local(url);
+    if urls.iter().any(|url| url.starts_with("http:") && is_refused(url)) {
         return Err(status::new(
             call::code::INVALID_ARGUMENT,
-            "etcdserver: the members' secret cannot protect the peer URL; use https://",
+            "etcdserver: the members' certificates cannot protect the peer URL; use https://",
         ));
     }
     Ok(())

@@ -121,7 +121,19 @@ fn compare_files(disk: &dyn Disk, old: &Path, new: &Path) -> Result<Continuity, 
     Ok(recover::read_file(disk, new)?.keys().continuity(&writes))
 }
 
+/// A database that was kept earlier may be the only copy of its writes too, so it gets a number.
 fn keep_old(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
+    if disk.exists(&layout.kept_database())? {
+        let numbered =
+            |number: u32| layout.kept_database().with_extension(format!("before-snapshot.{number}"));
+        let mut number = 1;
+        while disk.exists(&numbered(number))? {
+            number += 1;
+        }
+        disk.rename(&layout.kept_database(), &numbered(number))?;
+        disk.sync_dir(&layout.snap_dir)?;
+    }
+
     disk.rename(&layout.backend(), &layout.kept_database())?;
     disk.sync_dir(&layout.snap_dir)?;
     log::warn!(
@@ -222,4 +234,26 @@ pub fn install(
     let (committer, rows) = open_backend(disk, layout, bolt, job.options.spawn_thread)?;
     let state = State::open_with(committer.reader(), rows, job.options)?;
     Ok((committer, state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use disk::{sim::SimDisk, small_file};
+
+    #[test]
+    fn a_kept_database_replaces_no_earlier_one() {
+        let disk = SimDisk::new();
+        let layout = Layout { snap_dir: "snap".into(), wal_dir: "wal".into(), segment_bytes: 1 << 20 };
+        disk.create_dir_all(&layout.snap_dir).unwrap();
+        for content in ["first", "second", "third"] {
+            small_file::replace(&disk, &layout.backend(), content.as_bytes()).unwrap();
+            keep_old(&disk, &layout).unwrap();
+        }
+
+        for (suffix, content) in [(".1", "first"), (".2", "second"), ("", "third")] {
+            let path = layout.snap_dir.join(format!("db.before-snapshot{suffix}"));
+            assert_eq!(small_file::read(&disk, &path).unwrap(), Some(content.into()));
+        }
+    }
 }

@@ -83,6 +83,42 @@ fn a_member_that_lags_behind_a_disabling_refuses_nobody() {
 }
 
 #[test]
+fn a_client_that_needs_authentication_gains_nothing_when_it_is_disabled() {
+    let mut cluster = guarded(|_| {});
+    let forged = vec![("token".into(), "forged.1".into())];
+    let clients = [Vec::new(), forged].map(|headers| Metadata {
+        headers: headers.into(),
+        needs_authentication: true,
+        ..Metadata::default()
+    });
+    // In most requests, the first field is a key or a name.
+    let named = put(0).encode_to_vec();
+    let send = |cluster: &mut Cluster| {
+        let methods = ["Put", "Range", "DeleteRange", "RoleAdd", "UserList"];
+        let calls = clients.iter().flat_map(|client| methods.map(|method| (client.clone(), method)));
+        Vec::from_iter(
+            calls.map(|(client, method)| cluster.send_with(FOLLOWER, client, method, named.clone())),
+        )
+    };
+
+    cluster.follower_is_cut_off = true;
+    cluster.write("AuthDisable", &());
+    let before = applied(&cluster);
+    let in_flight = send(&mut cluster);
+    cluster.follower_is_cut_off = false;
+    for call in in_flight {
+        assert!(cluster.response::<()>(call).is_err());
+    }
+    for call in send(&mut cluster) {
+        assert_eq!(cluster.response::<()>(call), Err("etcdserver: user name is empty".into()));
+    }
+    for method in api::table() {
+        cluster.send_with(FOLLOWER, clients[0].clone(), &method.path[1..], named.clone());
+        assert_eq!(applied(&cluster), before, "{}", method.path);
+    }
+}
+
+#[test]
 fn a_follower_forwards_the_promotion_of_a_user_with_a_certificate() {
     let mut cluster = guarded(|config| config.api.verifies_peers = true);
     let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
@@ -101,14 +137,25 @@ fn a_peer_without_a_certificate_cannot_name_a_user() {
 }
 
 #[test]
-fn under_a_secret_no_member_gets_an_http_url() {
-    let mut cluster = Cluster::start_with(|config| config.api.needs_peer_tls = true);
-    let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
-    let peer_ur_ls = vec!["https://d:1".to_owned(), " HTTP://d:2".to_owned()];
-    let add = pb::MemberAddRequest { peer_ur_ls: peer_ur_ls.clone(), is_learner: true }.encode_to_vec();
-    let update = pb::MemberUpdateRequest { id: id.0, peer_ur_ls }.encode_to_vec();
-    for (method, body) in [("MemberAdd", add), ("MemberUpdate", update)] {
-        let call = cluster.send(LEADER, "root", method, body);
-        assert!(cluster.response::<()>(call).unwrap_err().contains("use https://"));
+fn members_that_verify_their_peers_refuse_an_http_url() {
+    let secret: fn(&mut server::Config) = |config| config.api.needs_peer_tls = true;
+    let files: fn(&mut server::Config) = |config| config.api.verifies_peers = true;
+    for (configure, url, is_refused) in [
+        (secret, " HTTP://d:2", true),
+        (secret, "http://localhost:2", true),
+        (files, " HTTP://d:2", true),
+        (files, "http://localhost:2", false),
+        (|_| {}, "http://d:2", false),
+    ] {
+        let mut cluster = Cluster::start_with(configure);
+        let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
+        let peer_ur_ls = vec!["https://d:1".to_owned(), url.to_owned()];
+        let add = pb::MemberAddRequest { peer_ur_ls: peer_ur_ls.clone(), is_learner: true }.encode_to_vec();
+        let update = pb::MemberUpdateRequest { id: id.0, peer_ur_ls }.encode_to_vec();
+        for (method, body) in [("MemberAdd", add), ("MemberUpdate", update)] {
+            let call = cluster.send(LEADER, "root", method, body);
+            let error = cluster.response::<()>(call).err().unwrap_or_default();
+            assert_eq!(error.contains("use https://"), is_refused, "{url}: {error}");
+        }
     }
 }

@@ -91,9 +91,10 @@ impl Call {
     }
 
     /// Takes the call's metadata and marks the call as announced.
-    fn announce(&mut self, peer: Option<SocketAddr>, common_name: &Option<Arc<str>>) -> Metadata {
+    fn announce(&mut self, peer: Option<SocketAddr>, origin: &Origin) -> Metadata {
         let headers = self.headers.take().unwrap_or_default();
-        Metadata { headers, timeout: self.timeout, peer, common_name: common_name.clone() }
+        let (common_name, needs_authentication) = (origin.common_name.clone(), origin.needs_authentication);
+        Metadata { headers, timeout: self.timeout, peer, common_name, needs_authentication }
     }
 
     /// Bytes received of an incomplete message.
@@ -250,7 +251,7 @@ impl Session {
         self.counts.started(call.method);
         if call.client_stream {
             // Any other call is announced together with its only request message.
-            let metadata = call.announce(cx.peer, &self.origin.common_name);
+            let metadata = call.announce(cx.peer, &self.origin);
             cx.events.push(Event::Open { id: cx.id(stream), method: call.method, metadata });
         }
 
@@ -291,7 +292,7 @@ impl Session {
                 }
                 Ok(Some(body)) => {
                     self.counts.received(call.method, body.len());
-                    let metadata = call.announce(cx.peer, &self.origin.common_name);
+                    let metadata = call.announce(cx.peer, &self.origin);
                     cx.events.push(Event::Call { id: cx.id(stream), method: call.method, metadata, body });
                     self.partial_bytes -= buffered_bytes;
                     return;

@@ -113,6 +113,7 @@ fn a_connection_outlasts_its_secret_only_by_the_grace_period() {
     let mut pass = acceptor.pass().unwrap();
     let start = Instant::now();
     pass.admit(Some(&chains(&client, &acceptor).unwrap().client));
+    assert!(!pass.needs_authentication());
     assert_eq!(keyring.secrets().signer().clients.connections(), 1);
     for (text, seconds, standing, opens) in [
         ("half a fi", 0, Standing::Current, true),
@@ -139,5 +140,6 @@ fn a_client_without_a_certificate_is_shut_out_again() {
         acceptor.settings().identity.as_ref().unwrap().admit_anonymous(admits);
         assert_eq!(chains(&careless(Settings::default()), &acceptor).is_ok(), admits);
         assert_eq!((pass.is_shut_out(), pass.standing(Instant::now())), (!admits, standing));
+        assert!(pass.needs_authentication());
     }
 }

@@ -14,7 +14,7 @@ from .. import package
 from .nodes import Nodes
 from .release import CHART, RENAMED_CHART, Release, run
 
-LONGEST_FIRST = ["test_sequence", "test_resize", "test_bitnami_12", "test_disasters", "test_life", "test_bitnami_8", "test_finish",
+LONGEST_FIRST = ["test_sequence", "test_resize", "test_bitnami_12", "test_disasters", "test_life", "test_last_release", "test_bitnami_8", "test_finish",
                  "test_rendered", "test_copied_namespace", "test_dead_node"]
 # This drill replaces the nodes' own store. So it runs last and alone, and a drill that still follows gets new nodes.
 ALONE = "test_kubeadm"

@@ -39,6 +39,8 @@ class Nodes:
 
     def start(self, programs: Programs) -> None:
         (self.shared / "images").mkdir(parents=True)
+        # Between two releases, both images have the same tag. The node imports them in the order of their names.
+        shutil.copy(package(programs, "*-image.tar", "previous"), self.shared / "images/last-release.tar")
         shutil.copy(package(programs, "*-image.tar"), self.shared / "images")
         run(ROOT / "tests/kubernetes/images.sh", self.shared / "images", oracle("3.5/etcd"), programs.server("3.6"))
         run("cp", "--recursive", "--link", tool("nodes/bin"), self.shared)

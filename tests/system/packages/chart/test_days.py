@@ -7,12 +7,16 @@ import time
 from pathlib import Path
 
 import pytest
+import yaml
 from kit import certificates, until
 
+from .. import package
+from . import deployers
 from .release import (
     CHART,
     IMAGE,
     PATIENCE,
+    TAG,
     Release,
     expect,
     fetch,
@@ -88,6 +92,33 @@ def release_a_pod(r: Release) -> None:
     r.say(r.tool(0, "member", "release"))
     until("the pod's end", lambda: r.pod_ids(0) != before)
     r.await_rollout()
+
+
+@pytest.mark.parametrize("values", ["complete", "inferred"])
+def test_last_release(r: Release, programs, values: str) -> None:
+    """Under load, the last release's chart and image are upgraded and rolled back. No call fails, and no write is lost."""
+    chart = str(package(programs, "quorate-*.tgz", "previous"))
+    earlier = yaml.safe_load(run("helm", "show", "chart", chart))["appVersion"]
+    own = [deployers.example("new")] if values == "complete" else []
+    if own:
+        deployers.make_credentials(r)
+
+    def check(tag: str) -> None:
+        until(f"three members of {tag}", lambda: r.tool(0, "doctor").count(f"quorate {tag} ") == 3)
+
+    with r.never_open():
+        # With a pinned image and inferred values, the last release records the bootstrap in another way.
+        r.helm("install", chart, "--wait", "--wait-for-jobs", *flags(*own, IMAGE, f"image.tag={earlier}", "networkPolicy.enabled=false"))
+        r.login = r.login or [f"--user=root:{r.secret('etcd-root-password')}"]
+        r.await_record()
+        check(earlier)
+        with r.load("the upgrade"):
+            r.upgrade("--wait", f"image.tag={TAG}")
+        check(TAG)
+        with r.load("the rollback"):
+            r.roll_back("1")
+        check(earlier)
+    r.await_record()
 
 
 def test_resize(r: Release) -> None:

@@ -121,6 +121,11 @@ impl Settings {
         let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
         let mut settings = Settings { scheme, variables, retry };
+        for (name, fallback) in [("AWS_ENDPOINT_URL", "AWS_ENDPOINT"), ("AWS_REGION", "AWS_DEFAULT_REGION")] {
+            if settings.get(name).is_some() {
+                settings.variables.remove(fallback);
+            }
+        }
 
         for name in KEY_FILE_VARIABLES {
             if let Some(path) = settings.get(name) {

@@ -41,7 +41,6 @@ const REVISION: Flag = Flag::string(
     "",
     "revert only the write with this revision, or those of FIRST-LAST; later writes stay",
 );
-const REV: Flag = Flag::int("rev", "short for --to-revision, and not for --revision");
 const WITH_LEASES: Flag =
     Flag::bool("with-leases", "also write keys that had or have a lease, such as locks");
 const NAMESPACE: Flag = Flag::string(
@@ -84,7 +83,6 @@ pub static COMMAND: Command<()> = Command {
             usage: "return to the state after the write with this revision; all later writes are reverted",
             ..TO_REVISION
         },
-        REV,
         REVISION,
         Flag { usage: "a snapshot file, or a backup location: a directory, or s3://BUCKET/PREFIX", ..FROM },
         TO_TIME,
@@ -124,12 +122,6 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     follow::run_blocking(GRACE, move |interrupt| {
         let session = Session::open(&mut run)?;
-        if run.flags.changed(REV.name) {
-            if run.flags.changed(TO_REVISION.name) {
-                return Err(bad_args("give --rev or --to-revision, not both"));
-            }
-            run.flags.set(&TO_REVISION, &run.flags.text(REV.name)).map_err(bad_args)?;
-        }
         let wants_json = session.wants_json()?;
         let mut args = Args::parse(&run)?;
 
@@ -268,7 +260,7 @@ fn taken_back(flags: &Flags) -> Result<Option<RangeInclusive<i64>>, Failure> {
     if !flags.changed(REVISION.name) {
         return Ok(None);
     } else if let Some(flag) =
-        [REV, TO_REVISION, FROM, UNCHANGED_SINCE, DELETE_NEW].iter().find(|it| flags.changed(it.name))
+        [TO_REVISION, FROM, UNCHANGED_SINCE, DELETE_NEW].iter().find(|it| flags.changed(it.name))
     {
         return Err(bad_args(format!(
             "--revision reverts a write in the cluster's history, and cannot be combined with --{}",

@@ -58,8 +58,12 @@ fn a_sibling_is_pointed_out_and_a_held_lock_stays() {
     fixture.fill(["/app/a v", "/app2/a v"].map(String::from).into_iter());
     fixture.ctl("del --prefix /");
     fixture.ctl(&format!("put /app/lock v --lease {}", fixture.grant()));
-    fixture.expect("undo /app --rev 2", 0, "Warning: /app also selects /app2/a.");
-    assert!(!fixture.expect("undo /app/ --rev 2 --delete-new --apply", 0, "Wrote 1 key").contains("Warning"));
+    fixture.expect("undo /app --to-revision 2", 0, "Warning: /app also selects /app2/a.");
+    assert!(
+        !fixture
+            .expect("undo /app/ --to-revision 2 --delete-new --apply", 0, "Wrote 1 key")
+            .contains("Warning")
+    );
     fixture.expect("show /app/lock", 0, "v");
 }
 

@@ -29,6 +29,7 @@ pub const MEMBER: Command = Command {
             long: "Lists the members. In the simple format a line holds ID, status, name, peer addresses, client\n\
                    addresses and whether the member is a learner, separated by commas.\n",
             ..Command::leaf("list", "Lists the members", &[CONSISTENCY], Action::MemberList)
+                .without_arguments()
         },
         Command::leaf(
             "promote <memberID>",

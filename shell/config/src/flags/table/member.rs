@@ -81,7 +81,7 @@ pub const ROWS: &[Row] = &[
         Kind::Duration,
         "0s",
         Member,
-        "Longest time before changes are committed to the database; 0 for 100ms, or 1s under a light load.",
+        "Longest time before changes are committed to the database; 0 for 100ms.",
     )
     .unit("duration"),
     row(
