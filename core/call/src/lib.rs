@@ -109,7 +109,7 @@ pub struct Origin {
     /// The common name of the client's TLS certificate, if client certificate authentication is enabled.
     pub common_name: Option<Arc<str>>,
     /// The port has admitted the client without a certificate only because authentication was enabled. Its connection is
-    /// closed soon after an `auth disable`, and until then it has no permission at all.
+    /// closed soon after an `auth disable`, and until then each check of a permission fails.
     pub needs_authentication: bool,
 }
 

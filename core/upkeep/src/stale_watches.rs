@@ -1,8 +1,9 @@
 //! Cancels the watches that clients resume from before an `etcdutl snapshot restore` or a `--force-new-cluster`.
 //!
 //! Both can turn the revision back, and both count as a restore here. The revision cannot be raised instead: each host runs
-//! `etcdutl` by itself, perhaps Go's, and the tools that force a cluster expect Go's revision. A client that resumes a watch beyond the new revision would silently miss all writes up to there. So for a
-//! while, a watch that starts at a future revision is cancelled as compacted, and its client reads its keys again.
+//! `etcdutl` by itself, perhaps Go's, and the tools that force a cluster expect Go's revision. A client that resumes a watch
+//! beyond the new revision would silently miss all writes up to there. So for a while, a watch that starts at a future
+//! revision is cancelled as compacted, and its client reads its keys again.
 //!
 //! A watch may also seem to start in the future because this member lags behind the one that the client used before. So a
 //! watch is cancelled only after a linearizable read that began after the watch was created. A member that joins the

@@ -72,9 +72,9 @@ fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> ExitCode
         return ExitCode::from(EXIT_FAILURE);
     }
 
-    if let Err(code) =
-        check_architecture(&mut variables).and_then(|()| refuse_secrets(&arguments, &variables))
-    {
+    let checked = check_architecture(&mut variables)
+        .and_then(|()| flags::hidden::refuse_secrets(&arguments, &variables).map_err(refuse_flags));
+    if let Err(code) = checked {
         return code;
     }
 
@@ -99,34 +99,6 @@ fn write_text(stream: &mut impl io::Write, text: &str) {
         // This returns only if the signal is blocked. The output is then dropped.
         let _ = emulate_default_handler(SIGPIPE);
     }
-}
-
-/// Refuses a secret, a key or a URL's password in an argument or in a flag's variable, because both are logged. Also
-/// refuses a secret in any other `ETCD_QUORATE_` variable: the member would ignore it, and run unprotected.
-fn refuse_secrets(arguments: &[String], variables: &[(String, String)]) -> Result<(), ExitCode> {
-    let is_setting = |key: &String| {
-        key.starts_with("ETCD_QUORATE_") || flags::table::flags().any(|row| row.variable() == *key)
-    };
-
-    let refuse = |text: &String| tls::secret::refuse_as_argument(text).err();
-    let in_variable = |(key, value): &(String, String)| {
-        let error = refuse(value)?;
-        is_setting(key).then_some(error)
-    };
-    if let Some(error) = arguments.iter().find_map(refuse).or_else(|| variables.iter().find_map(in_variable))
-    {
-        return Err(refuse_flags(error));
-    }
-
-    let shown_variables = flags::table::flags().filter_map(|row| {
-        let name = row.variable();
-        variables
-            .iter()
-            .find(|(key, _)| *key == name)
-            .map(|(_, value)| flags::hidden::shown_value(row.name, value))
-    });
-    let mut shown = flags::hidden::shown_arguments(arguments).into_iter().chain(shown_variables);
-    shown.try_for_each(|text| flags::hidden::refuse_url_password(&text)).map_err(refuse_flags)
 }
 
 /// Reports invalid flags without logging the command line.

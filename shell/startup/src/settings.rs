@@ -217,7 +217,7 @@ fn told_settings(config: &Config) -> messages::settings::Settings {
 
     let config::Security { members, secret, .. } = &config.security;
     let has_files = members.settings.certificate.is_some() || members.settings.ca_file.is_some();
-    let peer_tls = if verifies_peers(config) {
+    let peer_tls = if config.security.guards_peers() || verifies_peers(config) {
         PeerTls::Required
     } else if has_files || members.automatic || secret.is_some() {
         PeerTls::Optional

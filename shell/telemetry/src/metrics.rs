@@ -179,7 +179,7 @@ families! {
     limit_bytes: Labelled<Gauge, 1> = labelled("quorate_limit_bytes", "The limit of each of the 20 prefixes that use the largest share of theirs.", ["prefix"]),
     limit_used_bytes: Labelled<Gauge, 1> = labelled("quorate_limit_used_bytes", "The bytes that each of those prefixes stores, including old revisions.", ["prefix"]),
     limit_refusals: Labelled<Counter, 1> = labelled("quorate_limit_refusals_total", "The writes to each of those prefixes that this member has refused because of the limit.", ["prefix"]),
-    aside_bytes: Labelled<Gauge, 0> = labelled("quorate_aside_bytes", "The size of the old data in the directory `aside`.", []),
+    aside_bytes: Labelled<Gauge, 0> = labelled("quorate_aside_bytes", "The size of the old data in the directory `aside`, and of the databases that the member has kept before snapshots.", []),
     disk_free_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_free_bytes", "The free space on the disk of the WAL or of the database.", ["disk"]),
     disk_size_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_size_bytes", "The size of that disk, or 0 if it is unknown.", ["disk"]),
     memory_limit: Labelled<Gauge, 0> = labelled("quorate_memory_limit_bytes", "The memory of the machine or container, from which the member sizes its caches and queues.", []),

@@ -322,7 +322,7 @@ const SECTIONS: &[Section] = &[
             ),
             note(
                 "old-data",
-                "A member keeps old data in [`aside`](../data-directory.md#the-directory-aside). This is normal after a restore.",
+                "A member keeps old data in [`aside`](../data-directory.md#the-directory-aside), which is normal after a restore, or [a database from before a snapshot](../data-directory.md#the-database-before-a-snapshot).",
                 "Delete the old data once you have a new backup, and are sure that no writes are missing.",
             ),
         ],

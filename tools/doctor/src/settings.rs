@@ -87,6 +87,7 @@ impl Process {
     }
 
     fn inspect(&self) -> Result<Inspection, String> {
+        config::flags::hidden::refuse_secrets(&self.arguments, &self.variables)?;
         let locate = |path: &str| self.locate(path.as_ref()).to_string_lossy().into_owned();
         config::inspect(self.flags()?, &self.variables, locate).map_err(|error| error.to_string())
     }

@@ -109,9 +109,12 @@ fn copy_tables(
     let switch = tables::read(pages, &finds.roots, Bucket::Auth)?;
     let has_root = users.rows.contains_key(&b"root"[..]);
     let has_lost_root = users.condition == Condition::Incomplete && !has_root;
+    // A switch from an older root may be from before `auth enable`.
     report.may_open_cluster = match switch.rows.get(AUTH_ENABLED) {
-        Some(value) => value[..] == [1] && has_lost_root,
-        None => switch.condition == Condition::Incomplete && (has_root || has_lost_root),
+        Some(value) if value[..] == [1] => has_lost_root,
+        _ if switch.condition == Condition::Whole => false,
+        Some(_) => has_root,
+        None => has_root || has_lost_root && switch.condition == Condition::Incomplete,
     };
     if !report.may_open_cluster {
         copy(Bucket::Auth)?;

@@ -75,6 +75,9 @@ fn settings_are_checked_without_opening_their_log() {
     std::fs::write(site.dir().join("old.yaml"), "enable-v2: true\n").expect("a file");
     until(&site, "--migrate -- --config-file old.yaml", 2, "critical migrate-setting");
     until(&site, "--migrate -- --cert-file none --key-file none", 2, "critical migrate-certificate");
+    let checked =
+        command("quorate", site.dir(), "doctor --migrate -- --advertise-client-urls http://a:b@c:1").run();
+    assert!(checked.stdout.contains("contains a password"), "{}", checked.stdout);
     until(&site, "--migrate --pid 99999999", 128, "no process has the ID");
     until(&site, "-- --name m1", 128, "need --migrate");
 }

@@ -141,10 +141,16 @@ fn the_doctor_sees_variables_and_old_data() {
     fs::write(site.dir().join("m1/aside/1/db"), [0; 5000]).unwrap();
     site.start(1, "");
     site.prepare(&["put key 1"]);
+    site.kill(&[1]);
+    for name in ["db.before-snapshot", "db.before-snapshot.1"] {
+        fs::write(site.dir().join("m1/member/snap").join(name), [0; 1000]).unwrap();
+    }
+    site.start(1, "");
+    site.prepare(&["put key 1"]);
 
     let said = output(&site, "quorate", "doctor --backup . --command-timeout 1m @1");
     assert!(
-        said.contains("--wal-dir elsewhere") && said.contains("note old-data: m1 keeps 5.0 kB"),
+        said.contains("--wal-dir elsewhere") && said.contains("note old-data: m1 keeps 7.0 kB"),
         "{said}"
     );
 }

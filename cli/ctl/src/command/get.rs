@@ -180,7 +180,7 @@ mod tests {
         let foo = pb::RangeRequest { key: b"foo"[..].into(), ..pb::RangeRequest::default() };
         check("foo --order ascend", foo.clone());
         check("foo --rev=-3", foo.clone());
-        check("foo bar baz", pb::RangeRequest { range_end: b"bar"[..].into(), ..foo.clone() });
+        check("foo bar", pb::RangeRequest { range_end: b"bar"[..].into(), ..foo.clone() });
         check("foo --prefix", pb::RangeRequest { range_end: b"fop"[..].into(), ..foo.clone() });
         check(
             "foo --order descend --sort-by version --consistency s",

@@ -1,5 +1,7 @@
 //! Keeps passwords out of the settings that are logged or served.
 
+use super::table;
+
 const HIDDEN: &str = "<hidden>";
 
 pub fn shown_value(flag: &str, value: &str) -> String {
@@ -24,6 +26,33 @@ fn shown_token_option(option: &str) -> &str {
         None if option.len() <= "simple".len() => option,
         _ => HIDDEN,
     }
+}
+
+/// # Errors
+/// An argument or a flag's variable has a secret, a key or a URL's password, and both are logged. Or any other
+/// `ETCD_QUORATE_` variable has a secret: the member would ignore it, and run unprotected.
+pub fn refuse_secrets(arguments: &[String], variables: &[(String, String)]) -> Result<(), String> {
+    let is_setting =
+        |key: &String| key.starts_with("ETCD_QUORATE_") || table::flags().any(|row| row.variable() == *key);
+
+    let refuse = |text: &String| tls::secret::refuse_as_argument(text).err();
+    let in_variable = |(key, value): &(String, String)| {
+        let error = refuse(value)?;
+        is_setting(key).then_some(error)
+    };
+    if let Some(error) = arguments.iter().find_map(refuse).or_else(|| variables.iter().find_map(in_variable))
+    {
+        return Err(error);
+    }
+
+    let shown_variables = table::flags().filter_map(|row| {
+        let name = row.variable();
+        variables.iter().find(|(key, _)| *key == name).map(|(_, value)| shown_value(row.name, value))
+    });
+    shown_arguments(arguments)
+        .into_iter()
+        .chain(shown_variables)
+        .try_for_each(|text| refuse_url_password(&text))
 }
 
 /// Call this with the shown form of a setting, before it is logged.

@@ -245,7 +245,7 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
         match file_job {
             FileJob::MeasureDisks => to_main.send(Done::DiskSpace {
                 space: upkeep::DiskSpace::measure(disk, layout),
-                aside_bytes: tree_bytes(&layout.aside()),
+                aside_bytes: tree_bytes(&layout.aside()) + kept_bytes(layout),
             }),
             FileJob::Purge { wals_max, snapshots_max, retention, log } => {
                 match retention.purge(disk, layout, wals_max, snapshots_max) {
@@ -255,6 +255,14 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
             }
         }
     }
+}
+
+/// The size of the old databases that snapshots have replaced.
+fn kept_bytes(layout: &Layout) -> u64 {
+    let prefix = layout.kept_database().into_os_string().into_encoded_bytes();
+    let files = fs::read_dir(&layout.snap_dir).into_iter().flatten().flatten();
+    let kept = files.filter(|file| file.path().as_os_str().as_encoded_bytes().starts_with(&prefix));
+    kept.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
 }
 
 /// Leaves out the holes of sparse files, such as log segments. Follows no link inside `dir`, and skips what cannot be read.

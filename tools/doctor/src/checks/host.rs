@@ -64,8 +64,8 @@ pub fn old_data(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
         if let Some(bytes) = answer.last.metric("quorate_aside_bytes").filter(|bytes| *bytes > 0.0) {
             let message = format!(
-                "{} keeps {} of old data under aside/ in its data directory; delete it once you have a new backup and are \
-                 sure that no writes are missing",
+                "{} keeps {} of old data in its data directory, under aside/ or as member/snap/db.before-snapshot*; delete it once \
+                 you have a new backup and are sure that no writes are missing",
                 member.label(),
                 notation::si_size(bytes as u64)
             );

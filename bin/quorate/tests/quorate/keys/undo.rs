@@ -168,7 +168,7 @@ fn doubtful_arguments_are_refused() {
         ("--from store", "give --to-revision"),
         ("--revision 1", "from 2 up"),
         ("--revision 3-2", "FIRST-LAST"),
-        ("--revision 2 --rev 1", "cannot be combined with --rev"),
+        ("--revision 2 --to-revision 1", "cannot be combined with --to-revision"),
         ("--to-revision 0", "at least 1"),
         ("--to-time 10:00", "--to-time needs a backup"),
         ("--to-revision 1 --identity key", "--identity needs a backup"),
