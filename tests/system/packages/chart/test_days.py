@@ -99,8 +99,8 @@ def test_last_release(r: Release, programs, values: str) -> None:
     """Under load, the last release's chart and image are upgraded and rolled back. No call fails, and no write is lost."""
     chart = str(package(programs, "quorate-*.tgz", "previous"))
     earlier = yaml.safe_load(run("helm", "show", "chart", chart))["appVersion"]
-    own = [deployers.example("new")] if values == "complete" else []
-    if own:
+    own = deployers.example("new") if values == "complete" else "networkPolicy.enabled=false"
+    if values == "complete":
         deployers.make_credentials(r)
 
     def check(tag: str) -> None:
@@ -108,7 +108,7 @@ def test_last_release(r: Release, programs, values: str) -> None:
 
     with r.never_open():
         # With a pinned image and inferred values, the last release records the bootstrap in another way.
-        r.helm("install", chart, "--wait", "--wait-for-jobs", *flags(*own, IMAGE, f"image.tag={earlier}", "networkPolicy.enabled=false"))
+        r.helm("install", chart, "--wait", "--wait-for-jobs", *flags(own, IMAGE, f"image.tag={earlier}"))
         r.login = r.login or [f"--user=root:{r.secret('etcd-root-password')}"]
         r.await_record()
         check(earlier)
