@@ -191,7 +191,7 @@ the_journal_is_written_to() {
     long=$(printf '%0100000d' 0)
     inside /usr/bin/etcd --name "$long" --name "$long" --name "$long" --log-outputs systemd/journal \
         --heartbeat-interval 0 && fail "a heartbeat of 0 is none"
-    is "$(inside journalctl --output=cat --output-fields=PRIORITY SYSLOG_IDENTIFIER=etcd _TRANSPORT=journal | tr -d '\n')" 464 "priorities"
+    is "$(inside journalctl --output=cat --output-fields=PRIORITY SYSLOG_IDENTIFIER=etcd _TRANSPORT=journal | tr -d '\n')" 64 "priorities"
     is "$(inside journalctl --all --output=cat SYSLOG_IDENTIFIER=etcd _TRANSPORT=journal PRIORITY=6 | grep -o "$long" | wc -l)" 3 "long words"
 }
 

@@ -102,6 +102,8 @@ def test_last_release(host, programs, native):
         member.run(settings)
 
     ask, install = Section("upgrade.md", "Upgrade the Debian package").blocks
+    # While the command waits, it prints why.
+    ask = Block(ask.text, "…" + ask.output)
     go_back = Section("upgrade.md", "Go back to an earlier version").quote("apt install --allow-downgrades ./quorate_OLD-VERSION_amd64.deb")
     for stage, command, deb in [("upgraded", install, later), ("rolled-back", go_back, earlier)]:
         version = host.run("dpkg-deb", "--field", deb, "Version").stdout.strip().replace("~", "-")
