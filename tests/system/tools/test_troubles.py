@@ -99,8 +99,12 @@ def test_full(cluster: Patient, size: int, key: str) -> None:
     """The doctor's fix makes a full database take writes again."""
     cluster.start(size, f"quota-backend-bytes={QUOTA}")
     fill(cluster, QUOTA, key.format)
-    cluster.cure("alarm-nospace", 2)
+    cluster.follow(cluster.await_finding("alarm-nospace", 2).steps(r"\w+ alarm-nospace:"))
     cluster.ctl("put", "key", "value")
+
+    # `compaction --physical` waits for only one member. Another may have defragmented too early, and kept a part of the burst.
+    cluster.ctl("defrag", "--cluster")
+    cluster.await_health()
 
 
 def test_nearly_full(cluster: Patient) -> None:
