@@ -91,6 +91,8 @@ def test_rendered(r: Release) -> None:
     assert r.ctl("get", "--prefix", "drill/") == keys
 
     apply("recover.pod=")
+    # A pod that the rollout replaces could get a new volume, and fill it before the other pods are killed.
+    r.await_rollout()
     r.lose_volumes(0, 1, 2)
     apply()
     r.await_forbidden_founding(0)
