@@ -7,7 +7,8 @@
 set -euo pipefail
 commit=$1 first=$(realpath "$2")
 cd "$(dirname "$0")/.."
-PATH=$(realpath -e "${CARGO_TARGET_DIR:-target}/tools/rust/bin"):$PATH
+RUSTUP_TOOLCHAIN=$(<packaging/rust-version)
+export RUSTUP_TOOLCHAIN
 
 dir=$(realpath -m "${CARGO_TARGET_DIR:-target}/reproducible")
 second=$dir/second/with-a-longer-path

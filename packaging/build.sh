@@ -54,9 +54,10 @@ out=$(cd "$out" && pwd)
 # Sets the variables for $architecture. Only the names of the foreign results have a suffix.
 select_toolchain() {
     local suffix='' cross=''
-    triple=$(rustc --print host-tuple) compiler=gcc
+    # The distribution's compiler, because the SBOM names the packages of its libraries. A plain gcc may be another one.
+    triple=${TRIPLES[$architecture]} compiler=${TRIPLES[$architecture]/-unknown/}-gcc
     if [ "$architecture" != "$native" ]; then
-        triple=${TRIPLES[$architecture]} compiler=$cross_compiler suffix=-$architecture cross=-$architecture-cross
+        suffix=-$architecture cross=-$architecture-cross
     fi
     bin=$out/bin$suffix sbom=$out/quorate-$version$suffix.cdx.json
     # Debian packages whose libraries are linked statically.
@@ -83,7 +84,7 @@ programs() {
         cflags+=" -ffile-prefix-map=$mapping"
     done
     # With --target, RUSTFLAGS does not apply to build scripts and macros.
-    RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 \
+    env RUSTFLAGS="$rustflags" "CC_${triple//-/_}=$compiler" CFLAGS="$cflags" CARGO_INCREMENTAL=0 \
         cargo build --profile dist --locked --target "$triple" --package quorate
     install -D "$target/$triple/dist/quorate" "$bin/quorate"
     "$here/sbom.py" "$triple" "${linked[@]}" >"$sbom"

@@ -14,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 out=$target/programs
-PATH=$target/tools/go/bin:$target/tools/cargo-fuzz/bin:$PATH
+PATH=$target/tools/cargo-fuzz/bin:$PATH
 
 # CONTRIBUTING.md says when this moves.
 LAST_RELEASE=49f09642
@@ -41,6 +41,9 @@ part_kit() {
 
 part_clients() {
     local tests
+    # `certificates` must judge as etcd's release does, so these programs have the oracles' Go.
+    local -x GOTOOLCHAIN
+    GOTOOLCHAIN=go$(<tests/conformance/go-version)
     CGO_ENABLED=0 go -C tests/conformance build -o "$out/bin" ./drill ./mix ./once
     CGO_ENABLED=0 go -C tests/conformance/certificates build -o "$out/bin" .
 
@@ -67,8 +70,9 @@ part_previous() {
     rm -rf "$source"
     git clone --quiet --no-checkout . "$source"
     git -C "$source" checkout --quiet --detach $LAST_RELEASE
+    # That release's script takes the first gcc for the distribution's.
     CARGO_PROFILE_DIST_OPT_LEVEL=0 CARGO_PROFILE_DIST_LTO=off CARGO_PROFILE_DIST_CODEGEN_UNITS=16 CARGO_TARGET_DIR=$source/target \
-        "$source/packaging/build.sh" --native "$out/previous"
+        PATH=$(dirname "$(command -v cargo)"):/usr/bin:$PATH "$source/packaging/build.sh" --native "$out/previous"
     echo $LAST_RELEASE >"$out/previous/commit"
     rm -rf "$source"
 }
@@ -78,14 +82,13 @@ part_packages() {
     local commit
     [ -z "$(git status --porcelain -- ':!.ci/results' ':!tests/conformance/results.md')" ] ||
         fail "the packages must name their commit; commit your changes first"
-    [ -x "$target/tools/rust/bin/cargo" ] || fail "the compiler of the release is missing; run tests/setup.sh packages"
     if [ ! -f "$out/packages.commit" ] || [ "$(.ci/product "$(<"$out/packages.commit")")" != "$(.ci/product HEAD)" ]; then
         commit=$(git rev-parse HEAD)
         rm -f "$out/packages.commit"
         # Some crates, such as age, embed the commit's date. Cargo would keep an earlier one, and a second build would differ.
         rm -rf "$target"/*-linux-gnu/dist
         # Without PROTOC, the build of the crate raft may execute a prebuilt protoc from another crate.
-        PROTOC=protoc PATH=$target/tools/rust/bin:$PATH packaging/build.sh "$out/packages"
+        PROTOC=protoc RUSTUP_TOOLCHAIN=$(<packaging/rust-version) packaging/build.sh "$out/packages"
         echo "$commit" >"$out/packages.commit"
     fi
     # The drills resolve symbolic links, and the program would lose its name.

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Installs the prerequisites and oracles of the tests, on Debian 12 or Ubuntu 24.04 and later. It needs cargo and micromamba, and root
-# or sudo. The distribution's packages go to the system, Go etcd to target/oracle, and the rest to target/tools.
+# Installs the prerequisites and oracles of the tests, on Debian 12 or Ubuntu 24.04 and later. It needs rustup, Go, Python, micromamba,
+# and root or sudo. The distribution's packages go to the system, Go etcd to target/oracle, and the rest to target/tools.
 #
 #   setup.sh [PART...]   all parts by default. system/groups.toml names those of each group, and each is a function below.
 set -euo pipefail
@@ -9,8 +9,7 @@ tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/tools")
 
 # conda-forge has the nodes' programs. Only the API server talks to etcd, so it is built in the newest release.
 KUBERNETES=1.34.3 API_SERVER=1.37.3
-# conda-forge has this compiler with the libraries for both architectures.
-RELEASE_RUST=$(<packaging/rust-version)
+RELEASE_RUST=$(<packaging/rust-version) PYTHON=python$(<.python-version)
 
 fail() {
     echo "setup: $*" >&2
@@ -50,8 +49,9 @@ from_conda() {
 }
 
 from_pip() {
-    /usr/bin/python3 -m venv "$1"
-    timeout 600 "$1/bin/pip" install -q --no-input "${@:2}"
+    command -v "$2" >/dev/null || fail "install $2, which runs the tests"
+    "$2" -m venv "$1"
+    timeout 600 "$1/bin/pip" install -q --no-input "${@:3}"
 }
 
 from_npm() { PATH=$tools/node/bin:$PATH timeout 600 npm install --loglevel error --no-save --ignore-scripts --no-audit --prefix "$@"; }
@@ -69,7 +69,7 @@ from_archive() (
 python_environment() {
     local requirements
     mapfile -t requirements < <(grep -v '^#' "$2")
-    provide "$1" from_pip "${requirements[@]}"
+    provide "$1" from_pip "$PYTHON" "${requirements[@]}"
 }
 
 # Changes into a writable copy of a Go module, so that its go.mod can be edited.
@@ -142,15 +142,18 @@ link_chromium() {
 
 # Every system test needs this part, so it is always installed.
 part_runner() {
-    distribution age ca-certificates curl dnsmasq-base faketime git iproute2 jq make nftables openssl procps python3-venv strace tini zstd
+    distribution age ca-certificates curl dnsmasq-base faketime git iproute2 jq make nftables openssl procps strace tini zstd
     python_environment python tests/system/requirements.txt
 }
 
-release_rust() { provide rust from_conda --no-deps "rust=$RELEASE_RUST" rust-std-{aarch64,x86_64}"-unknown-linux-gnu=$RELEASE_RUST"; }
+# Unlike `rustup toolchain install`, these commands use the network only if something is missing.
+release_rust() {
+    rustup run --install "$RELEASE_RUST" rustc --version
+    rustup component add --toolchain "$RELEASE_RUST" "$@"
+}
 
 part_linters() {
-    release_rust
-    part_go
+    release_rust clippy rustfmt
     provide linters from_conda ruff=0.16.9 shellcheck=0.11.0 actionlint=1.7.12 helm-docs=1.14.2 cargo-deny=0.19.0
     provide node from_conda nodejs=26
     provide script-linters from_npm typescript@7.1.2 eslint@10.17.0 @eslint/js@10.0.1
@@ -158,46 +161,22 @@ part_linters() {
 
 part_models() { distribution spin; }
 
-# The compilers' dependencies are a C compiler and C libraries, which this machine has already.
-part_oldest-rust() {
-    local version
-    version=$(awk -F '"' '/^rust-version/ { print $2 }' Cargo.toml)
-    provide oldest-rust from_conda --no-deps "rust=$version" "rust-std-$(uname -m)-unknown-linux-gnu=$version"
-}
-
 part_packages() {
     distribution protobuf-compiler tzdata gcc-aarch64-linux-gnu libc6-dev-arm64-cross
-    release_rust
-}
-
-part_go() {
-    local wanted
-    wanted=$(awk '$1 == "go" { print $2 }' tests/conformance/go.mod)
-    if ! dpkg --compare-versions "$(go env GOVERSION 2>/dev/null | sed s/^go//)" ge "$wanted"; then
-        provide go from_conda "go-nocgo=${wanted%.*}"
-        hash -r
-    fi
+    release_rust rust-std-{aarch64,x86_64}-unknown-linux-gnu
 }
 
 # For the clients and the fuzzers that tests/build.sh compiles.
 part_compilers() {
-    part_go
     distribution g++ libprotobuf-dev protobuf-compiler
     provide cargo-fuzz from_cargo cargo-fuzz@0.13.1
 }
 
-part_etcd() {
-    part_go
-    tests/conformance/oracles.sh
-}
+part_etcd() { tests/conformance/oracles.sh; }
 
-part_etcd-suites() {
-    part_go
-    tests/conformance/oracles.sh {common,e2e}{,-proxy} robustness
-}
+part_etcd-suites() { tests/conformance/oracles.sh {common,e2e}{,-proxy} robustness; }
 
 part_api-server() {
-    part_go
     provide api-server build_api_server $API_SERVER $KUBERNETES
     provide api-server-1.34 from_conda --no-deps kubernetes-{server,client}=$KUBERNETES
 }
@@ -235,7 +214,6 @@ part_machine() {
 }
 
 part_nodes() {
-    part_go
     distribution busybox containernetworking-plugins iptables kmod
     [ -d /proc/sys/net/bridge ] || as_root modprobe br_netfilter
     command -v containerd >/dev/null || distribution containerd
@@ -261,5 +239,4 @@ for part; do
 done
 
 mkdir -p "$tools"
-PATH=$tools/go/bin:$PATH
 for part in runner "$@"; do "part_$part"; done

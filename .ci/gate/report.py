@@ -23,7 +23,7 @@ COMPATIBILITY = ("comparisons", "clients", "e2e", "robustness")
 REPEAT_IT = """\
 ## Repeat it
 
-Run `.ci/run release` as root, on a Debian or Ubuntu with cargo and micromamba. It installs what the tests need.
+Run `.ci/run release` as root, on a Debian or Ubuntu with rustup, Go, Python and micromamba. It installs what the tests need.
 Delete `.ci/results` first, because it leaves out the groups that have passed."""
 
 

@@ -45,7 +45,7 @@ class Result:
     tests: dict[str, Test] = field(default_factory=dict)
 
     @staticmethod
-    def load(group: str) -> "Result | None":
+    def load(group: str) -> Result | None:
         path = DIRECTORY / f"{group}.json"
         if not path.exists():
             return None

@@ -25,6 +25,10 @@ out=$(cd "$out" && pwd)
 exec 9<"$out"
 flock 9
 
+# etcd's release is built with this Go, whose standard library decides a part of its behaviour. Go downloads it.
+GOTOOLCHAIN=go$(<"$here/go-version")
+export GOTOOLCHAIN
+
 say() { echo "oracles: $*"; }
 
 # compile NAME MODULE PACKAGE GO-COMMAND...: builds NAME from the release that MODULE/go.mod pins, unless it is up to date.

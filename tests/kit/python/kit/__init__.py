@@ -10,19 +10,17 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import IO, TypeVar
+from typing import IO
 
 # The longest wait for any condition, in seconds.
 PATIENCE = 90
-
-T = TypeVar("T")
 
 
 class Failure(Exception):
     pass
 
 
-def until(what: str, holds: Callable[[], T], seconds: float = PATIENCE) -> T:
+def until[T](what: str, holds: Callable[[], T], seconds: float = PATIENCE) -> T:
     """Waits until `holds` returns a true value, and returns that value."""
     begun = time.monotonic()
     while True:

@@ -12,7 +12,7 @@ from . import PATIENCE, Exact, Failure, certificates
 
 
 class Member:
-    def __init__(self, cluster: "Cluster", number: int) -> None:
+    def __init__(self, cluster: Cluster, number: int) -> None:
         self.name, self.program, self.host = f"m{number}", cluster.program, f"127.0.{cluster.number}.{number}"
         self.data, self.log = cluster.directory / self.name, cluster.directory / f"{self.name}.log"
         self.url, self.peer_url = (f"{cluster.scheme}://{self.host}:{port}" for port in (2379, 2380))

@@ -40,7 +40,7 @@ class Ledger:
             self.acknowledged.append(Write(number, begun, time.monotonic()))
 
     @contextlib.contextmanager
-    def writing(self, pause_seconds: float = 0.02, at_once: int = 1) -> Iterator["Ledger"]:
+    def writing(self, pause_seconds: float = 0.02, at_once: int = 1) -> Iterator[Ledger]:
         """Writes 0, 1, 2 and so on in the background, until the block ends."""
         ended = threading.Event()
         turn = threading.Lock()

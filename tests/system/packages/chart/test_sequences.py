@@ -31,7 +31,7 @@ class Revision:
     is_complete: bool = False
     number: int = 0
 
-    def adding(self, *values: str, **changes) -> "Revision":
+    def adding(self, *values: str, **changes) -> Revision:
         return replace(self, values=self.values + values, **changes)
 
 
