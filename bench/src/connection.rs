@@ -443,7 +443,9 @@ fn parse(head: &[u8]) -> (usize, u8, u8, u32) {
 
 fn value_of(settings: &[u8], id: u16) -> Option<u32> {
     settings
-        .chunks_exact(6)
+        .as_chunks::<6>()
+        .0
+        .iter()
         .filter(|entry| entry[..2] == id.to_be_bytes())
         .map(|entry| u32::from_be_bytes([entry[2], entry[3], entry[4], entry[5]]))
         .next_back()

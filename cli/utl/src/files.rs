@@ -44,7 +44,7 @@ pub fn clean(path: &Path) -> PathBuf {
             _ => clean.push(part),
         }
     }
-    if clean.as_os_str().is_empty() { PathBuf::from(".") } else { clean }
+    if clean.is_empty() { PathBuf::from(".") } else { clean }
 }
 
 /// # Errors

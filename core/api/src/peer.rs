@@ -183,7 +183,7 @@ pub fn hash_kv(hash: HashKv, cluster_id: u64) -> HttpResponse {
 pub fn hash_refusal(reject: Reject) -> &'static str {
     // Peers get the error text without the `etcdserver: ` prefix that clients see.
     let (_, message) = state::status(&reject);
-    message.strip_prefix("etcdserver: ").unwrap_or(message)
+    message.trim_prefix("etcdserver: ")
 }
 
 /// Builds the response to `GET /downgrade/enabled`. `enabled` holds the error text if the linearizable read failed.

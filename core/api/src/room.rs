@@ -143,8 +143,8 @@ impl Room {
     }
 
     fn release_while(&mut self, has_ended: impl Fn(&Reservation) -> bool) {
-        while self.reservations.front().is_some_and(&has_ended)
-            && let Some(Reservation { prefix, bytes, .. }) = self.reservations.pop_front()
+        while let Some(Reservation { prefix, bytes, .. }) =
+            self.reservations.pop_front_if(|first| has_ended(first))
         {
             if let Entry::Occupied(mut reserved) = self.reserved.entry(prefix) {
                 *reserved.get_mut() -= bytes;

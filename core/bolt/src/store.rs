@@ -294,7 +294,7 @@ impl Store {
 /// The directory that holds `path`.
 fn parent(path: &Path) -> &Path {
     match path.parent() {
-        Some(dir) if !dir.as_os_str().is_empty() => dir,
+        Some(dir) if !dir.is_empty() => dir,
         _ => Path::new("."),
     }
 }

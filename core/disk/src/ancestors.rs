@@ -9,7 +9,7 @@ use std::{io, path::Path};
 
 /// The directory that holds `path`. For a relative path with one component, this is the working directory.
 pub fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    path.parent().filter(|parent| !parent.is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Syncs up to `levels` directories above `dir`, nearest first.

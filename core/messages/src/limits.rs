@@ -118,7 +118,7 @@ impl FromStr for Size {
         }
 
         let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-        let unit = text[number.len()..].strip_suffix(['b', 'B']).unwrap_or(&text[number.len()..]);
+        let unit = text[number.len()..].trim_suffix(['b', 'B']);
         let is_named = |(name, _): &&(&str, u64)| name[..name.len() - 1].eq_ignore_ascii_case(unit);
         let (_, factor) = UNITS.iter().find(is_named).ok_or(Invalid::Size)?;
 

@@ -26,7 +26,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, ListError> {
     }
 
     let text = text.replace("\r\n", "\n");
-    let text = text.strip_suffix('\r').unwrap_or(&text);
+    let text = text.trim_suffix('\r');
     let record = text.trim_start_matches('\n');
     if record.is_empty() {
         return Err(ListError::Blank);

@@ -76,7 +76,7 @@ impl Url {
     /// Host without brackets or port; empty if absent.
     pub fn host(&self) -> &str {
         let (host, _) = self.split_authority();
-        host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+        host.strip_circumfix('[', ']').unwrap_or(host)
     }
 
     /// Port as written; empty if absent.

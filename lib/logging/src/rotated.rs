@@ -157,7 +157,7 @@ impl Backups {
     fn of(path: &Path) -> Backups {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let (stem, ending) = name.split_at(name.rfind('.').unwrap_or(name.len()));
-        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let directory = path.parent().filter(|parent| !parent.is_empty());
         Backups {
             directory: directory.unwrap_or(Path::new(".")).to_path_buf(),
             prefix: format!("{stem}-"),
@@ -173,9 +173,8 @@ impl Backups {
 
     /// Parses the time in a backup's name. The time is read as UTC even if it was written as local time.
     fn time_in(&self, name: &str) -> Option<Timestamp> {
-        let name = name.strip_suffix(COMPRESSED).unwrap_or(name);
-        let (time, milliseconds) =
-            name.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)?.rsplit_once('.')?;
+        let name = name.trim_suffix(COMPRESSED);
+        let (time, milliseconds) = name.strip_circumfix(&self.prefix, &self.suffix)?.rsplit_once('.')?;
         if milliseconds.len() != 3 {
             return None;
         }

@@ -121,7 +121,7 @@ impl<'a> Line<'a> {
 /// The file's name and its directory. For a file directly in `src`, the crate's directory stands in for `src`.
 fn short_path(path: &str) -> String {
     let Some((directories, file)) = path.rsplit_once('/') else { return path.to_owned() };
-    let directories = directories.strip_suffix("/src").unwrap_or(directories);
+    let directories = directories.trim_suffix("/src");
     format!("{}/{file}", directories.rsplit('/').next().unwrap_or_default())
 }
 

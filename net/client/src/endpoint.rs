@@ -41,7 +41,7 @@ impl Endpoint {
         if let Some((scheme, rest)) = text.split_once(':')
             && (scheme == "unix" || scheme == "unixs")
         {
-            let path = rest.strip_prefix("//").unwrap_or(rest);
+            let path = rest.trim_prefix("//");
             let name = path.trim_end_matches('/').rsplit('/').next().unwrap_or(path);
             let security = if scheme == "unixs" { Security::Required } else { Security::IfConfigured };
             return Endpoint {
@@ -78,7 +78,7 @@ impl Endpoint {
             Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
             _ => name,
         };
-        host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+        host.strip_circumfix('[', ']').unwrap_or(host)
     }
 }
 

@@ -204,7 +204,7 @@ impl Socket {
 
     /// Continues the open frame, or else sends a whole line as one message.
     pub(crate) fn send(&mut self, text: &[u8]) {
-        let text = text.strip_suffix(b"\n").unwrap_or(text);
+        let text = text.trim_suffix(b"\n");
         if self.frame_left == 0 {
             if text.is_empty() || self.is_closed {
                 return;

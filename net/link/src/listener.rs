@@ -132,7 +132,7 @@ impl Drop for Listener {
 pub fn bind_host_port(address: &str) -> io::Result<TcpListener> {
     let (host, port) = address.rsplit_once(':').ok_or_else(|| io::Error::other("missing port in address"))?;
     let port: u16 = port.parse().map_err(|_| io::Error::other("invalid port"))?;
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let host = host.strip_circumfix('[', ']').unwrap_or(host);
 
     let found = (if host.is_empty() { "::" } else { host }, port).to_socket_addrs()?;
     bind_port(found.min_by_key(SocketAddr::is_ipv6).ok_or(io::ErrorKind::AddrNotAvailable)?, false)

@@ -10,7 +10,7 @@ const DEFAULT_PORT: u16 = 443;
 pub(crate) fn uri(target: &str) -> String {
     match target.split_once(':') {
         Some(("unix", _)) => target.to_owned(),
-        Some(("unix-abstract", name)) => format!("unix:\0{}", name.strip_prefix("//").unwrap_or(name)),
+        Some(("unix-abstract", name)) => format!("unix:\0{}", name.trim_prefix("//")),
         Some(("dns" | "passthrough", rest)) => {
             let path =
                 rest.strip_prefix("//").and_then(|rest| rest.split_once('/')).map_or(rest, |(_, path)| path);

@@ -67,7 +67,7 @@ fn precondition_error(
     to: MemberId,
     identity: &Identity,
 ) -> PostError {
-    let line = text.strip_suffix('\n').unwrap_or(text);
+    let line = text.trim_suffix('\n');
     if line == Incompatible::Version.to_string() {
         throttled!(
             identity.throttle,

@@ -107,7 +107,7 @@ impl Histogram {
         self.counts[bucket].fetch_add(count, Relaxed);
         let add = |bits: u64| Some((f64::from_bits(bits) + value * count as f64).to_bits());
         // This cannot fail, because the closure always returns `Some`.
-        _ = self.sum.fetch_update(Relaxed, Relaxed, add);
+        _ = self.sum.try_update(Relaxed, Relaxed, add);
     }
 
     /// Records a duration in seconds.

@@ -18,7 +18,7 @@ const NO_PEM: &str = "tls: failed to find any PEM data in certificate input";
 pub(crate) fn key_pair(pair: &KeyPairFiles, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
     let certificate_file = pair.certificate.display();
     let key_file = pair.key.display();
-    if pair.certificate.as_os_str().is_empty() || pair.key.as_os_str().is_empty() {
+    if pair.certificate.is_empty() || pair.key.is_empty() {
         return Err(format!(
             "KeyFile and CertFile must both be present[key: {key_file}, cert: {certificate_file}]"
         ));

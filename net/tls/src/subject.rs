@@ -64,7 +64,7 @@ impl Subject {
     }
 
     fn matches_name(&self, name: &str) -> bool {
-        let name = name.strip_suffix('.').unwrap_or(name);
+        let name = name.trim_suffix('.');
         self.hosts.iter().any(|host| match host.strip_prefix('*') {
             Some(domain) if domain.starts_with('.') => name.ends_with(domain),
             _ => host == name,

@@ -100,7 +100,7 @@ impl Session {
 
     #[must_use]
     pub fn has_secret(&self) -> bool {
-        !self.secret_file.as_os_str().is_empty()
+        !self.secret_file.is_empty()
     }
 
     /// Returns a session for requests to peer URLs. With `--secret-file` it uses the peer CA, which differs from the

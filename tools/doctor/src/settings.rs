@@ -70,7 +70,7 @@ impl Process {
     fn locate(&self, path: &Path) -> PathBuf {
         match (&self.folder, path.strip_prefix("/")) {
             (Some(folder), Ok(rest)) => folder.join("root").join(rest),
-            (Some(folder), Err(_)) if !path.as_os_str().is_empty() => folder.join("cwd").join(path),
+            (Some(folder), Err(_)) if !path.is_empty() => folder.join("cwd").join(path),
             _ => path.to_owned(),
         }
     }

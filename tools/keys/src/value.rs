@@ -108,6 +108,6 @@ impl Value {
         if bytes.is_empty() {
             return Vec::new();
         }
-        bytes.strip_suffix(b"\n").unwrap_or(bytes).splitn(count, |byte| *byte == b'\n').map(line).collect()
+        bytes.trim_suffix(b"\n").splitn(count, |byte| *byte == b'\n').map(line).collect()
     }
 }

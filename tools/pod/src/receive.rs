@@ -18,7 +18,7 @@ pub fn run(output: &str) -> Outcome {
         return Err(Failure::new(exit::BAD_ARGS, cause));
     }
 
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = path.parent().filter(|dir| !dir.is_empty()).unwrap_or(Path::new("."));
     let received = Scratch::new(dir).map_err(failed)?;
     let mut input = io::stdin().lock();
     while let piece @ [_, ..] = input.fill_buf().map_err(|error| failed(os_error(&error)))? {

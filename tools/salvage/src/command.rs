@@ -64,7 +64,7 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     let unwritten = |error: &dyn Display| {
         Failure::new(exit::ERROR, format!("{} was not written: {error}", output.display()))
     };
-    let dir = output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = output.parent().filter(|dir| !dir.is_empty()).unwrap_or(Path::new("."));
     let scratch = Scratch::new(dir).map_err(|error| unwritten(&error))?;
 
     let pages = Pages::open(&RealDisk, input).map_err(exit::with(exit::ERROR))?;

@@ -50,7 +50,7 @@ impl Staged {
 }
 
 fn directory(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    path.parent().filter(|parent| !parent.is_empty()).unwrap_or(Path::new("."))
 }
 
 pub fn unwritten(path: &Path) -> impl FnOnce(io::Error) -> Failure {

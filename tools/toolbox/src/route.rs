@@ -52,7 +52,7 @@ fn takes_value(arg: &[u8]) -> bool {
     }
 
     // A member's flags may have one dash or two.
-    let name = name.strip_prefix(b"-").unwrap_or(name);
+    let name = name.trim_prefix(b"-");
     if let Some(row) = config::flags::table::flags().find(|row| row.name.as_bytes() == name) {
         return !row.kind.is_bool();
     }

@@ -130,8 +130,8 @@ impl Member {
     /// Hands the committer the closed batches whose entries are durable in the WAL.
     pub(super) fn release_batches(&mut self, out: &mut Outputs) {
         let persisted = self.consensus.node().persisted_index();
-        while self.batches.unlogged.front().is_some_and(|(index, _)| *index <= persisted) {
-            out.commit.extend(self.batches.unlogged.pop_front().map(|(_, batch)| batch));
+        while let Some((_, batch)) = self.batches.unlogged.pop_front_if(|(index, _)| *index <= persisted) {
+            out.commit.push(batch);
         }
     }
 

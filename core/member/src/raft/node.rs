@@ -375,8 +375,7 @@ impl Node {
             self.raw.on_persist_ready(number);
         }
 
-        while self.held.front().is_some_and(|held| held.job <= number) {
-            let held = self.held.pop_front().expect("front was there");
+        while let Some(held) = self.held.pop_front_if(|held| held.job <= number) {
             self.released.extend(held.messages);
         }
 

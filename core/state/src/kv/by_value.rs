@@ -45,9 +45,8 @@ impl Summary {
 fn shared_len(a: &[u8], b: &[u8]) -> usize {
     // Blocks compare faster than single bytes.
     const BLOCK_BYTES: usize = 64;
-    let blocks =
-        a.chunks_exact(BLOCK_BYTES).zip(b.chunks_exact(BLOCK_BYTES)).take_while(|(a, b)| a == b).count();
-    let start = blocks * BLOCK_BYTES;
+    let blocks = a.as_chunks::<BLOCK_BYTES>().0.iter().zip(b.as_chunks::<BLOCK_BYTES>().0);
+    let start = blocks.take_while(|(a, b)| a == b).count() * BLOCK_BYTES;
     start + a[start..].iter().zip(&b[start..]).take_while(|(a, b)| a == b).count()
 }
 

@@ -286,7 +286,7 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
 /// Logs the cause of a 412 response.
 fn explain_refusal(cx: &mut Context, id: MemberId, head: &ResponseHead, text: &[u8]) -> OpenError {
     let text = String::from_utf8_lossy(text);
-    let line = text.strip_suffix('\n').unwrap_or(&text);
+    let line = text.trim_suffix('\n');
 
     if line == Incompatible::Version.to_string() {
         throttled!(

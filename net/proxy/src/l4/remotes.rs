@@ -138,7 +138,7 @@ impl Remotes {
         // If there are weighted members, the unweighted ones share 1 % of the connections.
         if weighted.is_empty() || (!unweighted.is_empty() && random_below(100) == 1) {
             let mut picked = None;
-            let _ = self.next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |next| {
+            let _ = self.next.try_update(Ordering::Relaxed, Ordering::Relaxed, |next| {
                 let mut round = (next..self.all.len()).chain(0..next);
                 picked =
                     round.find(|at| unweighted.iter().any(|remote| std::ptr::eq(*remote, &self.all[*at])));

@@ -48,7 +48,7 @@ pub fn fingerprint_in(common_name: &str) -> Option<(Port, &str)> {
 /// # Errors
 /// A certificate cannot list `host`.
 pub fn check_host(host: &str) -> Result<(), String> {
-    match ServerName::try_from(host.strip_prefix("*.").unwrap_or(host)) {
+    match ServerName::try_from(host.trim_prefix("*.")) {
         Ok(_) => Ok(()),
         Err(_) => {
             Err(format!("{host:?} is neither a DNS name nor an IP address; leave out any scheme and port"))

@@ -110,8 +110,7 @@ impl NameConstraints {
 impl Subtree {
     fn parse(tag: u8, bytes: &[u8]) -> Result<Subtree, String> {
         let text = name::ascii(bytes);
-        let domain =
-            text.clone().filter(|text| text != "." && is_domain(text.strip_prefix('.').unwrap_or(text)));
+        let domain = text.clone().filter(|text| text != "." && is_domain(text.trim_prefix('.')));
         let invalid = |kind| format!("x509: failed to parse {kind} constraint {}", quote(bytes));
 
         let (kind, subtree) = match tag {

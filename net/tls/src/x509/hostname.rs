@@ -11,7 +11,7 @@ const NAMES_COUNTED_MIN: usize = 100;
 
 pub(crate) fn verify(certificate: &Certificate, host: &str) -> Result<(), String> {
     let names = &certificate.extensions.names;
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let bare = host.strip_circumfix('[', ']').unwrap_or(host);
     let address = bare.parse::<IpAddr>().ok();
     let addresses = || names.addresses.iter().map(IpAddr::to_canonical);
 
@@ -54,7 +54,7 @@ fn matches(pattern: &str, host: &str) -> bool {
         return !matches!(host, "" | ".");
     }
 
-    let host = host.strip_suffix('.').unwrap_or(host);
+    let host = host.trim_suffix('.');
     if !host.split('.').all(is_label) {
         return false;
     }

@@ -76,7 +76,7 @@ fn ucs2(bytes: &[u8]) -> Option<String> {
         0xfdd0..=0xfdef | 0xfffe.. => None,
         unit => char::from_u32(unit.into()),
     };
-    bytes.strip_suffix(&[0, 0]).unwrap_or(bytes).chunks(2).map(character).collect()
+    bytes.trim_suffix(&[0, 0]).chunks(2).map(character).collect()
 }
 
 pub(super) fn ascii(bytes: &[u8]) -> Option<String> {

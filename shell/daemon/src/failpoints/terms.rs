@@ -84,7 +84,7 @@ impl Term {
             Some((name, rest)) => (name, rest.strip_suffix(')')?),
             None => (text, ""),
         };
-        let quoted = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+        let quoted = value.strip_circumfix('"', '"');
         let plain = value.is_empty() || value.parse::<i64>().is_ok() || matches!(value, "true" | "false");
         if quoted.is_none() && !plain {
             return None;

@@ -42,7 +42,7 @@ fn quoted(line: &str) -> String {
 
 /// Splits a line at commas, and at white space between URLs. Drops the brackets and dashes of a JSON or YAML list.
 fn entries(line: &str) -> Vec<&str> {
-    let line = line.strip_prefix("- ").unwrap_or(line);
+    let line = line.trim_prefix("- ");
     let mut entries = Vec::new();
     for part in line.trim_start_matches('[').trim_end_matches(']').split(',').map(str::trim) {
         match part.matches("://").count() {

@@ -45,7 +45,7 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
             format!("--output {output:?} must name a file that does not exist"),
         ));
     }
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = path.parent().filter(|dir| !dir.is_empty()).unwrap_or(Path::new("."));
     let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
 
     let wanted = options.replay.wanted(dir, interrupt)?;

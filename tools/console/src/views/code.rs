@@ -35,7 +35,7 @@ pub fn text(bytes: &[u8], split: fn(&str) -> Vec<Piece<'_>>) -> Markup {
         pre.code.numbered {
             @for text in lines.by_ref().take(LINES_MAX) {
                 span.line {
-                    @for (class, piece) in split(&printable(text.strip_suffix(b"\n").unwrap_or(text))) {
+                    @for (class, piece) in split(&printable(text.trim_suffix(b"\n"))) {
                         @if class.is_empty() || piece.is_empty() { (piece) } @else { span class=(class) { (piece) } }
                     }
                     "\n"

@@ -65,7 +65,7 @@ fn content(listing: &Listing) -> Markup {
 
 fn row(limit: &Limit) -> Markup {
     let class = if limit.refuses_new_keys() { "bad" } else { "live" };
-    let folder = limit.prefix.0.strip_suffix(b"*/").unwrap_or(&limit.prefix.0);
+    let folder = limit.prefix.0.trim_suffix(b"*/");
     html! {
         tr {
             td.grow {

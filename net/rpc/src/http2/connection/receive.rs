@@ -390,13 +390,11 @@ impl<T> Connection<T> {
             return Ok(());
         }
 
-        if !header.length.is_multiple_of(6) {
+        let (entries, []) = payload.as_chunks::<6>() else {
             return Err(Fatal::new(Code::FrameSize, "SETTINGS of a length no multiple of 6"));
-        }
-        for mut entry in payload.chunks_exact(6) {
-            let name = entry.get_u16();
-            let value = entry.get_u32();
-            self.setting(name, value)?;
+        };
+        for &[high, low, ref value @ ..] in entries {
+            self.setting(u16::from_be_bytes([high, low]), u32::from_be_bytes(*value))?;
         }
 
         self.peer.received = true;

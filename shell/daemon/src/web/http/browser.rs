@@ -69,7 +69,7 @@ fn is_private(request: &HttpRequest) -> bool {
 /// Browsers leave the default port out of an origin.
 fn without_default_port(origin: &str) -> &str {
     let port = if origin.starts_with("https:") { ":443" } else { ":80" };
-    origin.strip_suffix(port).unwrap_or(origin)
+    origin.trim_suffix(port)
 }
 
 pub fn without_port(host: &str) -> &str {
