@@ -223,8 +223,9 @@ impl Settings {
                 builder.with_bucket_name(bucket).build().map(boxed)
             }
             "gs" => {
-                let builder =
-                    GoogleCloudStorageBuilder::new().with_http_connector(connector).with_retry(retry);
+                // The library does not repeat a deletion that fails within a batch, and not every endpoint takes batches.
+                let builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
+                let builder = builder.with_http_connector(connector).with_retry(retry);
                 self.configure(builder, GoogleCloudStorageBuilder::with_config)
                     .with_bucket_name(bucket)
                     .build()

@@ -110,6 +110,22 @@ fn a_deletion_needs_no_bulk_request() {
     }
 }
 
+#[test]
+fn a_deletion_from_google_needs_no_batch() {
+    let (endpoint, heads) = serve(&[(204, b""), (404, b"")], None);
+    let variables = [
+        ("GOOGLE_BASE_URL", endpoint.as_str()),
+        ("GOOGLE_BEARER_TOKEN", "t"),
+        ("GOOGLE_ALLOW_HTTP", "true"),
+        ("GOOGLE_PROXY_URL", &endpoint),
+        ("GOOGLE_PROXY_EXCLUDES", "127.0.0.1"),
+    ];
+    with_cloud("gs", &variables, |store| store.delete("f", &["a".into(), "b".into()])).unwrap();
+    for head in heads {
+        assert!(head.starts_with("DELETE /bucket/"), "{head}");
+    }
+}
+
 /// Serves one empty listing with a new certificate for `name`, which it writes to `bundle`. Returns the endpoint.
 fn serve_self_signed(name: &str, bundle: &Path) -> String {
     let mut params = rcgen::CertificateParams::new([name.into()]).unwrap();
