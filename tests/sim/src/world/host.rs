@@ -49,6 +49,10 @@ pub struct Host {
     pub snapshots: u64,
     /// True if the responses to appends lose the fields that Go etcd does not set.
     pub answers_like_go: bool,
+    /// True if such a response has reached the leader's in-memory log since the last snapshot.
+    pub has_caught_up: bool,
+    /// Those of the snapshots that came after it had caught up.
+    pub relapses: u64,
     /// True if the file has been nearly full since the member followed.
     pub has_inherited_size: bool,
     /// True once the member has led with a nearly full database, and may rightly have refused writes.
@@ -77,6 +81,8 @@ impl Host {
             is_clone: false,
             snapshots: 0,
             answers_like_go: false,
+            has_caught_up: false,
+            relapses: 0,
             has_inherited_size: false,
             has_led_full: false,
         }

@@ -16,7 +16,7 @@ use crate::{
 use call::peer::{Request, RequestId};
 use disk::sim::Crash;
 use member::{
-    Fault, Notice, SnapshotJob,
+    Fault, Member, Notice, SnapshotJob,
     restart::{Bootstrap, Error, InitialMember, NewCluster, damaged::Ids},
 };
 use proto::raftpb::{self, MessageType};
@@ -220,11 +220,14 @@ impl World {
     }
 
     pub(super) fn send(&mut self, from: usize, mut message: raftpb::Message) {
+        let Some(to) = self.slot_of(message.receiver()) else { return };
         if self.hosts[from].answers_like_go && message.r#type() == MessageType::MsgAppResp {
             message.commit = None;
             message.context = None;
+            let term = |leader: &Member| leader.consensus().node().term_of(Index(message.index()));
+            self.hosts[from].has_caught_up |=
+                !message.reject() && self.env.member(to).and_then(term).is_some();
         }
-        let Some(to) = self.slot_of(message.receiver()) else { return };
         if self.hosts[from].is_clone {
             return self.env.fail(format!("the clone m{from} takes part in raft: {}", brief(&message)));
         }
@@ -310,7 +313,11 @@ impl World {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         self.snapshot_arrived(to, metadata.map_or(Index::ZERO, |metadata| metadata.raft_index()), is_wrong);
         let is_installing = self.env.member(to).is_some_and(|member| member.installing_index().is_some());
-        self.hosts[to].snapshots += u64::from(!is_installing);
+        if !is_installing {
+            let host = &mut self.hosts[to];
+            host.snapshots += 1;
+            host.relapses += u64::from(std::mem::take(&mut host.has_caught_up));
+        }
         let disk = self.env.machines[to].disk.clone();
         let request = self.env.open_snapshot(from, peer);
         match transfer::save(&disk, &boot::layout(), &message, &image) {

@@ -67,20 +67,21 @@ impl World {
 
         self.send_away(&round)?;
         let term = self.highest_term();
-        let before = self.hosts.get(round.slot).map_or(0, |host| host.snapshots);
+        if let Some(host) = self.hosts.get_mut(round.slot) {
+            (host.snapshots, host.relapses, host.has_caught_up) = (0, 0, false);
+        }
         self.bring_back(&round)?;
         let may_need_snapshot = self.may_need_snapshot(&round);
         self.await_return(&round)?;
 
         // A short disk is the one reason to drop the log after a snapshot before its receiver has caught up.
         let new_faults = self.highest_term() - term + u64::from(round.has(Hardship::ShortDisk));
-        // A Go follower that has caught up gets no WAL, so a run of lost messages is a new reason for a snapshot.
-        let may_fall_back =
-            round.has(Hardship::GoFollower) && self.plan.common.link_quality.lost_permille > 0;
-        let new_faults = new_faults + u64::from(may_fall_back);
+        // A Go follower that has caught up gets no WAL, so each run of lost messages is a new reason for a snapshot.
+        let is_lossy = self.plan.common.link_quality.lost_permille > 0;
+        let new_faults = new_faults + if is_lossy { self.hosts[round.slot].relapses } else { 0 };
 
         let allowed = u64::from(may_need_snapshot || self.highest_term() > first_term) + new_faults;
-        let snapshots = self.hosts[round.slot].snapshots - before;
+        let snapshots = self.hosts[round.slot].snapshots;
         if snapshots > allowed {
             return Err(format!("m{} has got {snapshots} snapshots with {:?}", round.slot, round.hardships));
         }
