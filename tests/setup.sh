@@ -214,7 +214,7 @@ part_machine() {
 }
 
 part_nodes() {
-    distribution busybox containernetworking-plugins iptables kmod
+    distribution busybox containernetworking-plugins iptables kmod python3
     [ -d /proc/sys/net/bridge ] || as_root modprobe br_netfilter
     command -v containerd >/dev/null || distribution containerd
     provide nodes from_conda kubernetes-{server,node,client}=$KUBERNETES kubernetes-helm=4.2 coredns

@@ -1,5 +1,6 @@
 // Generates certificates, and has etcd's own transport package judge them in handshakes on the loopback interface.
 //
+//	export GOTOOLCHAIN=go$(<../go-version)
 //	go run . >../../../net/tls/golden/verdicts.txt    records the verdicts for `cargo test -p tls`
 //	go run . -programs DIR                            compares them with those of DIR/etcd and DIR/etcdctl
 package main
