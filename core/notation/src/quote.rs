@@ -1,5 +1,7 @@
 //! Quotes strings as Go's `%q` does, and unquotes them.
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory as _};
+
 /// Formats a Go string literal. Printable characters are kept, and invalid UTF-8 becomes `\x..`.
 pub fn quote(text: impl AsRef<[u8]>) -> String {
     let text = text.as_ref();
@@ -58,9 +60,10 @@ pub fn is_print(c: char) -> bool {
     match c {
         ' '..='~' => true,
         c if c.is_ascii() => false,
-        // Rust's `escape_debug` agrees with Go on which characters are printable. However, it also escapes a combining
-        // mark at the start of a string, so put an `a` in front.
-        c => !format!("a{c}").escape_debug().skip(1).eq(c.escape_unicode()),
+        c => !matches!(
+            c.general_category_group(),
+            GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other
+        ),
     }
 }
 
@@ -154,6 +157,13 @@ mod tests {
         }
         assert_eq!(quote_list(&["a", "b c"]), r#"["a" "b c"]"#);
         assert_eq!(quote_list::<&str>(&[]), "[]");
+    }
+
+    /// Go's `strconv.IsPrint` gave these answers.
+    #[test]
+    fn each_category_is_printable_as_in_go() {
+        assert!("\u{939}\u{941}\u{93e}\u{20dd}\u{fe0f}\u{3164}\u{bd}\u{bf}\u{20ac}".chars().all(is_print));
+        assert!(!"\u{9f}\u{ad}\u{202e}\u{3000}\u{2029}\u{e000}\u{378}\u{ffff}".chars().any(is_print));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use std::fmt::Write as _;
 
+use notation::is_print;
 use serde_json::{Number, Value};
 
 /// Deeper collections go on one line, so that indentation cannot multiply the size of a hostile value further.
@@ -118,7 +119,7 @@ fn number(value: &Number) -> String {
 fn fits_literal(text: &str) -> bool {
     text.contains('\n')
         && text.contains(|c| c != '\n')
-        && text.split('\n').all(|line| !line.ends_with(' ') && line.chars().all(is_printable))
+        && text.split('\n').all(|line| !line.ends_with(' ') && line.chars().all(is_print))
 }
 
 fn literal(out: &mut String, text: &str, indent: usize) {
@@ -137,7 +138,7 @@ fn literal(out: &mut String, text: &str, indent: usize) {
 }
 
 fn scalar(text: &str) -> String {
-    if !text.chars().all(is_printable) || text.is_empty() || resembles_other_type(text) {
+    if !text.chars().all(is_print) || text.is_empty() || resembles_other_type(text) {
         quoted(text)
     } else if has_syntax(text) {
         format!("'{}'", text.replace('\'', "''"))
@@ -173,22 +174,12 @@ fn quoted(text: &str) -> String {
         let _ = match c {
             '"' | '\\' => write!(out, "\\{c}"),
             '\n' | '\r' | '\t' => write!(out, "{}", c.escape_default()),
-            _ if is_printable(c) => out.write_char(c),
+            _ if is_print(c) => out.write_char(c),
             ..='\u{ffff}' => write!(out, "\\u{:04X}", u32::from(c)),
             _ => write!(out, "\\U{:08X}", u32::from(c)),
         };
     }
     out + "\""
-}
-
-/// False for controls, format characters such as those that reverse text, separators other than the space, and
-/// unassigned code points.
-fn is_printable(c: char) -> bool {
-    if c.is_ascii() {
-        return !c.is_ascii_control();
-    }
-    // The standard library offers its table only this way. It also escapes a combining mark that begins a string.
-    String::from_iter(['a', c]).escape_debug().nth(1) == Some(c)
 }
 
 fn pad(out: &mut String, columns: usize) {
