@@ -15,9 +15,7 @@ fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("QUORATE_ETCD") {
         return path.into();
     }
-    // This test runs as target/PROFILE/deps/recorded-HASH.
-    let test = std::env::current_exe().expect("a path");
-    let path = test.parent().and_then(Path::parent).expect("two directories up").join("etcd");
+    let path = Path::new(env!("CARGO_BIN_EXE_recorded")).with_file_name("etcd");
     assert!(path.exists(), "{} is missing: build it first (cargo build -p etcd)", path.display());
     path
 }
