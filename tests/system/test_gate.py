@@ -35,6 +35,7 @@ def refusal(directory):
 def test_report(tmp_path):
     """The report refuses a group that is missing, has failed, or ran on other product code. It lists retries."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci", ignore=shutil.ignore_patterns("results"))
+    shutil.copy(ROOT / ".python-version", tmp_path)
     run(tmp_path, "git", "init").check_returncode()
     commit(tmp_path, "tests/system/groups.toml", GROUP)
     commit(tmp_path, "Cargo.toml", "")
@@ -60,7 +61,7 @@ def test_result(tmp_path, monkeypatch):
     monkeypatch.delenv("CARGO_TARGET_DIR", raising=False)
     for folder in (".ci", "tests/system/harness", "tests/kit"):
         shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("results"))
-    for name in (".gitignore", "tests/system/pytest.ini", "tests/system/skips.txt"):
+    for name in (".gitignore", ".python-version", "tests/system/pytest.ini", "tests/system/skips.txt"):
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "tests/setup.sh").symlink_to("/bin/true")
     run(tmp_path, "git", "init").check_returncode()
