@@ -119,6 +119,8 @@ struct World {
     has_lost_majority: bool,
     /// The kinds of message that a scenario keeps from arriving.
     lost_messages: Vec<raftpb::MessageType>,
+    /// True once no transfer breaks by chance. Such a break is a fault, and can cost the longest pause between snapshots.
+    have_faults_ended: bool,
     late_messages: scenarios::LateMessages,
     /// Set if an operator makes [`mistakes`]. It replaces the checks of the history.
     ledger: Option<mistakes::Ledger>,
@@ -244,6 +246,7 @@ impl World {
             calls_made: 0,
             has_lost_majority: false,
             lost_messages: Vec::new(),
+            have_faults_ended: false,
             late_messages: Default::default(),
             ledger: None,
             plan,

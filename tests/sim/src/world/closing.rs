@@ -18,6 +18,7 @@ const SEARCH_STEPS_MAX: u64 = 100_000;
 
 impl Closing for World {
     fn end_faults(&mut self) {
+        self.have_faults_ended = true;
         self.heal();
         if self.has_users() {
             // Tokens do not survive the final power loss, and the watchers and the last reads need none this way.

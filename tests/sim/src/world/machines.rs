@@ -294,7 +294,7 @@ impl World {
             || self.env.machines[to].process.is_none()
             || self.env.network.is_cut((from, to))
             || self.lost_messages.contains(&MessageType::MsgSnap)
-            || self.env.draw.percent(10);
+            || (self.env.draw.percent(10) && !self.have_faults_ended);
         let arrived = if broken { None } else { transfer.end().ok() };
         self.env.record(&[13, to as u64, u64::from(arrived.is_some())], || {
             format!("m{to} <- m{from} snapshot, whole: {}", arrived.is_some())
