@@ -4,6 +4,8 @@ import base64
 import contextlib
 import http.client
 import json
+import os
+import signal
 import subprocess
 import threading
 import time
@@ -199,6 +201,9 @@ class Release:
     def lose_volumes(self, *pods: int) -> None:
         """Deletes the claims and kills the pods, so that no member can wait or say goodbye."""
         before = self.pod_ids(*pods)
+        # The nodes kill the pods at different times, and a new pod must not meet a member that is about to die.
+        for pid in filter(None, [member_process(self, n) for n in pods]):
+            os.kill(pid, signal.SIGSTOP)
         self.kubectl("delete", "pvc", "--wait=false", *[f"data-{self.name}-{n}" for n in pods])
         self.delete_pods("--grace-period=1", *[f"{self.name}-{n}" for n in pods])
         until("new pods", lambda: not set(self.pod_ids(*pods)) & {*before, ""})

@@ -240,8 +240,11 @@ def test_snapshot(r: Release) -> None:
     r.await_record()
     r.ctl("put", "state", "saved")
     r.ctl("snapshot", "save", str(local))
-    r.lose_volumes(0, 1, 2)
-    r.await_forbidden_founding(2)
+    # The volumes go one after another, so the pod that restores has already seen the old cluster.
+    r.lose_volumes(1, 2)
+    r.await_log(2, "has data but no quorum")
+    r.lose_volumes(0)
+    r.await_log(2, "this host has seen a cluster")
     upload = f"kubectl --namespace {r.namespace} exec -i my-etcd-2 -- quorate pod receive --output {remote}"
     expect("not an intact snapshot", run("sh", "-c", f"head -c 9000 {local} | {upload}", check=False))
     run("sh", "-c", f"{upload} <{local}")
