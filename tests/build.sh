@@ -17,7 +17,7 @@ out=$target/programs
 PATH=$target/tools/cargo-fuzz/bin:$PATH
 
 # CONTRIBUTING.md says when this moves.
-LAST_RELEASE=49f09642
+LAST_RELEASE=9f5faf68
 
 fail() {
     echo "build: $*" >&2
