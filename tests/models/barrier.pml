@@ -4,7 +4,7 @@
 // Stands for:
 //   core/upkeep/src/repair/admission.rs   pass_barrier note_answers poll_terms
 //   core/upkeep/src/repair/support.rs     help
-//   core/upkeep/src/repair/start.rs       open_for_refill
+//   core/start/src/opening.rs             refill
 //   core/upkeep/src/repair/refill.rs      limit_votes tick
 //   core/member/src/raft/node/repair.rs   withholds_vote is_barred
 //   core/member/src/raft/node/votes.rs    answers_earlier_process

@@ -4,7 +4,9 @@
 //   core/auto/src/newcomer.rs                turn decide renew_identity
 //   core/auto/src/newcomer/founding.rs       started_plan listed_reports advance check_accounted
 //   core/auto/src/protocol.rs                founders member_id
-//   core/auto/src/data_dir.rs                write_ticket has_data finish_start set_aside
+//   core/auto/src/old_data.rs                set_aside
+//   core/start/src/rows.rs                   without_member_under_auto
+//   core/start/src/opening.rs                finish
 //   core/auto/src/autopilot/host_poller.rs   evaluate may_elect
 //   core/auto/src/autopilot.rs               is_unused
 //

@@ -10,6 +10,7 @@ use bolt::{ReadTx, Store};
 use cobra::exit::{self, Failure};
 use cobra::flag::Flags;
 use cobra::parse::Arg;
+use data_dir::Layout;
 use disk::RealDisk;
 use notation::os_error;
 
@@ -21,12 +22,12 @@ pub const CACHE_BYTES: usize = 16 << 20;
 
 /// Returns the path of the database in a data directory.
 pub fn backend(data_dir: &Path) -> PathBuf {
-    clean(&data_dir.join("member/snap/db"))
+    clean(&Layout::new(data_dir, None).backend())
 }
 
 /// Returns the default WAL directory of a data directory.
 pub fn wal(data_dir: &Path) -> PathBuf {
-    clean(&data_dir.join("member/wal"))
+    clean(&Layout::new(data_dir, None).wal_dir)
 }
 
 /// Converts a command-line argument to a path.

@@ -15,27 +15,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cobra::exit::{self, Failure, Outcome};
+use data_dir::{DIRECTORIES_SYNCED, Layout, Marker};
 use disk::{Disk, RealDisk};
 use initial_cluster::{InitialMembers, resolver};
+use member::restart::NewCluster;
 use member::restart::restored::{self, Log};
-use member::restart::{NewCluster, markers};
 use messages::log::EntryId;
 use notation::{parse_urls, quote};
 
 use crate::table::Invocation;
 use crate::{files, verify};
 
-/// The number of ancestor directories that are synced after a rename, because the restore may have created them. For
-/// `member`, they are the data directory and the two above it.
-const DIRECTORIES_SYNCED: usize = 3;
 /// The names of the member directory and of a separate WAL while they are being written.
 const TEMPORARY_MEMBER: &str = "member.restoring";
 const TEMPORARY_WAL: &str = "wal.restoring";
 /// The directory that a new file system has in its root.
 const LOST_AND_FOUND: &str = "lost+found";
 /// The markers of a member that has no data and does not bootstrap, and the directories that it may have beside them.
-const WAITING_MARKERS: [&str; 2] = [markers::NEWCOMER, markers::EARLIER_CLUSTER];
-const WAITING_DIRS: [&str; 2] = ["aside", "fixtures"];
+const WAITING_MARKERS: [&str; 2] = [Marker::Newcomer.name(), Marker::EarlierCluster.name()];
+const WAITING_DIRS: [&str; 2] = [Layout::ASIDE, "fixtures"];
 
 /// The parameters of a restore.
 #[derive(Debug)]
@@ -114,11 +112,12 @@ impl Restore {
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
         let is_waiting =
             WAITING_MARKERS.iter().any(|name| disk.exists(&self.data_dir.join(name)).unwrap_or(false));
-        let is_wal_dir =
-            |name: &str| name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name));
+        let is_wal_dir = |name: &str| {
+            name != Layout::MEMBER && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name))
+        };
         let is_allowed = |name: &String| {
             let is_of_waiting = match name.as_str() {
-                "member" => self.has_blank_member_dir(disk),
+                Layout::MEMBER => self.has_blank_member_dir(disk),
                 name => WAITING_MARKERS.contains(&name) || WAITING_DIRS.contains(&name),
             };
             name == LOST_AND_FOUND || is_waiting && is_of_waiting || is_wal_dir(name)
@@ -141,7 +140,7 @@ impl Restore {
         Ok(())
     }
 
-    /// True if `member` holds nothing but the empty `snap` that a refused start creates.
+    /// True if `member` holds nothing but the empty `snap` that a failed start may leave.
     fn has_blank_member_dir(&self, disk: &dyn Disk) -> bool {
         let holds = |dir: &Path, expected: &[&str]| disk.list(dir).is_ok_and(|names| names == expected);
         holds(&self.member_dir(), &["snap"]) && holds(&self.member_dir().join("snap"), &[])
@@ -157,7 +156,7 @@ impl Restore {
     }
 
     fn member_dir(&self) -> PathBuf {
-        files::clean(&self.data_dir.join("member"))
+        files::clean(&self.data_dir.join(Layout::MEMBER))
     }
 
     fn run(&self, disk: &Arc<dyn Disk>) -> Result<(), String> {
@@ -172,7 +171,7 @@ impl Restore {
         };
         result.inspect_err(|_| remove(&**disk, &temporary))?;
 
-        let marker = self.data_dir.join(markers::EARLIER_CLUSTER);
+        let marker = Layout::new(&self.data_dir, None).marker(Marker::EarlierCluster);
         disk::small_file::remove(&**disk, &marker).map_err(|error| error.to_string())
     }
 
@@ -211,8 +210,8 @@ impl Restore {
     }
 
     fn write_files(&self, disk: &Arc<dyn Disk>, member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
-        let snap_dir = member_dir.join("snap");
-        let database = snap_dir.join("db");
+        let layout = Layout::in_member_dir(member_dir, Some(wal_dir));
+        let (database, snap_dir) = (layout.backend(), layout.snap_dir);
         disk.create_dir_all(&snap_dir).map_err(|error| error.to_string())?;
         image::copy(&**disk, &self.snapshot, &database, self.verify_checksum)?;
         image::check(&**disk, &database)

@@ -60,7 +60,7 @@ pub enum Event {
     Introduce(Vec<peer::Member>),
     /// The transport must dial member `id` at `urls` instead of its registered peer URLs, until those are updated.
     Redirect { id: MemberId, urls: Urls },
-    /// Persist `lineage`, the cluster's record of restores and split brains, with [`crate::DataDir::write_lineage`]
+    /// Persist `lineage`, the cluster's record of restores and split brains, with [`Lineage::write`]
     /// before the server loop continues.
     Record { cluster_id: u64, lineage: Lineage },
     /// A membership change that this member's autopilot proposed has been applied.

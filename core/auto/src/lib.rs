@@ -6,21 +6,21 @@
 //!
 //! The *driver* is the code that runs these state machines and does their I/O. Under `auto`, it must:
 //!
-//! 1. Call [`has_data`]. If it returns false, run a [`Newcomer`] until it returns a [`Beginning`].
-//! 2. Open the data with [`member::restart`], and call [`finish_start`] before the server's first turn.
-//! 3. If the server exits with a [`Rejoin`], close its files, call [`set_aside`] and go back to step 1.
+//! 1. If the start (crate `start`) asks for it, run a [`Newcomer`] until it returns a [`Beginning`].
+//! 2. If the server exits with a [`Rejoin`], close its files, call [`set_aside`], and start again.
 
 mod autopilot;
-mod data_dir;
 mod lineage;
+mod lineage_file;
 mod newcomer;
+mod old_data;
 pub mod protocol;
 mod round;
 
 pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, Step, StepKind};
-pub use data_dir::{DataDir, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
+pub use old_data::set_aside;
 pub use protocol::Verdict;
 
 /// The peer URLs of one host.
@@ -45,7 +45,7 @@ pub struct Config {
     pub stop_reservation_ms: u64,
     /// How long a member that gets a stop signal waits for the leader's permission to stop. With 0, it stops without asking.
     pub stop_wait_ms: u64,
-    /// The stored record of the clusters from which this one was restored, as [`DataDir::read_lineage`] returns it.
+    /// The stored record of the clusters from which this one was restored, as [`Lineage::read`] returns it.
     pub lineage: Lineage,
 }
 

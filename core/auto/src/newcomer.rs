@@ -12,9 +12,8 @@ mod waiting;
 pub use waiting::WaitKind;
 
 use crate::{
-    Addresses, Auto, LOOKUP_TIMEOUTS, Urls,
-    data_dir::{DataDir, Ticket},
-    protocol::{self, EmptyReport, Host, Plan, Query, REPORT_PATH, Report},
+    Addresses, Auto, LOOKUP_TIMEOUTS, Urls, old_data,
+    protocol::{self, Candidacy, EmptyReport, Host, Plan, Query, REPORT_PATH, Report},
     round::{Answer, Requests, Response, Round},
 };
 use call::{
@@ -22,6 +21,7 @@ use call::{
     http::{json, method_not_allowed, text_error},
     peer::{Member, Request},
 };
+use data_dir::{DataDir, Marker, Old, Ticket};
 use founding::Progress;
 use member::restart::{Bootstrap, recover};
 use reason::Wait;
@@ -66,7 +66,7 @@ pub struct Newcomer {
     dir: DataDir,
     rng: Rng,
     /// The host's persistent state. Every change is written to disk before a request or a response reveals it.
-    ticket: Ticket,
+    ticket: Ticket<Candidacy>,
     /// The member IDs in the local database, if the host started with a database but no WAL.
     old_members: Option<Vec<MemberId>>,
     lookup: Lookup,
@@ -105,11 +105,22 @@ impl Newcomer {
     pub fn open(dir: DataDir, auto: Auto, seed: u64) -> io::Result<Newcomer> {
         // Delete redundant old data in `aside/` before asking to join. The deletion is slow, and once the host is a
         // learner, the leader would soon remove it for staying silent.
-        dir.delete_contained()?;
+        old_data::delete_contained(&dir)?;
+
+        let old_members = dir.has_snapshot_files()?.then(|| members_of_remains(&dir));
+        let ticket = dir.ticket()?;
+        if old_members.is_some() && ticket.is_none() {
+            log::warn!("wal-dir":% = dir.layout.wal_dir.display(); "found a database but no log; if the log is elsewhere, correct --wal-dir");
+        }
+
+        // A database proves that a cluster has existed, unless it has no members, and an earlier ticket explains it as the
+        // remains of an interrupted first start.
+        let has_remains = old_members.as_ref().is_some_and(|members| ticket.is_none() || !members.is_empty());
+        let joins_only = has_remains || dir.earlier_cluster()?.is_some();
 
         let mut newcomer = Newcomer {
-            ticket: dir.read_ticket()?.unwrap_or_default(),
-            old_members: dir.has_database()?.then(|| dir.members_of_remains()),
+            ticket: Ticket { joins_only, ..ticket.unwrap_or_default() },
+            old_members,
             auto,
             may_found: true,
             dir,
@@ -124,22 +135,17 @@ impl Newcomer {
             waiting: Waiting::default(),
         };
 
-        // A database that lists members proves that a cluster has existed, so this host must not bootstrap a new one,
-        // whatever an older `newcomer.json` says. A database without members is only the remains of an interrupted first
-        // start.
-        if let Some(old_members) = &newcomer.old_members {
-            newcomer.ticket.joins_only |= !old_members.is_empty();
-        }
-
         // If the identity in `newcomer.json` has another name or address than this host, the file may have been copied
         // with a machine image. Make a new identity then.
         let Newcomer { ticket, auto, .. } = &newcomer;
         let is_local = |host: &Host| host.name == auto.name && host.peer_urls == auto.peer_urls;
-        if !ticket.host.as_ref().is_some_and(is_local) {
+        if !ticket.candidacy.host.as_ref().is_some_and(is_local) {
             newcomer.renew_identity();
         }
 
+        // The ticket takes over the evidence of an earlier cluster, so that an operator has only one file to delete.
         newcomer.dir.write_ticket(&newcomer.ticket)?;
+        newcomer.dir.remove(Marker::EarlierCluster)?;
         Ok(newcomer)
     }
 
@@ -187,7 +193,7 @@ impl Newcomer {
             token: if query.token == self.auto.cluster_token { query.token } else { "<hidden>".into() },
             size: self.auto.size,
             listed: self.listed.clone(),
-            plan: self.ticket.plans.last().cloned(),
+            plan: self.ticket.candidacy.plans.last().cloned(),
         }))
     }
 
@@ -203,7 +209,7 @@ impl Newcomer {
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
             // If a database has appeared since this host started without one, its volume was mounted late. Fail, because
             // starting a new member would move that database aside without having read it.
-            if self.old_members.is_none() && self.dir.has_database()? {
+            if self.old_members.is_none() && self.dir.has_snapshot_files()? {
                 return Err(io::Error::other(
                     "a database has appeared while this host waited; it stays. Start the host again",
                 ));
@@ -220,7 +226,10 @@ impl Newcomer {
             self.waiting.is_spare = decision.as_ref().is_err_and(Wait::is_spare);
             match decision {
                 Ok(beginning) => {
-                    self.dir.clear_remains()?;
+                    if self.dir.has_snapshot_files()? {
+                        let path = self.dir.set_aside(Old::Member)?;
+                        log::warn!(path:% = path.display(); "moved aside a database that has no log");
+                    }
                     return Ok(vec![Action::Begin(beginning)]);
                 }
                 Err(wait) if wait.to_string() == self.waiting.reason => {}
@@ -254,14 +263,14 @@ impl Newcomer {
     }
 
     fn host(&self) -> &Host {
-        self.ticket.host.as_ref().expect("an open newcomer has an identity")
+        self.ticket.candidacy.host.as_ref().expect("an open newcomer has an identity")
     }
 
     fn renew_identity(&mut self) {
         let name = self.auto.name.clone();
         let peer_urls = self.auto.peer_urls.clone();
-        self.ticket.host = Some(Host { peer_urls, name, nonce: self.rng.number() });
-        self.ticket.plans.clear();
+        self.ticket.candidacy.host = Some(Host { peer_urls, name, nonce: self.rng.number() });
+        self.ticket.candidacy.plans.clear();
     }
 
     fn start_round(&mut self, addresses: &Addresses) -> Round {
@@ -276,7 +285,7 @@ impl Newcomer {
         };
 
         let listed = addresses.iter().flatten();
-        let plans = if self.target == 0 { &self.ticket.plans[..] } else { &[] };
+        let plans = if self.target == 0 { &self.ticket.candidacy.plans[..] } else { &[] };
         let planned = plans.iter().flat_map(Plan::founders);
         let others = planned.chain(&self.listed).map(|host| &host.peer_urls).chain(&self.member_urls);
         self.requests.start_round(listed.chain(others).collect(), &query, self.auto.election_ms)
@@ -290,7 +299,7 @@ impl Newcomer {
         self.listed = Vec::new();
         self.target = 0;
 
-        if let Some(plan) = founding::started_plan(&host, &self.ticket.plans, round) {
+        if let Some(plan) = founding::started_plan(&host, &self.ticket.candidacy.plans, round) {
             return Ok(found(plan, &host, round));
         }
 
@@ -304,20 +313,20 @@ impl Newcomer {
             return Err(Wait::Go(urls.clone()));
         }
         if self.ticket.joins_only {
-            let data_dir = self.dir.path.clone();
-            let ticket = self.dir.ticket_path();
+            let data_dir = self.dir.layout.data_dir().to_owned();
+            let ticket = self.dir.layout.marker(Marker::Newcomer);
             return Err(Wait::ClusterGone { data_dir, ticket, may_found: self.may_found });
         }
 
         let addresses = addresses.map_err(Wait::Lookup)?;
         if !self.may_found {
-            return Err(Wait::FoundingForbidden { data_dir: self.dir.path.clone() });
+            return Err(Wait::FoundingForbidden { data_dir: self.dir.layout.data_dir().to_owned() });
         }
 
         let reports = founding::listed_reports(&host, &self.auto, &addresses, round)?;
         self.listed = reports.iter().map(|report| report.host.clone()).collect();
-        match founding::advance(&self.ticket.plans, &reports, round)? {
-            Progress::Endorse(plan) => self.ticket.plans.push(plan),
+        match founding::advance(&self.ticket.candidacy.plans, &reports, round)? {
+            Progress::Endorse(plan) => self.ticket.candidacy.plans.push(plan),
             Progress::Agreed(plan) if plan.founders().contains(&host) => {
                 return Ok(found(&plan, &host, round));
             }
@@ -363,6 +372,12 @@ impl Newcomer {
         let remotes = report.members.iter().filter(|member| member.id != member_id).cloned().collect();
         Ok(Beginning { bootstrap: Bootstrap::Join { member_id, cluster_id }, remotes })
     }
+}
+
+/// Returns the member IDs stored in a database whose WAL is lost. Returns none if the database is unreadable.
+fn members_of_remains(dir: &DataDir) -> Vec<MemberId> {
+    let remains = recover::read_file(&*dir.disk, &dir.layout.backend());
+    remains.iter().flat_map(|remains| &remains.survivor.members).map(|peer| peer.id).collect()
 }
 
 /// Logs that a new cluster is being bootstrapped as agreed in `plan`, and returns the settings with which `host` starts

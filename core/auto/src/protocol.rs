@@ -76,6 +76,15 @@ impl Plan {
     }
 }
 
+/// The identity and the promises that an empty host keeps in `newcomer.json` until it starts as a member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Candidacy {
+    pub host: Option<Host>,
+    /// The proposals for bootstrapping a new cluster that this host has accepted, in ascending order of their ballot numbers.
+    pub plans: Vec<Plan>,
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Query {

@@ -78,6 +78,14 @@ pub struct Member {
     pub client_urls: Vec<String>,
 }
 
+/// A running cluster, as one of its members reports it at `GET /members`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cluster {
+    pub id: u64,
+    /// The members in the order of the response. Never empty.
+    pub members: Vec<Member>,
+}
+
 /// The body of `GET /version`. A field that the member omits is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

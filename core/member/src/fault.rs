@@ -3,28 +3,13 @@
 //! The cause decides how the member reacts. Corruption can be repaired from the other members. A failure of the environment
 //! or a bug ends the process, and must never make a member discard its files.
 
+// A new error must get its cause here, because corruption starts a repair.
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use crate::restart;
+use data_dir::{Damage, Layout, Part};
 use disk::error::is_unreadable;
-use std::{fmt, io};
-
-/// The two copies of the data that a member keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Part {
-    /// The write-ahead log. If it is corrupted, the member may have forgotten entries, a term or a vote.
-    Log,
-    /// The database file. If only this is corrupted, the member has forgotten nothing that raft relies on.
-    Database,
-}
-
-impl fmt::Display for Part {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Part::Log => "log",
-            Part::Database => "database",
-        })
-    }
-}
+use std::io;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
@@ -84,6 +69,17 @@ impl From<backend::Error> for Fault {
 }
 
 impl Fault {
+    /// Describes the corruption or the failed read behind this fault. Returns `None` if it has another cause.
+    pub fn damage(&self, layout: &Layout) -> Option<Damage> {
+        match self.cause() {
+            Cause::Damage(part) => Some(Damage::new(part, layout, self)),
+            Cause::FailedRead(part) => {
+                Some(Damage { is_failed_read: true, ..Damage::new(part, layout, self) })
+            }
+            Cause::Environment | Cause::Bug => None,
+        }
+    }
+
     pub fn cause(&self) -> Cause {
         match self {
             Fault::Log(error) => of_log(error),
@@ -106,7 +102,15 @@ fn of_log(error: &wal::Error) -> Cause {
     match error {
         wal::Error::Io(error) => of_io(error, Part::Log),
         wal::Error::Locked(_) => Cause::Environment,
-        _ => Cause::Damage(Part::Log),
+        wal::Error::CrcMismatch
+        | wal::Error::SnapshotNotFound
+        | wal::Error::SnapshotMismatch
+        | wal::Error::SliceOutOfRange
+        | wal::Error::MetadataConflict
+        | wal::Error::NoMetadata
+        | wal::Error::FileNotFound
+        | wal::Error::Corrupt(_)
+        | wal::Error::At { .. } => Cause::Damage(Part::Log),
     }
 }
 
@@ -114,7 +118,9 @@ pub(crate) fn of_backend(error: &backend::Error) -> Cause {
     match error {
         backend::Error::Io(error) => of_io(error, Part::Database),
         backend::Error::Locked(_) | backend::Error::NotReplaced(_) => Cause::Environment,
-        _ => Cause::Damage(Part::Database),
+        backend::Error::Invalid(_) | backend::Error::Corrupt { .. } | backend::Error::NoBucket(_) => {
+            Cause::Damage(Part::Database)
+        }
     }
 }
 
@@ -138,11 +144,17 @@ pub(crate) fn of_start(error: &restart::Error) -> Cause {
         E::NoSnapshotDatabase | E::BackendMissing(_) | E::BackendMismatch { .. } => {
             Cause::Damage(Part::Database)
         }
-        E::LogEndsEarly { .. } | E::LogCut { .. } | E::LogMissing { .. } | E::DataGone(_) | E::Raft(_) => {
+        E::LogEndsEarly { .. } | E::LogCut { .. } | E::LogMissing { .. } | E::Raft(_) => {
             Cause::Damage(Part::Log)
         }
         // The undecodable entry has passed its CRC check, so this is not local corruption: every member has the same bytes.
         E::ConfChange { .. } => Cause::Bug,
-        _ => Cause::Environment,
+        E::Io(_)
+        | E::NotMember
+        | E::OldRestore(_)
+        | E::NoLocalName(_)
+        | E::Received(_)
+        | E::TooManyLearners
+        | E::NewerData(_) => Cause::Environment,
     }
 }

@@ -33,7 +33,7 @@ pub mod times;
 
 pub use backend::{Abandoned, ReadTx};
 pub use demand::Demand;
-pub use fault::{Cause, Fault, Part};
+pub use fault::{Cause, Fault};
 pub use member::{ApplyRule, Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{Notice, Outputs, SnapshotJob, Totals};
 pub use requester::InternalRequester;

@@ -1,4 +1,4 @@
-//! Opens or creates a data directory and loads the parts of a member.
+//! Loads the parts of a member from its data directory, or creates them there. The crate `start` decides which.
 //!
 //! Temporary files are removed first. Then the backend is opened, and the same pass reads its rows for the key index.
 //! If the backend is older than the log's newest snapshot, it is replaced by the database received with that snapshot.
@@ -8,86 +8,27 @@
 //! `tests/models/reads.pml` checks the rule by which a restart infers the commit index from the log.
 
 mod ahead;
-pub mod checks_note;
 pub mod damaged;
-pub mod earlier_cluster;
 mod force_new_cluster;
-pub mod markers;
-mod newer;
 mod old_restore;
-pub mod outvoted_note;
-pub mod preview;
 mod received;
 pub mod recover;
 pub mod restored;
-mod strays;
 
 pub use force_new_cluster::Forced;
-pub use newer::check_release;
 pub(crate) use received::of_snapshot;
 pub use received::{Checked, InstallJob, check_received, install};
 
 use crate::{log_reader::LogFiles, raft::NodeLog};
-use backend::{Committer, ReadTx, meta};
-use disk::{Disk, ancestors::parent};
+use backend::{Committer, ReadTx};
+use data_dir::{DIRECTORIES_SYNCED, DataDir, Layout, NewerData, consistent_index};
+use disk::Disk;
 use mvcc::{Indexer, SpawnThread};
 use proto::{Message, etcdserverpb, raftpb, walpb};
 use state::State;
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::sync::Arc;
 use units::{Index, MemberId, Term};
 use wal::Wal;
-
-/// The paths in a data directory.
-#[derive(Clone, Debug)]
-pub struct Layout {
-    pub wal_dir: PathBuf,
-    pub snap_dir: PathBuf,
-    /// Bytes of a segment of the log: [`wal::SEGMENT_BYTES`], less in a simulation.
-    pub segment_bytes: u64,
-}
-
-impl Layout {
-    pub fn backend(&self) -> PathBuf {
-        self.snap_dir.join("db")
-    }
-
-    /// The directory that holds `member`.
-    pub fn data_dir(&self) -> &Path {
-        parent(parent(&self.snap_dir))
-    }
-
-    /// The directory to which old data is moved instead of being deleted, for example by a restore.
-    pub fn aside(&self) -> PathBuf {
-        self.data_dir().join("aside")
-    }
-
-    /// The path at which the old database is kept when a received snapshot replaces it, unless the snapshot is proven to
-    /// contain all of the old database's writes.
-    pub fn kept_database(&self) -> PathBuf {
-        self.snap_dir.join("db.before-snapshot")
-    }
-
-    /// The database that has arrived with the snapshot of this index.
-    fn received(&self, index: Index) -> PathBuf {
-        self.snap_dir.join(Layout::received_name(index))
-    }
-
-    pub(crate) fn received_name(index: Index) -> String {
-        format!("{index:016x}.snap.db")
-    }
-
-    /// The path of the marker file that exists while a repair of this member's corrupted data is unfinished. Go etcd ignores it.
-    pub fn damage_marker(&self) -> PathBuf {
-        self.snap_dir.with_file_name(markers::DAMAGED)
-    }
-
-    fn log_files(&self, disk: &Arc<dyn Disk>) -> Option<LogFiles> {
-        Some(LogFiles { disk: disk.clone(), dir: self.wal_dir.clone() })
-    }
-}
 
 /// A member of a new cluster, from the flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,9 +95,6 @@ pub enum Error {
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Raft(#[from] crate::raft::Refused),
-    /// The caller could not determine which cluster to bootstrap or join. This wraps the caller's own error.
-    #[error(transparent)]
-    Bootstrap(Box<dyn std::error::Error + Send + Sync>),
     #[error(
         "--force-new-cluster: this member was removed from its cluster, or never finished joining it; nothing was \
          changed. Use another member, or `quorate restore` (docs/restore.md)"
@@ -190,47 +128,10 @@ pub enum Error {
          if the data is left over from another cluster, move it away"
     )]
     LogMissing { data: String },
-    #[error(
-        "{empty} is empty, although {other} holds this member's data; nothing was changed. Mount its volume, or correct \
-         --data-dir and --wal-dir. If its files are lost, move the others aside too, and refill the member; see \
-         docs/recovery.md#one-members-data-is-lost"
-    )]
-    VolumeMissing { empty: String, other: String },
     #[error("the last segment of the log has {bytes} bytes, but once had {former_bytes} ({end})")]
     LogCut { bytes: u64, former_bytes: u64, end: wal::Place },
-    /// This member was about to bootstrap a new cluster, but a running cluster lists it as already started.
-    #[error("member {0:x} has already been bootstrapped")]
-    Bootstrapped(MemberId),
-    /// This member was about to bootstrap a new cluster together with a peer that already serves a cluster without it.
-    #[error(
-        "this member has no data, and does not bootstrap an empty cluster, because its peer {0} serves a cluster that does \
-         not list this member. To join that cluster, add this member to it, and start with \
-         --initial-cluster-state=existing; see docs/recovery.md#if-the-member-refuses-to-bootstrap"
-    )]
-    PeerServes(String),
-    #[error(
-        "this member has no data, and does not bootstrap an empty cluster, because {evidence}. To rejoin its cluster, \
-         start it with --initial-cluster-state=existing. If that cluster is lost, restore a backup. To bootstrap a new, \
-         empty cluster on purpose, delete {marker}; see docs/recovery.md#one-members-data-is-lost"
-    )]
-    EarlierCluster { evidence: String, marker: String },
-    /// This member was about to join without data, but the cluster lists it as already started. It has lost its log, and
-    /// must be repaired from the other members.
-    #[error("member {0:x} has been started before, and its data is gone")]
-    DataGone(MemberId),
-    #[error(
-        "this data is of etcd {0}, and this program reads data up to {release}; nothing was changed. Start the newer \
-         release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/migrate.md",
-        release = state::version::SERVER.short()
-    )]
-    NewerData(String),
-    /// A repair was about to discard the member's files, because the file `mark` says that the cluster has permitted that.
-    /// But a final check of that permission has failed, for `reason`.
-    #[error(
-        "{mark} would give up this member's files, but {reason}; nothing was changed. If you have put these files here, \
-         delete that mark; see docs/errors.md"
-    )]
-    WrongAdmission { mark: String, reason: &'static str },
+    #[error(transparent)]
+    NewerData(NewerData),
 }
 
 /// The parts of a member, loaded from its data directory.
@@ -253,123 +154,73 @@ pub struct Opened {
     pub snapshot: Option<(Index, Index)>,
 }
 
+impl Opened {
+    /// True if the log has only the entries of a bootstrap, and they add this member.
+    pub fn has_just_bootstrapped(&self) -> bool {
+        let NodeLog { index, entries, .. } = &self.log;
+        let adds_own = |entry: &raftpb::Entry| {
+            raftpb::ConfChange::decode(entry.data()).is_ok_and(|change| change.member_id() == self.member_id)
+        };
+        let is_of_bootstrap =
+            *index == Index::ZERO && entries.last().is_some_and(|last| last.raft_term() == Term(1));
+        is_of_bootstrap && self.forced.is_none() && entries.iter().any(adds_own)
+    }
+}
+
 /// Bytes of pages that are cached while a few rows are read from a database that is not opened yet.
 const PEEK_CACHE_BYTES: usize = 1 << 20;
 
-/// Number of directory levels that are synced above the log and snapshot directories: `member`, the data directory, and
-/// its parent.
-const DIRECTORIES_SYNCED: usize = 3;
-
-/// Opens the data directory. If it has no WAL, calls `beginning` to learn whether to bootstrap a new cluster or to join one.
+/// Loads the member from its WAL. If there is none, creates the files of a member that begins with `bootstrap`.
 pub fn open(
-    disk: &Arc<dyn Disk>,
-    layout: &Layout,
+    dir: &DataDir,
     bolt: bolt::Options,
     options: state::Options,
-    beginning: impl FnOnce() -> Result<Bootstrap, Error>,
+    bootstrap: Option<Bootstrap>,
 ) -> Result<Opened, Error> {
-    open_with(disk, layout, bolt, options, beginning, |opened, end| {
-        let has_other_voters = force_new_cluster::members_at_end(opened)?
-            .into_iter()
-            .any(|(id, is_voter)| is_voter && id != opened.member_id);
-        check_end(opened, end, has_other_voters)
-    })
-}
+    let DataDir { disk, layout } = dir;
+    if dir.has_log()? {
+        let (opened, end) = resume(dir, bolt, options)?;
+        let members = force_new_cluster::members_at_end(&opened)?;
+        check_end(
+            &opened,
+            end,
+            members.into_iter().any(|(id, is_voter)| is_voter && id != opened.member_id),
+        )?;
+        return Ok(opened);
+    }
 
-/// Like [`open`], with `--force-new-cluster`: commits all writes of an existing log, and the removal of all other members.
-pub fn open_as_new_cluster(
-    disk: &Arc<dyn Disk>,
-    layout: &Layout,
-    bolt: bolt::Options,
-    options: state::Options,
-    beginning: impl FnOnce() -> Result<Bootstrap, Error>,
-) -> Result<Opened, Error> {
-    open_with(disk, layout, bolt, options, beginning, |opened, end| {
-        check_end(opened, end, false)?;
-        force_new_cluster::drop_others(opened)
-    })
-}
-
-fn open_with(
-    disk: &Arc<dyn Disk>,
-    layout: &Layout,
-    bolt: bolt::Options,
-    options: state::Options,
-    beginning: impl FnOnce() -> Result<Bootstrap, Error>,
-    resumed: impl FnOnce(&mut Opened, wal::Place) -> Result<(), Error>,
-) -> Result<Opened, Error> {
-    // An interrupted restore leaves a mix of old and new files, so it must be finished before any file is read.
-    recover::finish(&**disk, layout)?;
-    check_release(&**disk, layout)?;
-
+    let bootstrap = bootstrap.ok_or(wal::Error::FileNotFound)?;
     disk.create_dir_all(&layout.snap_dir)?;
-    strays::remove(&**disk, &layout.snap_dir)?;
-
-    let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
-    let found = peek(&**disk, layout)?;
-    let is_foreign = found.as_ref().is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
-    let has_applied =
-        found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > Index::ZERO));
-
-    let data = layout.snap_dir.display().to_string();
-    let log = layout.wal_dir.display().to_string();
-    let is_split = layout.wal_dir != layout.snap_dir.with_file_name("wal");
-    // With `--wal-dir`, an empty snapshot directory may be a volume that is not mounted, so refuse to start. The exception
-    // is a WAL without a snapshot: it has all entries, so the database can be rebuilt from it.
-    if is_split
-        && had_wal
-        && disk.list(&layout.snap_dir)?.is_empty()
-        && Wal::newest_snapshot(&**disk, &layout.wal_dir)?
-            .is_some_and(|snapshot| snapshot.raft_index() > Index::ZERO)
-    {
-        return Err(Error::VolumeMissing { empty: data, other: log });
+    dir.remove_temporary_files()?;
+    let (committer, _) = open_backend(disk, layout, bolt, None)?;
+    if consistent_index(&committer.reader())? > Index::ZERO {
+        return Err(Error::LogMissing { data: layout.snap_dir.display().to_string() });
     }
 
-    let log_missing = || {
-        if is_split { Error::VolumeMissing { empty: log, other: data } } else { Error::LogMissing { data } }
+    let first = match bootstrap {
+        Bootstrap::NewCluster(cluster) => founding_log(&cluster, false)?,
+        Bootstrap::NewAutoCluster(cluster) => founding_log(&cluster, true)?,
+        Bootstrap::Join { member_id, cluster_id } => {
+            InitialLog { member_id, cluster_id, ..InitialLog::default() }
+        }
     };
-    if !had_wal && (has_applied || disk.list(&layout.snap_dir)?.iter().any(|name| name.ends_with(".snap"))) {
-        return Err(log_missing());
-    }
+    create(disk, layout, committer, options, first)
+}
 
-    // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
-    let beginning = if had_wal { None } else { Some(earlier_cluster::admit(&**disk, layout, beginning())?) };
-    let had_backend = disk.exists(&layout.backend())?;
-    let (committer, rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
-    if !had_wal && consistent_index(&committer.reader())? > Index::ZERO {
-        return Err(log_missing());
-    }
-
-    let opened = match beginning {
-        Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster, false),
-        Some(Bootstrap::NewAutoCluster(cluster)) => {
-            bootstrap(disk, layout, committer, options, &cluster, true)
-        }
-        Some(Bootstrap::Join { member_id, cluster_id }) => {
-            let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
-            create(disk, layout, committer, options, first)
-        }
-        None => {
-            let backend = FoundBackend { committer, rows, existed: had_backend, is_foreign };
-            let (mut opened, end) = resume(disk, layout, backend, bolt, options)?;
-            resumed(&mut opened, end)?;
-            Ok(opened)
-        }
-    }?;
-
-    earlier_cluster::forget(&**disk, layout)?;
+/// `--force-new-cluster`: loads the member, and commits all writes of its log and the removal of all other members.
+pub fn open_as_new_cluster(
+    dir: &DataDir,
+    bolt: bolt::Options,
+    options: state::Options,
+) -> Result<Opened, Error> {
+    let (mut opened, end) = resume(dir, bolt, options)?;
+    check_end(&opened, end, false)?;
+    force_new_cluster::drop_others(&mut opened)?;
     Ok(opened)
 }
 
-/// Opens the database read-only, to read a few rows. Returns `None` if it is missing, locked or corrupted, because
-/// opening it for writing reports that later. An I/O error on reading is returned, since it may not occur again.
-fn peek(disk: &dyn Disk, layout: &Layout) -> Result<Option<ReadTx>, Error> {
-    match bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES) {
-        Err(backend::Error::Io(error)) if disk::error::is_unreadable(&error) => {
-            Err(backend::Error::Io(error).into())
-        }
-        found => Ok(found.ok()),
-    }
+fn log_files(disk: &Arc<dyn Disk>, layout: &Layout) -> Option<LogFiles> {
+    Some(LogFiles { disk: disk.clone(), dir: layout.wal_dir.clone() })
 }
 
 /// Opens the backend and indexes its rows in the same pass.
@@ -394,16 +245,8 @@ struct InitialLog {
     entries: Vec<raftpb::Entry>,
 }
 
-/// Creates the log of a new cluster, with one committed entry that adds each initial member. All initial members write
-/// the same entries.
-fn bootstrap(
-    disk: &Arc<dyn Disk>,
-    layout: &Layout,
-    committer: Committer,
-    options: state::Options,
-    cluster: &NewCluster,
-    is_auto: bool,
-) -> Result<Opened, Error> {
+/// The log of a new cluster, with one committed entry that adds each initial member. All initial members write the same entries.
+fn founding_log(cluster: &NewCluster, is_auto: bool) -> Result<InitialLog, Error> {
     let mut members = cluster.members();
     for member in &mut members {
         member.attributes.is_auto = is_auto;
@@ -420,8 +263,7 @@ fn bootstrap(
     let hard_state = raftpb::HardState::new(Term(1), MemberId::NONE, Index(entries.len() as u64));
     let conf_state = raftpb::ConfState::simple(ids, Vec::new());
 
-    let first = InitialLog { member_id, cluster_id, hard_state, conf_state, entries };
-    create(disk, layout, committer, options, first)
+    Ok(InitialLog { member_id, cluster_id, hard_state, conf_state, entries })
 }
 
 /// Creates the log at the member's first start.
@@ -452,7 +294,7 @@ fn create(
         hard_state,
         conf_state,
         entries,
-        files: layout.log_files(disk),
+        files: log_files(disk, layout),
     };
     Ok(Opened {
         member_id,
@@ -499,23 +341,21 @@ pub fn change_entry(term: Term, index: Index, change: &raftpb::ConfChange) -> ra
     raftpb::Entry::new(raftpb::EntryType::EntryConfChange, term, index, change.encode_to_vec().into())
 }
 
-/// The backend as a restart finds it.
-struct FoundBackend {
-    committer: Committer,
-    rows: Indexer,
-    existed: bool,
-    /// True if the database's last commit has no page checksums, as when Go etcd has made it.
-    is_foreign: bool,
-}
-
 /// Restarts from the log's newest snapshot and the entries after it. Also returns the place at which the log ends.
 fn resume(
-    disk: &Arc<dyn Disk>,
-    layout: &Layout,
-    FoundBackend { mut committer, mut rows, existed, is_foreign }: FoundBackend,
+    dir: &DataDir,
     bolt: bolt::Options,
     options: state::Options,
 ) -> Result<(Opened, wal::Place), Error> {
+    let DataDir { disk, layout } = dir;
+    disk.create_dir_all(&layout.snap_dir)?;
+    dir.remove_temporary_files()?;
+
+    // A commit of Go etcd has no page checksums.
+    let is_foreign = dir.peek()?.is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
+    let existed = disk.exists(&layout.backend())?;
+    let (mut committer, mut rows) = open_backend(disk, layout, bolt.clone(), options.spawn_thread)?;
+
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &committer.reader())?;
     old_restore::complete(&**disk, layout, &snapshot, &mut committer)?;
 
@@ -524,13 +364,12 @@ fn resume(
     if snapshot.raft_index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
-        received::take(disk, layout, committer, snapshot.raft_index(), received::Old::Uncompared)?;
+        received::take(dir, committer, snapshot.raft_index(), received::Old::Uncompared)?;
         (committer, rows) = open_backend(disk, layout, bolt, options.spawn_thread)?;
     }
 
     sync_directories(&**disk, layout)?;
-    let check =
-        |replay: &_| ahead::check(&**disk, layout, &committer.reader(), is_foreign, &snapshot, replay);
+    let check = |replay: &_| ahead::check(dir, &committer.reader(), is_foreign, &snapshot, replay);
     let (wal, replay) = Wal::open_if(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes, check)?;
 
     let options = state::Options { replay_from: snapshot.raft_index(), v2_store, ..options };
@@ -556,7 +395,7 @@ fn resume(
         hard_state: raftpb::HardState { commit: Some(commit.0), ..replay.hard_state },
         conf_state: state.members().conf_state(),
         entries: replay.entries,
-        files: layout.log_files(disk),
+        files: log_files(disk, layout),
     };
     let opened = Opened {
         member_id: replay.metadata.member_id(),
@@ -628,11 +467,6 @@ fn choose_snapshot(
     let record =
         walpb::Snapshot { index: metadata.index, term: metadata.term, conf_state: metadata.conf_state };
     Ok((record, found.data))
-}
-
-fn consistent_index(read_tx: &ReadTx) -> Result<Index, Error> {
-    let row = read_tx.get(backend::Bucket::Meta.name(), meta::CONSISTENT_INDEX)?;
-    Ok(row.and_then(|row| row[..].try_into().ok()).map(u64::from_be_bytes).map_or(Index::ZERO, Index))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! them it would need another one. So those segments stay until the disk is short of space, or until they are far larger
 //! than a new snapshot.
 
-use crate::restart::Layout;
+use data_dir::Layout;
 use disk::{Disk, Space};
 use units::Index;
 use wal::SegmentSize;

@@ -5,10 +5,7 @@
 //! on the checks that any of them has observed on a Go member most recently. They keep those after the last Go member has
 //! left, so that a Go member can return, and so that a member that replays old entries gets the same keys.
 
-use crate::{
-    Context, Event, Outputs, Response,
-    status::{self, Process},
-};
+use crate::{Context, Event, Outputs, Response, status};
 use call::peer::Versions;
 use messages::{
     apply_checks::{self, ApplyChecks, Choice},
@@ -80,6 +77,8 @@ pub struct GoChecks {
     /// their version if no peer in the local membership answers, because that may list only members that have since left.
     seeds: Vec<Vec<String>>,
     is_stored: bool,
+    /// True if `--force-new-cluster` has acted on this data.
+    was_forced: bool,
     round: Option<Round>,
     /// The value of the counter [`member::ApplyRule::changes`] when the last poll of the peers' versions began. The
     /// counter rises whenever a peer may have switched to another etcd release, which triggers a new poll.
@@ -90,10 +89,12 @@ pub struct GoChecks {
 }
 
 impl GoChecks {
-    pub fn new(stored: Option<Choice>, seeds: Vec<Vec<String>>, member: &mut member::Member) -> GoChecks {
+    pub fn new(findings: &crate::Findings, member: &mut member::Member) -> GoChecks {
+        let stored = findings.apply_checks;
         member.resume_apply_rule(stored.unwrap_or_default());
         GoChecks {
-            seeds,
+            seeds: findings.seeds.clone(),
+            was_forced: findings.was_forced,
             is_stored: stored.is_some(),
             round: None,
             last_asked_at: None,
@@ -102,7 +103,7 @@ impl GoChecks {
         }
     }
 
-    pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
+    pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         let state = cx.member.state();
         let rule = cx.member.apply_rule();
         let is_mixed = state.may_have_older_go() && state.members().version() >= Some(state::version::V3_4);
@@ -118,7 +119,7 @@ impl GoChecks {
         }
 
         if let Some(round) = self.round.take_if(|round| round.pending.is_empty()) {
-            self.conclude(round, process, cx, out);
+            self.conclude(round, cx, out);
         }
     }
 
@@ -141,7 +142,7 @@ impl GoChecks {
         }
     }
 
-    fn conclude(&mut self, mut round: Round, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
+    fn conclude(&mut self, mut round: Round, cx: &mut Context<'_>, out: &mut Outputs) {
         let is_ignorant = !round.has_answer() && !self.is_stored;
         if is_ignorant && !round.has_asked_seeds {
             round.has_asked_seeds = true;
@@ -154,7 +155,7 @@ impl GoChecks {
 
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         let is_alone =
-            process.was_forced || cx.member.state().members().voters().all(|voter| voter.id == member_id);
+            self.was_forced || cx.member.state().members().voters().all(|voter| voter.id == member_id);
         let may_report = cx.now >= self.next_report_at;
         self.last_asked_at = Some(round.asked_at);
         if is_ignorant && !is_alone {

@@ -29,7 +29,7 @@ mod verdict;
 pub use prior_run::PriorRunCheck;
 pub use verdict::Verdict;
 
-use crate::{Context, Outputs, Response, status::Process};
+use crate::{Context, Findings, Outputs, Response, status::Process};
 use clones::{CloneCheck, Relay};
 use copies::CopyCheck;
 use member::{Fault, Member};
@@ -48,12 +48,12 @@ pub struct Identity {
 }
 
 impl Identity {
-    pub fn new(process: &Process, member: &Member, now: Time) -> Identity {
+    pub fn new(process: &Process, findings: &Findings, member: &Member, now: Time) -> Identity {
         Identity {
             clones: CloneCheck::new(member),
             copies: CopyCheck::default(),
             relay: Relay::default(),
-            unknown_callers: UnknownCallers::new(process, member, now),
+            unknown_callers: UnknownCallers::new(process, findings, member, now),
         }
     }
 

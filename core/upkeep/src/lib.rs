@@ -5,6 +5,7 @@
 //! `identity` lists the cases in which a member exits or abandons its data because it, or its cluster, is a duplicate of another.
 
 mod context;
+mod findings;
 mod go_checks;
 mod handover;
 mod hash_checks;
@@ -15,10 +16,11 @@ pub mod repair;
 mod restored;
 mod scrub;
 mod space;
-mod stale_watches;
+pub mod stale_watches;
 mod status;
 
 pub use context::{Context, Outputs, Response};
+pub use findings::Findings;
 pub use handover::{Handover, Reason};
 pub use hash_checks::corruption::Intervals;
 pub use scrub::ScrubConfig;
@@ -26,6 +28,7 @@ pub use space::{DiskSpace, Disks, Obstacle, SpaceConfig, SpaceMonitor, SpaceNoti
 pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
+use data_dir::Progress;
 use go_checks::GoChecks;
 use hash_checks::{corruption::CorruptionCheck, self_check::SelfCheck};
 use identity::{Identity, Verdict};
@@ -34,7 +37,7 @@ use member::{Fault, InternalRequester, Member};
 use messages::{apply_checks::Choice, process::Status};
 use mvcc::HashKv;
 use proto::raftpb::Message;
-use repair::{Progress, Repair, Step, Support};
+use repair::{Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
 use stale_watches::StaleWatches;
@@ -47,8 +50,7 @@ pub struct Config {
     /// Time between two checks that compare the hash of this member's keys with its peers' hashes. `None` disables these checks.
     pub hash_check_ms: Option<u64>,
     pub corruption_checks: Intervals,
-    /// What [`repair::open`] has found out about the data directory at startup.
-    pub findings: repair::Findings,
+    pub findings: Findings,
     /// The settings of the scrub, which verifies the database's checksums in the background. `None` disables it.
     pub scrub: Option<ScrubConfig>,
     pub space: SpaceConfig,
@@ -70,16 +72,16 @@ pub enum Event {
         is_undecided: bool,
     },
     /// This member's data has been found to differ from the majority's (`true`), or to match it again (`false`). The
-    /// caller must persist this with [`repair::Files::note_outvoted`].
+    /// caller must persist this as [`data_dir::Marker::Differs`].
     Outvoted(bool),
     /// The member has chosen which Go etcd release to match in the permission checks that it makes when applying entries.
-    /// The caller must persist the choice with [`repair::Files::note_checks`].
+    /// The caller must persist the choice with [`data_dir::DataDir::write_apply_checks`].
     ChecksChosen(Choice),
     /// Add these members to the peer transport. A member that is repairing its data must reach them, although its own
     /// membership state may not list them.
     Introduce(Vec<peer::Member>),
     /// The repair of this member's corrupt files has finished a stage. The caller must persist that with
-    /// [`repair::Files::advance`] before the server loop continues.
+    /// [`data_dir::DataDir::advance`] before the server loop continues.
     Repair(Progress),
     /// The caller must measure the free disk space with [`DiskSpace::measure`], and pass the result to [`Upkeep::on_disk_space`].
     MeasureDisks,
@@ -114,28 +116,21 @@ impl Upkeep {
     /// may do there.
     pub fn new(config: Config, member: &mut Member, now: Time) -> Upkeep {
         let mut out = Outputs::default();
-        let repair::Findings {
-            repair,
-            is_outvoted,
-            read_again_unix_ms,
-            apply_checks,
-            seeds,
-            cancels_watches_ms,
-        } = config.findings;
-        let repair = repair.map(|plan| Repair::begin(plan, member, now, &mut out));
+        let mut findings = config.findings;
+        let repair = findings.repair.take().map(|plan| Repair::begin(plan, member, now, &mut out));
 
         Upkeep {
-            identity: Identity::new(&config.process, member, now),
+            identity: Identity::new(&config.process, &findings, member, now),
             process: config.process,
-            go_checks: GoChecks::new(apply_checks, seeds, member),
+            go_checks: GoChecks::new(&findings, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now),
-            hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, is_outvoted)),
-            stale_watches: StaleWatches::new(now + cancels_watches_ms),
+            hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, findings.is_outvoted)),
+            stale_watches: StaleWatches::new(now + findings.cancels_watches_ms),
             restored: if repair.is_none() { RestoreCheck::start(member, now) } else { None },
             repair,
             support: Support::default(),
             needs_restart: false,
-            read_again_unix_ms,
+            read_again_unix_ms: findings.read_again_unix_ms,
             late_leader: LateLeader::new(config.keeps_leading),
             scrub: Scrub::new(config.scrub),
             handover: Handover::new(config.avoids_leading, config.keeps_leading, member),
@@ -171,7 +166,7 @@ impl Upkeep {
 
         self.support.tick(cx);
         self.stale_watches.tick(cx, &mut self.out);
-        self.go_checks.tick(&self.process, cx, &mut self.out);
+        self.go_checks.tick(cx, &mut self.out);
         self.space.tick(self.may_serve(), cx, &mut self.out);
 
         if let Some(repair) = &mut self.repair {
@@ -198,7 +193,7 @@ impl Upkeep {
         {
             hashes.tick(&self.process, cx, &mut self.out);
         }
-        self.identity.unknown_callers.tick(&self.process, cx, &mut self.out);
+        self.identity.unknown_callers.tick(cx, &mut self.out);
         self.late_leader.tick(cx, &mut self.out);
         self.scrub.tick(cx);
         self.handover.tick(cx.member, self.space.disks().is_about_to_fill(), self.is_outvoted());

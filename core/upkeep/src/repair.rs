@@ -1,7 +1,7 @@
 //! Repairs a member whose WAL or database is corrupt (*damaged*), with data from the other members. The member keeps its ID.
 //!
 //! When the server finds corruption, it exits. The code that runs the server records the corruption with
-//! [`Files::record`] and starts the server again, and [`open`] then decides on one of three tasks:
+//! [`data_dir::DataDir::record`] and starts the server again. The crate `start` then decides on one of three tasks:
 //!
 //! | task | the member runs on | raft | ends when |
 //! |---|---|---|---|
@@ -22,23 +22,21 @@
 mod admission;
 mod contacts;
 mod database;
-mod files;
 mod protocol;
 mod refill;
 mod sources;
-mod start;
 mod support;
 
-pub use files::{Admission, Damage, Files, Progress};
+pub use contacts::of_member;
 pub use protocol::PATH;
 pub use protocol::Step;
-pub use start::{Findings, Obstacle, StartError, StartOptions, open};
 pub(crate) use support::Support;
 
 use crate::{Context, Outputs, Response};
 use call::peer;
 use contacts::Contacts;
-use member::{Fault, Member, Part, raft::LostEntries};
+use data_dir::{Admission, Damage, Part, Progress};
+use member::{Fault, Member, raft::LostEntries};
 use proto::raftpb::{Message, MessageType};
 use sources::Sources;
 use units::{Term, Time};
@@ -55,7 +53,7 @@ const FIRST_READ_TIMEOUTS: u64 = 2;
 /// for this many election timeouts, the member restarts and tries to read its files again.
 const NEXT_READ_TIMEOUTS: u64 = 10;
 
-/// The repair that [`open`] has chosen for a corrupt data directory.
+/// The repair that the start has chosen for a corrupt data directory.
 #[derive(Clone, Debug)]
 pub struct Plan {
     damage: Damage,
@@ -65,6 +63,25 @@ pub struct Plan {
     /// True if reading the WAL or the database has failed, and the member does not repair it yet, but only waits to
     /// restart and read it again.
     waits: bool,
+}
+
+impl Plan {
+    pub fn fetch_database(damage: Damage, contacts: Vec<peer::Member>, waits: bool) -> Plan {
+        Plan { damage, task: Task::Database(Default::default()), contacts, waits }
+    }
+
+    pub fn await_admission(damage: Damage, contacts: Vec<peer::Member>, waits: bool) -> Plan {
+        Plan { damage, task: Task::Admission(Default::default()), contacts, waits }
+    }
+
+    pub fn refill(damage: Damage, admission: &Admission) -> Plan {
+        let task = Task::Refill(refill::Refill::new(admission));
+        Plan { damage, task, contacts: admission.members.clone(), waits: false }
+    }
+
+    pub fn damage(&self) -> &Damage {
+        &self.damage
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -10,11 +10,8 @@
 //! restored cluster cannot tell from its data that there was a restore, so each member asks its peers when it starts.
 
 use crate::{Context, Outputs, Response, status};
-use disk::{Disk, small_file};
-use member::{
-    InternalRequester,
-    restart::{Layout, Opened, markers},
-};
+use data_dir::DataDir;
+use member::{InternalRequester, restart::Opened};
 use messages::{log::EntryId, process};
 use std::io;
 use units::{Index, Time};
@@ -28,16 +25,9 @@ const TOKEN: u64 = InternalRequester::StaleWatches.token();
 /// Returns for how many more milliseconds this member must cancel watches that start at a future revision, which it does
 /// for ten minutes ([`CHECKED_MS`]) after its first start on data from a snapshot restore. If this is that first start,
 /// records its time in a file.
-pub(crate) fn time_left_ms(
-    disk: &dyn Disk,
-    layout: &Layout,
-    opened: &Opened,
-    unix_ms: u64,
-) -> io::Result<u64> {
-    let path = layout.snap_dir.with_file_name(markers::RESTORED_AT);
+pub fn time_left_ms(dir: &DataDir, opened: &Opened, unix_ms: u64) -> io::Result<u64> {
     let is_forced = opened.forced.is_some();
-    if !is_forced && let Some(text) = small_file::read(disk, &path)? {
-        let first_unix_ms = String::from_utf8_lossy(&text).parse().unwrap_or(0);
+    if !is_forced && let Some(first_unix_ms) = dir.restored_at()? {
         return Ok(CHECKED_MS.saturating_sub(unix_ms.abs_diff(first_unix_ms)));
     }
 
@@ -48,12 +38,12 @@ pub(crate) fn time_left_ms(
     if !is_first_start && !is_forced {
         return Ok(0);
     }
-    small_file::replace(disk, &path, unix_ms.to_string().as_bytes())?;
+    dir.write_restored_at(unix_ms)?;
     Ok(CHECKED_MS)
 }
 
 #[derive(Debug)]
-pub struct StaleWatches {
+pub(crate) struct StaleWatches {
     until: Time,
     /// The counter [`mvcc::watch::Hub::future_mark`] rises with each watch that starts at a future revision. `checked` is
     /// its value when the last successful linearizable read began, so the watches up to there have been cancelled or

@@ -17,10 +17,6 @@ pub struct Process {
     /// A digest of `--initial-cluster-token`; `None` unless the member runs in `auto` mode. Served to peers as
     /// [`Status::token_digest`].
     pub token_digest: Option<u64>,
-    /// True if the last run on this data exited because it had bootstrapped a second cluster with the IDs of a running one.
-    pub was_stray: bool,
-    /// True if the data has ever been started with `--force-new-cluster`.
-    pub was_forced: bool,
     /// Identifies the source code from which this binary was built.
     pub build: String,
     /// True if one of etcd's periodic corruption checks is switched on.

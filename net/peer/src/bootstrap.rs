@@ -7,7 +7,7 @@ use crate::{
     endpoint::Endpoint,
 };
 use bytes::BytesMut;
-pub use call::peer::{HashKvResponse, Member, Versions};
+pub use call::peer::{Cluster, HashKvResponse, Member, Versions};
 use link::http1::{Framing, put_request};
 use messages::process;
 use std::{
@@ -17,14 +17,6 @@ use std::{
 
 /// Maximum size of a response body, in bytes. A member list takes a few hundred bytes per member.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
-
-/// A running cluster, as reported by one of its members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cluster {
-    pub id: u64,
-    /// The members in the order of the response. Never empty.
-    pub members: Vec<Member>,
-}
 
 /// Requests the member list from each URL in order and returns the first valid response.
 ///

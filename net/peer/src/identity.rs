@@ -206,6 +206,7 @@ mod tests {
             dial_timeout: Duration::from_secs(1),
             snap_dir: "snap".into(),
             sync_snap_dir: |_| Ok(()),
+            make_room: |_| {},
             mode: crate::Mode::Manual,
             token_digest: None,
             seed_urls: Vec::new(),

@@ -70,6 +70,8 @@ pub struct Config {
     /// The directory in which received databases are saved as `<index>.snap.db`.
     pub snap_dir: PathBuf,
     pub sync_snap_dir: DirectorySync,
+    /// Called with `snap_dir` after each chunk of a received database. It may delete old files there.
+    pub make_room: fn(&Path),
     /// Peer URLs from which to fetch the member list while the transport knows no other member.
     pub seed_urls: Vec<String>,
     /// Limit on the bytes of entries that wait in one stream to a member, and on those from one member that wait for the main

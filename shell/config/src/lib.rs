@@ -96,21 +96,8 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn member_dir(&self) -> PathBuf {
-        self.data_dir.join("member")
-    }
-
-    pub fn snap_dir(&self) -> PathBuf {
-        self.member_dir().join("snap")
-    }
-
-    pub fn backend_path(&self) -> PathBuf {
-        self.snap_dir().join("db")
-    }
-
-    /// The effective WAL directory.
-    pub fn wal_dir(&self) -> PathBuf {
-        self.wal_dir.clone().unwrap_or_else(|| self.member_dir().join("wal"))
+    pub fn layout(&self) -> data_dir::Layout {
+        data_dir::Layout::new(&self.data_dir, self.wal_dir.as_deref())
     }
 }
 

@@ -76,7 +76,7 @@ fn member_fields(fields: &mut Fields, config: &Config, initialized: bool) {
     fields.text("data-dir", member.data_dir.display());
     fields.text("wal-dir", config.flags.text("wal-dir"));
     fields.text("wal-dir-dedicated", config.flags.text("wal-dir"));
-    fields.text("member-dir", member.member_dir().display());
+    fields.text("member-dir", member.layout().member_dir().display());
 
     fields.flag(config, "force-new-cluster", "force-new-cluster");
     fields.text("heartbeat-interval", GoDuration::from(config.timing.heartbeat));

@@ -13,8 +13,8 @@ fn error(line: &str) -> String {
 fn defaults_are_those_of_etcd() {
     let found = config("");
     assert_eq!(found.member.data_dir, PathBuf::from("default.etcd"));
-    assert_eq!(found.member.wal_dir(), PathBuf::from("default.etcd/member/wal"));
-    assert_eq!(found.member.backend_path(), PathBuf::from("default.etcd/member/snap/db"));
+    assert_eq!(found.member.layout().wal_dir, PathBuf::from("default.etcd/member/wal"));
+    assert_eq!(found.member.layout().backend(), PathBuf::from("default.etcd/member/snap/db"));
     assert_eq!(found.timing.election_timeout(), Duration::from_secs(1));
     assert_eq!(found.timing.request_timeout(), Duration::from_secs(7));
     assert_eq!(found.storage.quota_bytes, Some(2_147_483_648));

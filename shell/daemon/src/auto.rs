@@ -2,10 +2,10 @@
 
 pub mod newcomer;
 pub mod rejoin;
-mod waiting_pages;
 
-use auto::{Autopilot, DataDir, Lineage, Step, StepKind, WaitKind};
+use auto::{Autopilot, Lineage, Step, StepKind, WaitKind};
 use config::{Auto, Config};
+use data_dir::DataDir;
 use disk::RealDisk;
 use logging::fault;
 use notation::{Url, hex};
@@ -14,11 +14,7 @@ use std::sync::Arc;
 use telemetry::metrics::Metrics;
 
 pub fn data_dir(config: &Config) -> DataDir {
-    DataDir {
-        disk: Arc::new(RealDisk),
-        path: config.member.data_dir.clone(),
-        layout: settings::layout(config),
-    }
+    DataDir { disk: Arc::new(RealDisk), layout: config.member.layout() }
 }
 
 fn host_settings(config: &Config, auto: &Auto) -> auto::Auto {
@@ -49,14 +45,14 @@ pub fn autopilot_settings(config: &Config, cluster_id: u64) -> auto::Config {
 
 /// The member itself works without this record, and adopts that of its peers.
 fn read_lineage(config: &Config, cluster_id: u64) -> Lineage {
-    data_dir(config).read_lineage(cluster_id).unwrap_or_else(|error| {
+    Lineage::read(&data_dir(config), cluster_id).unwrap_or_else(|error| {
         log::warn!(error:%; "failed to read member/recovered-from, recovered-at or lineage.json; members from before a recovery may not rejoin by themselves");
         Lineage::default()
     })
 }
 
 pub fn write_lineage(config: &Config, cluster_id: u64, lineage: Lineage) {
-    data_dir(config).write_lineage(cluster_id, lineage).unwrap_or_else(|error| fault::die(&error));
+    lineage.write(&data_dir(config), cluster_id).unwrap_or_else(|error| fault::die(&error));
 }
 
 pub fn record_step(step: &Step, metrics: &Metrics) {
@@ -88,7 +84,7 @@ pub fn observe(autopilot: &Autopilot, metrics: &Metrics) {
     }
 }
 
-fn observe_waiting(current: Option<WaitKind>, metrics: &Metrics) {
+pub fn observe_waiting(current: Option<WaitKind>, metrics: &Metrics) {
     for kind in WaitKind::ALL {
         metrics.auto_waiting.with([kind.label()]).set(i64::from(Some(kind) == current));
     }

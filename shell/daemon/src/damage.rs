@@ -3,43 +3,41 @@
 //! A fault may strike on any thread, with the state half changed. So a damaged member does not wind down: it marks the
 //! damage and executes itself again, and the next start repairs it.
 
-use crate::os::{init::Init, restart};
+use crate::{lost_files, os::restart};
 use config::ClusterState;
+use data_dir::{DataDir, Marker, Past, Progress};
 use disk::Lost;
 use logging::fault;
-use member::{log_writer::LogWriter, restart::earlier_cluster};
+use member::log_writer::LogWriter;
 use notation::hex;
 use server::{Fault, Server};
-use std::{fs::File, os::unix::fs::MetadataExt, sync::Mutex, thread};
+use start::Refusal;
+use std::{fs::File, os::unix::fs::MetadataExt, sync::Mutex};
 use telemetry::metrics::Metrics;
-use upkeep::repair::{Files, Progress, Step};
-
-/// The variable that tells the next run of this process which file was lost.
-const LOSS_VARIABLE: &str = "QUORATE_LOST_FILE";
+use upkeep::repair::Step;
 
 struct Run {
-    files: Option<Files>,
+    dir: Option<DataDir>,
     /// The data directory, kept open to tell later whether it was deleted or only moved.
-    data_dir: Option<File>,
-    /// True under `--initial-cluster-state=new`.
-    bootstraps_when_empty: bool,
-    /// True once a stop signal has arrived.
+    handle: Option<File>,
+    is_auto: bool,
+    /// True once a stop signal has arrived, or the cluster has removed this member.
     is_stopping: bool,
 }
 
 /// This run of the member. The lock also lets only one thread handle a fault.
-static RUN: Mutex<Run> =
-    Mutex::new(Run { files: None, data_dir: None, bootstraps_when_empty: false, is_stopping: false });
+static RUN: Mutex<Run> = Mutex::new(Run { dir: None, handle: None, is_auto: false, is_stopping: false });
 
 fn lock() -> std::sync::MutexGuard<'static, Run> {
     RUN.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-pub fn set_files(files: Files, state: &ClusterState) {
+/// From now on, a fault is recorded in `dir`.
+pub fn watch(dir: DataDir, state: &ClusterState) {
     let mut run = lock();
-    run.data_dir = File::open(files.layout.data_dir()).ok();
-    run.files = Some(files);
-    run.bootstraps_when_empty = matches!(state, ClusterState::New);
+    run.handle = File::open(dir.layout.data_dir()).ok();
+    run.dir = Some(dir);
+    run.is_auto = matches!(state, ClusterState::Auto(_));
 }
 
 /// From now on, damage is left to the next start that an operator makes.
@@ -51,10 +49,10 @@ pub fn set_stopping() {
 pub fn stop(error: impl Into<Fault>) -> ! {
     let error = error.into();
     let run = lock();
-    let Run { files: Some(files), is_stopping, .. } = &*run else { fault::die(&error) };
-    let Some(damage) = files.damage(&error) else { fault::die(&error) };
+    let Run { dir: Some(dir), is_stopping, .. } = &*run else { fault::die(&error) };
+    let Some(damage) = error.damage(&dir.layout) else { fault::die(&error) };
 
-    match files.record(damage.clone()) {
+    match dir.record(damage.clone()) {
         Ok(true) if !is_stopping => {
             match damage.is_failed_read {
                 true => {
@@ -71,47 +69,59 @@ pub fn stop(error: impl Into<Fault>) -> ! {
     }
 }
 
-/// Ends this run, because the open WAL segment or the database is lost. The member does not start again by itself, since
-/// the files may still be changing. A supervisor does start it, and must not get an empty cluster.
+/// Ends this run, because the open WAL segment or the database is lost. [`lost_files`] says what follows.
 pub fn stop_after_loss(lost: &Lost, log: &LogWriter) -> ! {
     let run = lock();
-    let Some(files @ Files { disk, layout }) = &run.files else { fault::die(lost) };
+    let Some(dir) = &run.dir else { fault::die(lost) };
+    // If the directory is empty or was restored from a backup, the next start notices that by itself.
     if let Err(segment) = log.check_file()
-        && let Err(error) = files.record_lost_segment(&segment, log)
+        && log.may_remain()
+        && let Err(error) = dir.record_lost_segment(&segment)
     {
         fault::die(&format!("{segment}; failed to mark the log as damaged: {error}"));
     }
 
-    // A data directory that the operator has moved away must stay free for a restore.
-    let is_deleted = run.data_dir.as_ref().is_some_and(|dir| dir.metadata().is_ok_and(|it| it.nlink() == 0));
-    let may_mark = !run.bootstraps_when_empty || is_deleted || layout.data_dir().is_dir();
-    let is_safe = run.is_stopping || may_mark && earlier_cluster::remember(&**disk, layout, lost).is_ok();
-    if is_safe || !run.bootstraps_when_empty {
+    if run.is_stopping {
         fault::die(lost);
     }
-    restart::start_over_with(LOSS_VARIABLE, lost.to_string())
+    if run.is_auto {
+        // The host is about to get a new ID by itself, and should not wait for that.
+        lost_files::leave_evidence(dir, &lost.to_string());
+        fault::die(lost);
+    }
+
+    let is_deleted = run.handle.as_ref().is_some_and(|dir| dir.metadata().is_ok_and(|it| it.nlink() == 0));
+    lost_files::begin_waiting(lost, !is_deleted && !dir.layout.data_dir().is_dir())
 }
 
-/// Waits for a stop signal if [`stop_after_loss`] could leave no marker.
-pub fn wait_after_loss() {
-    let Ok(error) = std::env::var(LOSS_VARIABLE) else { return };
-    let message = "this member has lost its data directory, and serves nothing until it is restarted";
-    log::error!(
-        error, see = "docs/errors.md",
-        action = "put the data back or restore a backup, and then restart the member. Without data, a restart bootstraps a new, \
-                  empty cluster";
-        "{message}"
-    );
+/// Ends the process, because another one runs as this member.
+pub fn stop_as_clone(dir: &DataDir) -> ! {
+    dir.set(Marker::Cloned, true).unwrap_or_else(|error| fault::die(&error));
+    let data_dir = dir.layout.data_dir().to_owned();
+    fault::die(&Refusal::Cloned { data_dir, marker: dir.layout.marker(Marker::Cloned) })
+}
 
-    Init::from_environment().status(message);
-    loop {
-        thread::park();
+/// Ends this run, because the member has bootstrapped although its earlier cluster still runs.
+pub fn stop_as_stray(dir: &DataDir) -> ! {
+    let past =
+        dir.set(Marker::Stray, true).and_then(|()| dir.past()).unwrap_or_else(|error| fault::die(&error));
+    if past != Past::Restored {
+        // The next start undoes the bootstrap, or refuses with the remedy.
+        restart::start_over();
     }
+
+    fault::die(&format!(
+        "this member was restored from a backup, and founded a cluster of its own, but the cluster with the same ID \
+         still runs on the other members. To use the backup, stop the other members, move their data aside, and start \
+         this member again. To rejoin them instead, move {} (and any --wal-dir) aside, and start with \
+         --initial-cluster-state=existing and all members in --initial-cluster",
+        dir.layout.data_dir().display()
+    ))
 }
 
 /// Sets the time of the last repair, which an earlier process may have made.
 pub fn recall_repair(metrics: &Metrics) {
-    let last_unix_ms = lock().files.as_ref().and_then(|files| files.repairs().ok()?.pop());
+    let last_unix_ms = lock().dir.as_ref().and_then(|dir| dir.repairs().ok()?.pop());
     metrics.last_repair.with([]).set((last_unix_ms.unwrap_or(0) / 1000) as i64);
 }
 
@@ -119,14 +129,14 @@ pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
     if matches!(progress, Progress::Repaired(_)) {
         metrics.last_repair.with([]).set((unix_ms / 1000) as i64);
     }
-    if let Some(files) = &lock().files {
-        files.advance(progress, unix_ms).unwrap_or_else(|error| fault::die(&error));
+    if let Some(dir) = &lock().dir {
+        dir.advance(progress, unix_ms).unwrap_or_else(|error| fault::die(&error));
     }
 }
 
 /// Changes one of the notes beside the data. The member can do without any of them.
-pub fn note(what: &str, change: impl FnOnce(&Files) -> std::io::Result<()>) {
-    if let Some(Err(error)) = lock().files.as_ref().map(change) {
+pub fn note(what: &str, change: impl FnOnce(&DataDir) -> std::io::Result<()>) {
+    if let Some(Err(error)) = lock().dir.as_ref().map(change) {
         log::warn!(error:%; "failed to update the note of {what}");
     }
 }

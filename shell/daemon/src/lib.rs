@@ -8,6 +8,7 @@ mod audit;
 mod auto;
 mod damage;
 mod failpoints;
+mod lost_files;
 mod main_loop;
 mod os;
 mod peers;
@@ -15,6 +16,7 @@ mod reports;
 mod start_error;
 mod tokens;
 mod traces;
+mod waiting_pages;
 mod web;
 mod workers;
 

@@ -1,21 +1,14 @@
-//! Translates the configuration into the settings of each component, and opens the data directory with them.
+//! Translates the configuration into the settings of each component.
 
-use crate::{Error, Remote, Start, bootstrap, identity, memory::Sizes, refusal::Refusal};
+use crate::{Error, memory::Sizes};
 use api::auth::tokens::Kind;
 use call::Budget;
 use config::{AutoCompaction, Config};
 use disk::{Disk, unsynced::UnsyncedDisk};
-use member::{
-    Settings,
-    auto_compaction::Policy,
-    raft::NodeConfig,
-    restart::{self, Layout, Opened},
-};
-use peer::Dialer;
+use member::{Settings, auto_compaction::Policy, raft::NodeConfig};
 use rpc::Limits;
 use std::{path::Path, sync::Arc, time::Duration};
 use units::MemberId;
-use upkeep::repair::{self, Files, Findings, Obstacle, StartError, StartOptions};
 
 /// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
 const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
@@ -49,14 +42,6 @@ const PURGE_INTERVAL_MS: u64 = 30_000;
 /// How long a database must have room before its NOSPACE alarm ends. The other members need time to make room too.
 const DISARM_AFTER_MS: u64 = 60_000;
 
-pub fn layout(config: &Config) -> Layout {
-    Layout {
-        wal_dir: config.member.wal_dir(),
-        snap_dir: config.member.snap_dir(),
-        segment_bytes: wal::SEGMENT_BYTES,
-    }
-}
-
 pub fn disk(config: &Config, real: Arc<dyn Disk>) -> Arc<dyn Disk> {
     if config.storage.no_fsync { Arc::new(UnsyncedDisk(real)) } else { real }
 }
@@ -66,16 +51,8 @@ pub fn bolt_options(config: &Config) -> bolt::Options {
     bolt::Options { cache_bytes, places_bytes: Sizes::of(config).places, ..bolt::Options::default() }
 }
 
-/// Opens the data directory, and plans its repair if it is damaged. When joining a cluster, also returns its other members. `start` is the result
-/// of the newcomer phase, if there was one.
-pub fn open(
-    config: &Config,
-    mut start: Option<Start>,
-    dialer: &Dialer,
-    disk: &Arc<dyn Disk>,
-    unix_ms: u64,
-) -> Result<(Opened, Findings, Vec<Remote>), StartError> {
-    let options = state::Options {
+pub(crate) fn state_options(config: &Config) -> state::Options {
+    state::Options {
         release: config.cluster.release,
         checkpoint_persist: config.features.lease_checkpoint_persist,
         // One and a half election timeouts, rounded up to whole seconds.
@@ -89,42 +66,6 @@ pub fn open(
             .compaction
             .map_or(mvcc::HASHED_BYTES_MAX, |_| u64::MAX),
         ..state::Options::default()
-    };
-
-    let mut remotes = Vec::new();
-    let mut beginning = || {
-        let start = match &mut start {
-            Some(start) => start,
-            none => none.insert(bootstrap::begin(config, dialer).map_err(|refusal| match refusal {
-                Refusal::Membership(error) => error,
-                refusal => restart::Error::Bootstrap(refusal.into()),
-            })?),
-        };
-        remotes.clone_from(&start.remotes);
-        Ok(start.beginning.clone())
-    };
-
-    let others = config.cluster.initial_members().map(|members| members.to_vec()).unwrap_or_default();
-    let options = StartOptions {
-        bolt: bolt_options(config),
-        state: options,
-        forces_new_cluster: config.cluster.force_new,
-        repairs_max: config.cluster.repairs_max.try_into().unwrap_or(usize::MAX),
-        unix_ms,
-        seeds: others
-            .into_iter()
-            .filter(|other| other.name != config.member.name)
-            .map(|other| other.peer_urls)
-            .collect(),
-    };
-
-    let files = Files { disk: disk.clone(), layout: layout(config) };
-    loop {
-        match repair::open(&files, &options, &mut beginning, |urls| identity::ask(urls, config, dialer)) {
-            // Each attempt reads the files again, since they may have been unreadable only for a while.
-            Err(StartError::Unrepaired { obstacle: Obstacle::NoAnswer, .. }) => {}
-            outcome => return outcome.map(|(opened, findings)| (opened, findings, remotes)),
-        }
     }
 }
 
@@ -147,7 +88,7 @@ pub fn server_config(
                 periodic_ms: positive_ms(config.corruption.periodic),
                 compaction_ms: config.corruption.compaction.and_then(positive_ms),
             },
-            findings: Findings::default(),
+            findings: Default::default(),
             avoids_leading: config.timing.avoids_leading,
             keeps_leading: !config.timing.hands_over,
             scrub: positive_ms(config.storage.scrub_interval).map(upkeep::ScrubConfig::every),
@@ -201,8 +142,6 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
         peer_urls,
         is_auto: config.cluster.auto().is_some(),
         token_digest: token_digest(config),
-        was_stray: false,
-        was_forced: false,
         build: format!("{} {}", config::version::OWN, config::version::commit()),
         has_corruption_checks: !config.corruption.periodic.is_zero()
             || config.corruption.compaction.is_some(),

@@ -3,12 +3,11 @@
 
 use crate::{plan::Limits, users};
 use api::auth::tokens::Kind;
-use member::{
-    auto_compaction::Policy,
-    restart::{Bootstrap, Layout, damaged::Ids},
-};
+use data_dir::Layout;
+use member::auto_compaction::Policy;
 use server::Config;
-use std::{path::PathBuf, sync::Arc};
+use start::{Answers, Flags, InitialState};
+use std::sync::Arc;
 use units::MemberId;
 use upkeep::Intervals;
 
@@ -39,16 +38,13 @@ pub struct Features {
 #[derive(Clone, Debug)]
 pub struct Boot {
     pub name: String,
-    /// Whether the member creates a new cluster or joins one, when it starts with an empty disk.
-    pub beginning: Bootstrap,
-    /// True if a start with an empty disk finds the member among the started members of a running cluster.
-    pub has_lost_data: bool,
-    /// Like `has_lost_data`, for a member that starts with the flags of a founder.
-    pub is_known_as_started: bool,
+    pub state: InitialState,
+    pub forces_new_cluster: bool,
+    /// What the peers would answer at this moment, if the start asked them.
+    pub answers: Answers,
     /// The advertised peer URLs without `auto`.
     pub peer_urls: Vec<String>,
-    /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
-    pub ids: Ids,
+    /// The peer URLs of the other members of `--initial-cluster`.
     pub seeds: Vec<Vec<String>>,
     pub autopilot: auto::Config,
     pub limits: Limits,
@@ -57,21 +53,32 @@ pub struct Boot {
 }
 
 impl Boot {
-    pub fn new(name: String, beginning: Bootstrap, limits: Limits) -> Boot {
-        let (ids, seeds, autopilot, corruption_checks, features) = Default::default();
-        let (has_lost_data, is_known_as_started, peer_urls) = Default::default();
+    pub fn new(name: String, state: InitialState, limits: Limits) -> Boot {
+        let (answers, peer_urls, seeds, autopilot, corruption_checks, features) = Default::default();
+        let forces_new_cluster = false;
         Boot {
             name,
-            beginning,
-            has_lost_data,
-            is_known_as_started,
+            state,
+            forces_new_cluster,
+            answers,
             peer_urls,
-            ids,
             seeds,
             autopilot,
             limits,
             corruption_checks,
             features,
+        }
+    }
+
+    pub fn flags(&self) -> Flags {
+        Flags {
+            layout: layout(),
+            state: self.state,
+            forces_new_cluster: self.forces_new_cluster,
+            repairs_max: usize::MAX,
+            learners_max: i64::MAX,
+            peer_urls: self.peer_urls.clone(),
+            seeds: self.seeds.clone(),
         }
     }
 
@@ -146,11 +153,7 @@ impl Boot {
 }
 
 pub fn layout() -> Layout {
-    Layout {
-        wal_dir: PathBuf::from("d/member/wal"),
-        snap_dir: PathBuf::from("d/member/snap"),
-        segment_bytes: 32 << 10,
-    }
+    Layout { segment_bytes: 32 << 10, ..Layout::new("d".as_ref(), None) }
 }
 
 pub fn bolt_options() -> bolt::Options {

@@ -39,6 +39,7 @@ mod scene;
 mod schedule;
 mod simulation;
 mod stages;
+mod starting;
 mod trace;
 mod transfer;
 mod unsynced;

@@ -5,6 +5,7 @@
 //! members. `--auto` simulates hosts that found and repair their cluster themselves. `--scenario NAME` plays a script
 //! in place of the random faults, with or without `--auto`. With `--mistakes`, an operator restores or empties members.
 //! `--moments` restores their volumes from different moments, and `--emptied` takes their disks away.
+//! With `--boots`, hosts boot in any order after power cuts, with lost disks, unmounted volumes and forgotten flags.
 //! With `--returns`, members go away and return under load.
 //! With `--quota`, followers catch up under a tight quota, which must then stop a runaway writer.
 //! With `--limits`, writers run away under limits on their prefixes.
@@ -25,8 +26,8 @@ struct Options {
 fn options() -> Result<Options, String> {
     let syntax = Syntax {
         switches: &[
-            "trace", "story", "auto", "liveness", "mistakes", "moments", "emptied", "returns", "quota",
-            "limits",
+            "trace", "story", "auto", "liveness", "mistakes", "moments", "emptied", "boots", "returns",
+            "quota", "limits",
         ],
         options: &["jobs", "seed", "seeds", "lying", "bug", "scenario"],
         ..Syntax::default()
@@ -55,6 +56,7 @@ fn mode(given: &Arguments) -> Result<Mode, String> {
         ("mistakes", Mode::Mistakes),
         ("moments", Mode::Moments),
         ("emptied", Mode::Emptied),
+        ("boots", Mode::Boots),
         ("returns", Mode::Returns),
         ("quota", Mode::Quota),
         ("limits", Mode::Limits),
@@ -69,7 +71,7 @@ fn mode(given: &Arguments) -> Result<Mode, String> {
         [Mode::Lying(voters @ (..3 | 8..))] => Err(format!("--lying takes 3 to 7 voters, not {voters}")),
         [mode] => Ok(mode),
         _ => Err(
-            "--auto, --emptied, --limits, --liveness, --lying, --mistakes, --moments, --quota and --returns exclude each other"
+            "--auto, --boots, --emptied, --limits, --liveness, --lying, --mistakes, --moments, --quota and --returns exclude each other"
                 .into(),
         ),
     }

@@ -25,6 +25,8 @@ pub enum Mode {
     Moments,
     /// Hosts lose their disks, and restart with their usual flags.
     Emptied,
+    /// Hosts boot in any order after power cuts, with lost disks, unmounted volumes and forgotten flags.
+    Boots,
     /// Members return after absences of all lengths, while clients write.
     Returns,
     /// Followers fall behind, and catch up under a tight quota. Then a writer must be stopped by it.
@@ -51,6 +53,7 @@ impl Mode {
             Mode::Mistakes => crate::world::run_forked(seed, true, bug, trace),
             Mode::Moments => crate::world::run_forked(seed, false, bug, trace),
             Mode::Emptied => crate::world::run_emptied(seed, bug, trace),
+            Mode::Boots => crate::world::run_boots(seed, bug, trace),
             Mode::Returns => crate::world::run_returns(seed, bug, trace),
             Mode::Quota => crate::world::run_under_quota(seed, bug, trace),
             Mode::Limits => crate::world::run_under_limits(seed, bug, trace),
@@ -84,6 +87,7 @@ impl fmt::Display for Mode {
             Mode::Mistakes => write!(f, " --mistakes"),
             Mode::Moments => write!(f, " --moments"),
             Mode::Emptied => write!(f, " --emptied"),
+            Mode::Boots => write!(f, " --boots"),
             Mode::Returns => write!(f, " --returns"),
             Mode::Quota => write!(f, " --quota"),
             Mode::Limits => write!(f, " --limits"),

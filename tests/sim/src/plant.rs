@@ -5,14 +5,12 @@
 use crate::{listed::listed, rpc::Frame};
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
-use disk::{OpenMode, small_file};
-use member::{
-    Fault, Member, Part, comparison::Continuity, log_writer::LogJob, reader::ReadDone, restart::Opened,
-};
+use data_dir::{DataDir, Marker, Part};
+use disk::OpenMode;
+use member::{Fault, Member, comparison::Continuity, log_writer::LogJob, reader::ReadDone, restart::Opened};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
 use server::{Exit, JobResult, Server};
 use units::{Index, Term, Time};
-use upkeep::repair::Files;
 use wal::Wal;
 
 listed! {
@@ -61,6 +59,10 @@ listed! {
         DiscardedDatabase,
         /// An empty member forgets that a peer has refused its start.
         ForgottenRefusal,
+        /// A member that has just bootstrapped votes for a peer that knows it from an earlier run.
+        TrustingFounder,
+        /// `--force-new-cluster` counts as used even on an empty data directory.
+        ForcedWhenEmpty,
         /// A sole founder serves before a former peer can call it.
         HastyFounder,
         /// A leader repeats none of a follower's committed entries, so equal terms hide another past.
@@ -114,18 +116,19 @@ impl Plant {
         Plant { bug, ..Plant::default() }
     }
 
-    pub fn before_start(&self, Files { disk, layout }: &Files) {
-        let has_note = || disk.exists(&layout.snap_dir.with_file_name("failed-read.json")).unwrap_or(false);
+    pub fn before_start(&self, dir: &DataDir) {
+        let DataDir { disk, layout } = dir;
+        let has_note = || dir.has(Marker::FailedRead).unwrap_or(false);
         if self.bug == Some(Bug::MarkAfterFailedRead)
             && has_note()
-            && !disk.exists(&layout.damage_marker()).unwrap_or(true)
+            && !dir.has(Marker::Damaged).unwrap_or(true)
         {
             let mark =
                 br#"{"damage":{"part":"log","evidence":"a failed read"},"stage":"found","admission":null}"#;
-            _ = small_file::replace(&**disk, &layout.damage_marker(), mark);
+            _ = dir.write(Marker::Damaged, mark);
         }
         if self.bug == Some(Bug::ForgottenRefusal) {
-            _ = member::restart::earlier_cluster::forget(&**disk, layout);
+            _ = dir.remove(Marker::EarlierCluster);
         }
         if self.bug != Some(Bug::HoleTakenForEnd) {
             return;
@@ -135,15 +138,19 @@ impl Plant {
             && let Ok(segment) = disk.open(&layout.wal_dir.join(place.file), OpenMode::ReadWrite)
         {
             // The bug also overlooks that the database is ahead of the log.
-            let note = layout.snap_dir.with_file_name("applied-ahead");
             _ = segment.set_len(place.offset).and(segment.set_len(layout.segment_bytes));
-            _ = small_file::replace(&**disk, &note, b"999999999");
+            _ = dir.write_applied_ahead(units::Index(999_999_999));
         }
     }
 
-    pub fn opened(&self, opened: &mut Opened, files: &Files) {
+    pub fn findings(&self, findings: &mut upkeep::Findings, boot: &crate::boot::Boot) {
+        findings.has_just_bootstrapped &= self.bug != Some(Bug::TrustingFounder);
+        findings.was_forced |= self.bug == Some(Bug::ForcedWhenEmpty) && boot.forces_new_cluster;
+    }
+
+    pub fn opened(&self, opened: &mut Opened, dir: &DataDir) {
         if self.bug == Some(Bug::MarkClearedEarly) && !opened.restarted {
-            _ = small_file::remove(&*files.disk, &files.layout.damage_marker());
+            _ = dir.remove(Marker::Damaged);
         }
         if self.bug == Some(Bug::ForgottenCommit) && opened.restarted {
             let logged = &mut opened.log.hard_state;

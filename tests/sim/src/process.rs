@@ -13,19 +13,22 @@ use crate::{
     rpc::{CallId, Frame},
     schedule::{MS, Micros},
     stages::{CommitStage, DiskPace, LogStage, ReadStage},
+    starting::{self, StartError},
 };
 use call::{
     HttpResponse,
     peer::{self, RequestId},
 };
+use data_dir::DataDir;
 use disk::Disk;
 use member::{Fault, Member, Notice, SnapshotJob, log_writer::LogWriter, retention::Retention};
 use proto::raftpb;
 use seeded::Rng;
 use server::{Exit, JobResult, PeerEvent, Server};
+use start::Started;
 use std::{collections::VecDeque, sync::Arc};
 use units::Time;
-use upkeep::repair::{self, Files, StartError, StartOptions, Step};
+use upkeep::repair::Step;
 
 /// The Unix time at which a simulation starts, in milliseconds.
 const EPOCH_MS: u64 = 1_800_000_000_000;
@@ -143,7 +146,7 @@ struct Host {
     log: LogStage,
     commit: CommitStage,
     read: ReadStage,
-    files: Files,
+    dir: DataDir,
     /// The error of a write that the driver has made during the turn.
     fault: Option<Fault>,
     is_serving: bool,
@@ -165,14 +168,7 @@ impl Process {
         cx: &mut Cx<'_>,
     ) -> Result<Process, StartError> {
         let layout = boot::layout();
-        let beginning = || match boot.has_lost_data {
-            true => Err(member::restart::Error::DataGone(boot.ids.member_id)),
-            false if boot.is_known_as_started => {
-                Err(member::restart::Error::Bootstrapped(boot.ids.member_id))
-            }
-            false => Ok(boot.beginning.clone()),
-        };
-        let files = Files { disk: disk.clone(), layout: layout.clone() };
+        let dir = DataDir::new(disk, &layout);
         let drift = boot.limits.drift_ppm_max;
         let clock = Clock {
             started: cx.now,
@@ -180,21 +176,15 @@ impl Process {
             origin: Time(cx.now / MS + 1),
             wall_error_ms,
         };
-        let options = StartOptions {
-            bolt: boot::bolt_options(),
-            state: boot::state_options(),
-            forces_new_cluster: false,
-            repairs_max: usize::MAX,
-            unix_ms: clock.unix_ms(cx.now),
-            seeds: boot.seeds.clone(),
-        };
-        cx.plant.before_start(&files);
-        let (mut opened, findings) = repair::open(&files, &options, beginning, |_| Ok(boot.ids))?;
-        cx.plant.opened(&mut opened, &files);
+        cx.plant.before_start(&dir);
+        let Started { mut opened, findings, .. } = starting::run(&dir, boot, clock.unix_ms(cx.now))?;
+        cx.plant.opened(&mut opened, &dir);
         let promise = Promise::of_log(&opened.log);
         let mut config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
         config.upkeep.findings = findings;
+        config.autopilot.lineage = auto::Lineage::read(&dir, opened.cluster_id)?;
         cx.plant.config(&mut config);
+        cx.plant.findings(&mut config.upkeep.findings, boot);
         config.api.unix_origin_ms = clock.unix_ms(cx.now) - clock.ms(cx.now).0;
         // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
         // The simulation has no dialling, so it queues that event here.
@@ -210,7 +200,7 @@ impl Process {
             log: LogStage::new(writer, promise),
             commit: CommitStage::new(disk.clone(), layout, boot::bolt_options(), opened.committer),
             read: ReadStage::default(),
-            files,
+            dir,
             fault: None,
             is_serving: false,
         };
@@ -242,15 +232,16 @@ impl Process {
 
     /// Marks the damage that a fault shows. Returns false if the fault has another cause.
     pub fn record_damage(&self, fault: &Fault) -> std::io::Result<bool> {
-        let files = &self.host.files;
-        files.damage(fault).map_or(Ok(false), |damage| files.record(damage).map(|_| true))
+        let dir = &self.host.dir;
+        fault.damage(&dir.layout).map_or(Ok(false), |damage| dir.record(damage).map(|_| true))
     }
 
     /// Returns true if the open segment or the database is lost, and records the loss of the segment.
     pub fn record_lost_file(&self) -> std::io::Result<bool> {
         let log = self.host.log.writer();
         match log.check_file() {
-            Err(lost) => self.host.files.record_lost_segment(&lost, log).map(|()| true),
+            Err(lost) if log.may_remain() => self.host.dir.record_lost_segment(&lost).map(|()| true),
+            Err(_) => Ok(true),
             Ok(()) => Ok(self.host.commit.check_file().is_err()),
         }
     }

@@ -51,6 +51,8 @@ pub enum Count {
     RestoreRefused,
     /// An empty member has not bootstrapped, because a peer had refused an earlier start.
     RememberedRefusal,
+    /// A host has booted without its volume.
+    UnmountedVolume,
     /// An emptied founder has exited, because a former peer knows it.
     Stray,
     /// A member has installed a snapshot, and has kept the last copy of a write in its old database.

@@ -24,6 +24,7 @@ use crate::{
     report::{Count, Report},
     schedule::{MS, Micros, SECOND, Schedule},
     stages::DiskPace,
+    starting::StartError,
     trace::Trace,
 };
 use call::peer::{ReceivedResponse, RequestError, RequestId};
@@ -32,7 +33,6 @@ use member::{Member, Notice, raft::Role};
 use seeded::Rng;
 use server::PeerEvent;
 use std::{collections::BTreeMap, fmt};
-use upkeep::repair::StartError;
 
 /// A run fails if it has not ended after this many steps.
 const STEPS_MAX: u64 = 3_000_000;

@@ -9,12 +9,13 @@ use crate::{
     schedule::{MS, Micros},
 };
 use backend::{Batch, Committer};
+use data_dir::Layout;
 use disk::{Disk, Lost};
 use member::{
     Fault, InstallJob,
     log_writer::{LogDone, LogJob, LogWriter},
     reader::{self, ReadDone, ReadJob},
-    restart::{self, Layout},
+    restart,
     retention::Retention,
 };
 use seeded::Rng;

@@ -5,8 +5,9 @@
 use crate::boot;
 use backend::ReadTx;
 use call::peer::RequestId;
+use data_dir::{Layout, kept};
 use disk::{Disk, OpenMode, sim::SimDisk, small_file};
-use member::restart::{self, Layout};
+use member::restart;
 use proto::raftpb;
 use server::PeerEvent;
 use std::{
@@ -76,6 +77,7 @@ pub fn save(disk: &dyn Disk, layout: &Layout, message: &raftpb::Message, image: 
     let file = disk.open(&building, OpenMode::Truncate)?;
     file.write_at(image, 0)?;
     file.sync_data()?;
+    kept::make_room(disk, &layout.snap_dir);
     disk.rename(&building, &saved_path(layout, message))?;
     disk.sync_dir(&layout.snap_dir)
 }

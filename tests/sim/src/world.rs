@@ -16,6 +16,7 @@ mod plan;
 mod quota;
 mod returns;
 mod scenarios;
+mod supervisor;
 mod wrong;
 
 pub use self::scenarios::WorldScenario;
@@ -172,6 +173,17 @@ pub fn run_emptied(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
 
     let mut world = World::new(plan, bug, draw, trace);
     world.run_emptied();
+    world.env.finish()
+}
+
+/// Runs one seed in which hosts boot in any order after power cuts, with lost disks, unmounted volumes and forgotten flags.
+pub fn run_boots(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_forks(true, &mut draw);
+
+    let mut world = World::new(plan, bug, draw, trace);
+    world.run_boots();
     world.env.finish()
 }
 

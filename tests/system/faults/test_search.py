@@ -14,6 +14,7 @@ SIMULATIONS = {
     "liveness": (["--liveness"], range(150, 500)),
     "mistakes": (["--mistakes"], range(150, 500)),
     "emptied": (["--emptied"], range(40, 200)),
+    "boots": (["--boots"], range(100, 500)),
     "returns": (["--returns"], range(150, 500)),
     "quota": (["--quota"], range(150, 500)),
     "limits": (["--limits"], range(150, 500)),

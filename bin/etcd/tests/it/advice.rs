@@ -53,7 +53,7 @@ fn a_wrong_token_is_explained_once_and_only_its_member_is_told_to_move_its_data(
 }
 
 #[test]
-fn a_joining_member_is_told_the_right_initial_cluster() {
+fn a_joining_member_with_a_stale_list_needs_only_to_be_added() {
     let first = Node::start("listed", free_ports(), "");
     let ports = free_ports();
     let first_url = url(first.ports[1]);
@@ -69,7 +69,13 @@ fn a_joining_member_is_told_the_right_initial_cluster() {
     let add = format!("etcdctl --endpoints={} member add joiner --peer-urls={own_url}", url(first.ports[0]));
     assert_eq!(advice("run"), add);
     first.post("cluster/member/add", &format!(r#"{{"peerURLs":["{own_url}"],"isLearner":true}}"#));
-    assert_eq!(advice("action"), format!("start with --initial-cluster=joiner={own_url},listed={first_url}"));
+
+    let mut joiner = etcd(&flags("joiner", ports, &others));
+    let mut running = joiner.start();
+    let line = running
+        .until("--initial-cluster does not match the running cluster; using that cluster's member list");
+    assert_eq!(line["initial-cluster"], format!("joiner={own_url},listed={first_url}"));
+    running.until(READY);
 }
 
 #[test]

@@ -1,10 +1,16 @@
 //! A member whose files are deleted, moved or replaced.
 
-use crate::{Signal, Start, etcd, flags, free_ports, url};
-use std::{fs, io, net::TcpStream, path::Path};
+use crate::{Member, Signal, Start, etcd, flags, free_ports, url};
+use std::{fs, io, path::Path};
 
 const SEGMENT: &str = "d/member/wal/0000000000000000-0000000000000000.wal";
 const DATABASE: &str = "d/member/snap/db";
+const WAITS: &str = "this member has lost its data directory, and serves nothing until it is restarted";
+
+fn status(port: u16, path: &str) -> u16 {
+    let ask = || kit::http::Endpoint::loopback(port).request(format!("GET {path}"));
+    kit::wait::until(ask).unwrap().status
+}
 
 /// Changes the working directory of a running member, which must then exit and name `path`. Returns true if it has marked
 /// its log as damaged.
@@ -28,27 +34,44 @@ fn a_member_whose_directory_is_moved_waits_for_a_signal() {
     member.until("ready to serve client requests");
 
     fs::rename(call.dir.join("d"), call.dir.join("moved")).unwrap();
-    member.until("this member has lost its data directory, and serves nothing until it is restarted");
-    assert!(TcpStream::connect(("127.0.0.1", client)).is_err());
+    member.until(WAITS);
+    assert_eq!(
+        ["/livez", "/health?serializable=true", "/readyz"].map(|path| status(client, path)),
+        [200, 200, 503]
+    );
     assert!(!call.dir.join("d").exists());
 
     member.signal(Signal::SIGTERM);
     assert_eq!(member.end().0, [""; 0]);
 }
 
-#[test]
-fn a_member_whose_files_have_vanished_bootstraps_only_on_purpose() {
-    bootstraps_only_on_purpose_after(|dir| fs::rename(dir.join("d/member"), dir.join("moved")));
-    bootstraps_only_on_purpose_after(|dir| fs::remove_dir_all(dir.join("d")));
-}
-
-fn bootstraps_only_on_purpose_after(change: impl FnOnce(&Path) -> io::Result<()>) {
-    let mut call = etcd(&flags("a", free_ports(), ""));
+/// Starts a member, and changes its working directory at one stroke.
+fn wait_after(call: &mut kit::Invocation, change: impl FnOnce(&Path) -> io::Result<()>) -> Member {
     let mut member = call.start();
     member.until("ready to serve client requests");
     member.signal(Signal::SIGSTOP);
     change(&call.dir).unwrap();
     member.signal(Signal::SIGCONT);
+    member.until(WAITS);
+    member
+}
+
+/// `kubeadm reset` does this.
+#[test]
+fn a_member_that_is_stopped_soon_after_a_wipe_leaves_its_directory_empty() {
+    let mut call = etcd(&flags("a", free_ports(), ""));
+    let member = wait_after(&mut call, |dir| fs::rename(dir.join("d/member"), dir.join("moved")));
+    member.signal(Signal::SIGTERM);
+    member.end();
+
+    assert_eq!(fs::read_dir(call.dir.join("d")).unwrap().count(), 0);
+    call.start().until("ready to serve client requests");
+}
+
+#[test]
+fn a_member_whose_files_have_vanished_bootstraps_only_on_purpose() {
+    let mut call = etcd(&flags("a", free_ports(), ""));
+    let member = wait_after(&mut call, |dir| fs::remove_dir_all(dir.join("d")));
     assert_eq!(member.end().1.code(), Some(1));
 
     let refused = call.run();

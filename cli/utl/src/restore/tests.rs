@@ -1,5 +1,6 @@
 //! Tests restoring on a simulated disk, with a power loss or an I/O error at every disk operation.
 
+use data_dir::{DataDir, Layout};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use backend::{Bucket, Buffer, Committer, meta, row_key::RowKey};
 use bytes::Bytes;
 use disk::sim::{Crash, Fault, FaultOn, SimDisk};
 use disk::{Disk, OpenMode};
-use member::restart::{self, InitialMember, Layout, NewCluster, Opened};
+use member::restart::{self, InitialMember, NewCluster, Opened};
 use proto::Message as _;
 use proto::mvccpb::KeyValue;
 use sha2::{Digest, Sha256};
@@ -73,8 +74,7 @@ fn open(disk: &SimDisk, wal_dir: &str) -> Result<Opened, restart::Error> {
     let layout =
         Layout { wal_dir: wal_dir.into(), snap_dir: "data/member/snap".into(), segment_bytes: SEGMENT_BYTES };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-    let unwritten = || Err(restart::Error::Bootstrap("there is no log".into()));
-    restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), unwritten)
+    restart::open(&DataDir::new(&disk, &layout), bolt::Options::default(), state::Options::default(), None)
 }
 
 fn assert_restored(opened: &Opened, revision: i64) {

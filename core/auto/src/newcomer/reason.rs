@@ -1,7 +1,7 @@
 //! The reasons why an empty host can neither bootstrap nor join a cluster yet. Each message says what an operator can do.
 
 use crate::{LookupError, Urls};
-use member::restart::markers::NEWCOMER;
+use data_dir::Marker;
 use state::Version;
 use std::path::{Path, PathBuf};
 use units::quorum;
@@ -46,7 +46,8 @@ pub(super) enum Wait {
     WrongAdvertisement { name: String, urls: Urls },
     #[error(
         "this host agreed to found a cluster with {}, which are no longer listed and may be running it; if they are \
-         gone for good, delete {NEWCOMER} in the data directory and restart",
+         gone for good, delete {} in the data directory and restart",
+ Marker::Newcomer.name(),
         .0.join(" and ")
     )]
     FoundersUnlisted(Vec<String>),

@@ -2,8 +2,8 @@
 
 use super::*;
 use call::peer::ReceivedResponse;
+use data_dir::Layout;
 use disk::sim::SimDisk;
-use member::restart::Layout;
 use std::sync::Arc;
 use units::Time;
 
@@ -17,8 +17,8 @@ struct Trial {
 
 impl Trial {
     fn new() -> Trial {
-        let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
-        let dir = DataDir { disk: Arc::new(SimDisk::new()), path: "d".into(), layout };
+        let layout = Layout::new("d".as_ref(), None);
+        let dir = DataDir { disk: Arc::new(SimDisk::new()), layout };
         let auto = Auto {
             name: "own".into(),
             peer_urls: vec![OWN.into()],
@@ -99,7 +99,7 @@ fn a_host_that_may_not_found_says_what_to_do() {
     trial.newcomer.forbid_founding();
     let reason = trial.run(&[OWN], (404, "")).unwrap();
     assert!(reason.contains("mount its volume") && reason.contains("restore a backup"), "{reason}");
-    assert!(trial.newcomer.listed.is_empty() && trial.newcomer.ticket.plans.is_empty());
+    assert!(trial.newcomer.listed.is_empty() && trial.newcomer.ticket.candidacy.plans.is_empty());
 }
 
 #[test]

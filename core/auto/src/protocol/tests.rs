@@ -1,7 +1,6 @@
 //! Pins the JSON that hosts store and exchange, which the last release reads too.
 
 use super::*;
-use crate::data_dir::Ticket;
 
 /// Checks that a `T` keeps every byte of `json`, and adds none.
 #[track_caller]
@@ -13,7 +12,7 @@ fn pin<T: serde::Serialize + serde::de::DeserializeOwned>(json: &str) {
 
 #[test]
 fn ticket() {
-    pin::<Ticket>(
+    pin::<data_dir::Ticket<Candidacy>>(
         r#"{"host":{"peer_urls":["u"], "name":"a", "nonce":1},
             "plans":[{"ballot":2, "hosts":[], "size":3}], "joins_only":true, "moving_to":4}"#,
     );

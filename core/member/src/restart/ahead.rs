@@ -6,41 +6,25 @@
 //! snapshot. A marker file records the index of such a database until the log has caught up, because the member's own
 //! commits soon hide where the database came from.
 
-use super::{Error, Layout, consistent_index, markers};
+use super::Error;
 use backend::{ReadTx, meta};
-use disk::{Disk, small_file};
+use data_dir::{DataDir, Marker, consistent_index};
 use proto::walpb;
-use std::{io, path::PathBuf};
 use units::{Index, Term};
 use wal::{Remains, Replay};
-
-fn note_path(layout: &Layout) -> PathBuf {
-    layout.snap_dir.with_file_name(markers::APPLIED_AHEAD)
-}
-
-/// Records that the database may have applied entries up to `index` which the log never held.
-pub(super) fn allow(disk: &dyn Disk, layout: &Layout, index: Index) -> io::Result<()> {
-    small_file::replace(disk, &note_path(layout), index.to_string().as_bytes())
-}
-
-fn allowed(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<Index>> {
-    let note = small_file::read(disk, &note_path(layout))?;
-    Ok(note.and_then(|bytes| String::from_utf8(bytes).ok()?.parse().ok()).map(Index))
-}
 
 /// Fails if the WAL has lost entries, and updates the file that records how far the database may be ahead of the WAL.
 /// `is_foreign` is true if Go etcd made the database's last commit.
 pub(super) fn check(
-    disk: &dyn Disk,
-    layout: &Layout,
+    dir: &DataDir,
     read_tx: &ReadTx,
     is_foreign: bool,
     snapshot: &walpb::Snapshot,
     replay: &Replay,
 ) -> Result<(), Error> {
-    match judge(disk, layout, read_tx, is_foreign, snapshot, replay)? {
-        None => small_file::remove(disk, &note_path(layout))?,
-        Some(applied) if allowed(disk, layout)? < Some(applied) => allow(disk, layout, applied)?,
+    match judge(dir, read_tx, is_foreign, snapshot, replay)? {
+        None => dir.remove(Marker::AppliedAhead)?,
+        Some(applied) if dir.applied_ahead()? < Some(applied) => dir.write_applied_ahead(applied)?,
         Some(_) => {}
     }
     Ok(())
@@ -49,8 +33,7 @@ pub(super) fn check(
 /// Fails if the WAL has lost entries. Returns the database's consistent index if it is ahead of the WAL for a normal
 /// reason. `is_foreign` is true if Go etcd made the database's last commit.
 pub(super) fn judge(
-    disk: &dyn Disk,
-    layout: &Layout,
+    dir: &DataDir,
     read_tx: &ReadTx,
     is_foreign: bool,
     snapshot: &walpb::Snapshot,
@@ -75,7 +58,7 @@ pub(super) fn judge(
     // The database may be ahead of the WAL if a marker file allows it, or if Go etcd wrote it, since Go etcd may apply an
     // entry before logging it. But intact records after the WAL's apparent end show a hole in the WAL, even if no record
     // proves that the missing part was synced.
-    if allowed(disk, layout)? >= Some(applied) || is_foreign && replay.remains != Remains::Records {
+    if dir.applied_ahead()? >= Some(applied) || is_foreign && replay.remains != Remains::Records {
         return Ok(Some(applied));
     }
 

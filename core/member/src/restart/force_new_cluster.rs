@@ -144,34 +144,27 @@ pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<MemberId, bool>
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Bootstrap, InitialMember, Layout, NewCluster, open, open_as_new_cluster};
+    use super::super::{Bootstrap, InitialMember, NewCluster, open, open_as_new_cluster};
     use super::*;
+    use data_dir::{DataDir, Layout};
     use disk::{Disk, sim::SimDisk};
-    use std::{path::PathBuf, sync::Arc};
+    use std::sync::Arc;
 
-    type Open = fn(
-        &Arc<dyn Disk>,
-        &Layout,
-        bolt::Options,
-        state::Options,
-        fn() -> Result<Bootstrap, Error>,
-    ) -> Result<Opened, Error>;
+    fn opened(disk: &Arc<dyn Disk>, is_forced: bool) -> Opened {
+        let layout =
+            Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: wal::SEGMENT_BYTES };
+        let dir = DataDir::new(disk, &layout);
+        if is_forced {
+            return open_as_new_cluster(&dir, Default::default(), Default::default()).unwrap();
+        }
 
-    fn opened(disk: &Arc<dyn Disk>, open: Open) -> Opened {
-        let layout = Layout {
-            wal_dir: PathBuf::from("d/wal"),
-            snap_dir: PathBuf::from("d/snap"),
-            segment_bytes: wal::SEGMENT_BYTES,
+        let member = |name: &str| InitialMember {
+            name: name.to_owned(),
+            peer_urls: vec![format!("http://{name}:2380")],
         };
-        open(disk, &layout, bolt::Options::default(), state::Options::default(), || {
-            let member = |name: &str| InitialMember {
-                name: name.to_owned(),
-                peer_urls: vec![format!("http://{name}:2380")],
-            };
-            let members = ["a", "b", "c"].map(member).into();
-            Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: "b".into(), members }))
-        })
-        .unwrap()
+        let cluster =
+            NewCluster { token: "t".into(), name: "b".into(), members: ["a", "b", "c"].map(member).into() };
+        open(&dir, Default::default(), Default::default(), Some(Bootstrap::NewCluster(cluster))).unwrap()
     }
 
     fn changes(opened: &Opened) -> Vec<(Index, raftpb::ConfChangeType, MemberId)> {
@@ -189,7 +182,7 @@ mod tests {
     fn uncommitted_writes_stay_and_uncommitted_changes_do_not() {
         use raftpb::ConfChangeType::ConfChangeRemoveNode as Remove;
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-        let mut first = opened(&disk, open);
+        let mut first = opened(&disk, false);
         let own = first.member_id;
         let ids: Vec<MemberId> = changes(&first).iter().map(|(_, _, id)| *id).collect();
         let others: Vec<MemberId> = ids.iter().copied().filter(|id| *id != own).collect();
@@ -221,7 +214,7 @@ mod tests {
         first.wal.sync().unwrap();
         drop(first);
 
-        let forced = opened(&disk, open_as_new_cluster);
+        let forced = opened(&disk, true);
         assert_eq!(forced.forced, Some(Forced { commit: Index(6), discarded: 1 }));
         assert_eq!(forced.member_id, own);
         assert_eq!(forced.log.hard_state, raftpb::HardState::new(Term(2), own, Index(10)));
@@ -230,7 +223,7 @@ mod tests {
         assert_eq!(changes(&forced)[5..], [(Index(9), Remove, removed[0]), (Index(10), Remove, removed[1])]);
         drop(forced);
 
-        let again = opened(&disk, open);
+        let again = opened(&disk, false);
         assert_eq!(
             (again.forced, again.log.hard_state.commit_index()),
             (None, Index(10)),
@@ -239,7 +232,7 @@ mod tests {
         assert_eq!([6, 7].map(|at| again.log.entries[at].data()), [&b""[..], b"write"]);
         let repeated = changes(&again);
         drop(again);
-        let forced = opened(&disk, open_as_new_cluster);
+        let forced = opened(&disk, true);
         assert_eq!(changes(&forced), repeated, "there is nobody left to remove");
     }
 
@@ -249,8 +242,9 @@ mod tests {
     ) -> (Result<Opened, Error>, Arc<dyn Disk>) {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
-        let join = || Ok(Bootstrap::Join { member_id: MemberId(7), cluster_id: 1 });
-        let mut first = open(&disk, &layout, Default::default(), Default::default(), join).unwrap();
+        let join = Some(Bootstrap::Join { member_id: MemberId(7), cluster_id: 1 });
+        let mut first =
+            open(&DataDir::new(&disk, &layout), Default::default(), Default::default(), join).unwrap();
         let voter = Member { id: MemberId(1), peer_urls: vec!["http://a:2380".into()], ..Member::default() };
         for (index, change) in (1..).zip([vec![add_change(&voter)], make(MemberId(7))].concat()) {
             first.wal.append_entry(&change_entry(Term(1), Index(index), &change));
@@ -258,7 +252,7 @@ mod tests {
         }
         first.wal.sync().unwrap();
         drop(first);
-        (open_as_new_cluster(&disk, &layout, Default::default(), Default::default(), join), disk)
+        (open_as_new_cluster(&DataDir::new(&disk, &layout), Default::default(), Default::default()), disk)
     }
 
     fn add_learner(id: MemberId) -> raftpb::ConfChange {
@@ -283,21 +277,18 @@ mod tests {
     fn a_removed_member_is_refused_and_its_log_stays() {
         let (refused, disk) = force_after(|own| vec![add_learner(own), remove_change(own)]);
         assert!(refused.unwrap_err().to_string().contains("was removed from its cluster"));
-        assert_eq!(opened(&disk, open).log.entries.len(), 3);
+        assert_eq!(opened(&disk, false).log.entries.len(), 3);
     }
 
     #[test]
     fn a_member_that_was_never_told_of_itself_is_added() {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-        let layout = Layout {
-            wal_dir: PathBuf::from("d/wal"),
-            snap_dir: PathBuf::from("d/snap"),
-            segment_bytes: wal::SEGMENT_BYTES,
-        };
-        let join = || Ok(Bootstrap::Join { member_id: MemberId(7), cluster_id: 1 });
+        let layout =
+            Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: wal::SEGMENT_BYTES };
+        let join = Some(Bootstrap::Join { member_id: MemberId(7), cluster_id: 1 });
         let options = (bolt::Options::default(), state::Options::default());
-        drop(open(&disk, &layout, options.0.clone(), options.1.clone(), join).unwrap());
-        let forced = open_as_new_cluster(&disk, &layout, options.0, options.1, join).unwrap();
+        drop(open(&DataDir::new(&disk, &layout), options.0.clone(), options.1.clone(), join).unwrap());
+        let forced = open_as_new_cluster(&DataDir::new(&disk, &layout), options.0, options.1).unwrap();
         assert_eq!(changes(&forced), [(Index(1), raftpb::ConfChangeType::ConfChangeAddNode, MemberId(7))]);
         assert_eq!(forced.log.hard_state.commit_index(), Index(1));
     }

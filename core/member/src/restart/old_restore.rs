@@ -4,8 +4,9 @@
 //! reads the membership from the v2 store of the `.snap` file instead. Later releases trust the rows, and would wait for
 //! the old members forever.
 
-use super::{Error, Layout, restored};
+use super::{Error, restored};
 use backend::{Buffer, Committer, meta};
+use data_dir::Layout;
 use disk::Disk;
 use messages::log::EntryId;
 use proto::walpb;
@@ -104,7 +105,7 @@ mod tests {
     }
 
     fn open(disk: &Arc<dyn Disk>) -> Result<Opened, Error> {
-        restart::open(disk, &layout(), bolt::Options::default(), state::Options::default(), || unreachable!())
+        restart::open(&data_dir::DataDir::new(disk, &layout()), Default::default(), Default::default(), None)
     }
 
     #[test]

@@ -3,15 +3,16 @@
 //! Validating a database builds the member's whole in-memory state from it. The installation reuses that state, so the file
 //! is scanned only once.
 //!
-//! The old database is deleted only if a comparison shows that the new one continues its history. Otherwise it is kept
-//! under another name, where it replaces any database kept earlier. It first gets the writes that only the old log has.
+//! The old database is deleted only if a comparison shows that the new one continues its history. Otherwise it is
+//! [kept](data_dir::kept), and first gets the writes that only the old log has.
 
-use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend, recover};
+use super::{Error, PEEK_CACHE_BYTES, open_backend, recover};
 use crate::{
     comparison::{self, Continuity, Indexed, Writes},
     raft,
 };
 use backend::{Bucket, Committer, meta};
+use data_dir::{DataDir, Layout, consistent_index};
 use disk::Disk;
 use mvcc::Indexer;
 use proto::raftpb;
@@ -121,29 +122,6 @@ fn compare_files(disk: &dyn Disk, old: &Path, new: &Path) -> Result<Continuity, 
     Ok(recover::read_file(disk, new)?.keys().continuity(&writes))
 }
 
-/// A database that was kept earlier may be the only copy of its writes too, so it gets a number.
-fn keep_old(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
-    if disk.exists(&layout.kept_database())? {
-        let numbered =
-            |number: u32| layout.kept_database().with_extension(format!("before-snapshot.{number}"));
-        let mut number = 1;
-        while disk.exists(&numbered(number))? {
-            number += 1;
-        }
-        disk.rename(&layout.kept_database(), &numbered(number))?;
-        disk.sync_dir(&layout.snap_dir)?;
-    }
-
-    disk.rename(&layout.backend(), &layout.kept_database())?;
-    disk.sync_dir(&layout.snap_dir)?;
-    log::warn!(
-        path:% = layout.kept_database().display(), see = "docs/data-directory.md",
-        action = "if the cluster may have been bootstrapped again or rolled back, copy that file; otherwise you can delete it";
-        "kept the old database, because nothing shows that the leader's snapshot continues it"
-    );
-    Ok(())
-}
-
 /// Returns the options for opening a snapshot's database.
 pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot) -> state::Options {
     state::Options {
@@ -154,13 +132,8 @@ pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot)
 }
 
 /// Replaces the backend file with the database of a logged snapshot.
-pub(super) fn take(
-    disk: &Arc<dyn Disk>,
-    layout: &Layout,
-    committer: Committer,
-    index: Index,
-    old: Old,
-) -> Result<(), Error> {
+pub(super) fn take(dir: &DataDir, committer: Committer, index: Index, old: Old) -> Result<(), Error> {
+    let DataDir { disk, layout } = dir;
     let received: &Path = &layout.received(index);
     if !disk.exists(received)? {
         return Err(Error::NoSnapshotDatabase);
@@ -178,19 +151,24 @@ pub(super) fn take(
     }
 
     let continuity = match old {
-        Old::Damaged => damaged::set_database_aside(&**disk, layout).map(|()| None)?,
+        Old::Damaged => dir.set_aside(data_dir::Old::DamagedDatabase).map(|_| None)?,
         Old::Compared(continuity) => Some(continuity),
         Old::Uncompared => {
             Some(compare_files(&**disk, &layout.backend(), received).unwrap_or(Continuity::Unknown))
         }
     };
     if matches!(continuity, Some(Continuity::Unknown | Continuity::Differs)) {
-        keep_old(&**disk, layout)?;
+        let path = dir.set_aside(data_dir::Old::Database)?;
+        log::warn!(
+            path:% = path.display(), see = "docs/data-directory.md",
+            action = "if the cluster may have been bootstrapped again or rolled back, copy that file; otherwise you can delete it";
+            "kept the old database, because nothing shows that the leader's snapshot continues it"
+        );
     }
 
     // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
     if applied > index {
-        ahead::allow(&**disk, layout, applied)?;
+        dir.write_applied_ahead(applied)?;
     }
 
     disk.rename(received, &layout.backend())?;
@@ -208,11 +186,12 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
+    let dir = DataDir::new(disk, layout);
     // The old database must stay behind the snapshot, or a restart would take the installation for complete.
     let unapplied = job.checked.as_ref().map_or(&[][..], |checked| &checked.unapplied);
     let unapplied = &unapplied[..unapplied.partition_point(|entry| entry.raft_index() < job.index)];
     if unapplied.iter().any(|entry| !entry.data().is_empty()) {
-        recover::apply_to_database(&**disk, layout, &mut committer, unapplied)?;
+        recover::apply_to_database(&dir, &mut committer, unapplied)?;
     }
 
     let old = match job.checked.as_ref().and_then(|checked| checked.continuity) {
@@ -220,7 +199,7 @@ pub fn install(
         Some(continuity) => Old::Compared(continuity),
         None => Old::Uncompared,
     };
-    take(disk, layout, committer, job.index, old)?;
+    take(&dir, committer, job.index, old)?;
 
     // Reuse the validated state only if it belongs to this very file. Another transfer may have left a file of the same
     // name, with the same data in other pages.
@@ -234,26 +213,4 @@ pub fn install(
     let (committer, rows) = open_backend(disk, layout, bolt, job.options.spawn_thread)?;
     let state = State::open_with(committer.reader(), rows, job.options)?;
     Ok((committer, state))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use disk::{sim::SimDisk, small_file};
-
-    #[test]
-    fn a_kept_database_replaces_no_earlier_one() {
-        let disk = SimDisk::new();
-        let layout = Layout { snap_dir: "snap".into(), wal_dir: "wal".into(), segment_bytes: 1 << 20 };
-        disk.create_dir_all(&layout.snap_dir).unwrap();
-        for content in ["first", "second", "third"] {
-            small_file::replace(&disk, &layout.backend(), content.as_bytes()).unwrap();
-            keep_old(&disk, &layout).unwrap();
-        }
-
-        for (suffix, content) in [(".1", "first"), (".2", "second"), ("", "third")] {
-            let path = layout.snap_dir.join(format!("db.before-snapshot{suffix}"));
-            assert_eq!(small_file::read(&disk, &path).unwrap(), Some(content.into()));
-        }
-    }
 }

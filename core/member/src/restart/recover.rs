@@ -12,7 +12,6 @@
 mod origin;
 mod remains;
 mod survivor;
-mod switch;
 #[cfg(test)]
 mod tests;
 
@@ -20,11 +19,13 @@ pub use origin::{Fate, Origin, RecoveryPoint};
 pub(super) use remains::apply_to_database;
 pub use remains::{Remains, read_file, read_member};
 pub use survivor::describe_running;
-pub use switch::{finish, is_unfinished};
 
-use super::Layout;
 use super::restored::{self, Log};
 use backend::{Bucket, Buffer, Committer};
+use data_dir::{
+    DataDir, Layout,
+    switch::{self, Ancestry, Paths},
+};
 use disk::{Disk, File, LockKind, OpenMode};
 use messages::log::{EntryId, Peer, Survivor};
 use proto::{etcdserverpb, raftpb};
@@ -34,7 +35,6 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
-use switch::Paths;
 use units::MemberId;
 use wal::Wal;
 
@@ -201,7 +201,7 @@ pub fn prepare_from(
         let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
         log.write(disk, &members, member_id)?;
 
-        let aside = paths.seal(&**disk, Some(&origin), &format!("before-{cause}-{cluster_id:x}"))?;
+        let aside = paths.seal(&**disk, &ancestry(&origin)?, &format!("before-{cause}-{cluster_id:x}"))?;
         Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
     })
 }
@@ -232,9 +232,21 @@ pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains)
         log.append_state(&raftpb::HardState::new(last.term, MemberId::NONE, last.index));
         log.close()?;
 
-        let aside = paths.seal(&**disk, None, &format!("before-join-{member_id:x}"))?;
+        let aside = paths.seal(&**disk, &Ancestry::default(), &format!("before-join-{member_id:x}"))?;
         Ok(Recovered { cluster_id, member_id, old_revision: revision, revision, aside })
     })
+}
+
+fn ancestry(origin: &Origin) -> io::Result<Ancestry> {
+    let mut ancestry = Ancestry::default();
+    for point in origin.points().filter(|point| point.cluster_id != 0) {
+        let id = notation::hex(point.cluster_id);
+        if ancestry.cluster_ids.lines().all(|listed| listed != id) {
+            ancestry.cluster_ids += &(id + "\n");
+        }
+        ancestry.points += &format!("{}\n", serde_json::to_string(point)?);
+    }
+    Ok(ancestry)
 }
 
 /// Locks the old data, creates the staging directories, and calls `write` to put the new files there and make them durable.
@@ -243,7 +255,7 @@ fn stage(
     layout: &Layout,
     write: impl FnOnce(&Paths, &Layout) -> Result<Recovered, Error>,
 ) -> Result<Prepared, Error> {
-    let locks = lock(&**disk, layout)?;
+    let locks = lock(&DataDir::new(disk, layout))?;
     let paths = Paths::new(layout);
 
     let written = paths.begin(&**disk).map_err(Error::from).and_then(|new| write(&paths, &new));
@@ -256,8 +268,9 @@ fn stage(
 
 /// Locks the database file and the last WAL segment, if they exist. The database's lock is shared, so only the segment's
 /// lock keeps out a concurrent recovery.
-fn lock(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Arc<dyn File>>, Error> {
-    remains::check_unused(disk, layout)?;
+fn lock(dir: &DataDir) -> Result<Vec<Arc<dyn File>>, Error> {
+    remains::check_unused(dir)?;
+    let (disk, layout) = (&*dir.disk, &dir.layout);
 
     let mut files = Vec::new();
     if disk.exists(&layout.backend())? {

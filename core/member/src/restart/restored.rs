@@ -167,14 +167,6 @@ pub(super) fn log_snapshot(
     Ok(())
 }
 
-/// True if the WAL shows that its member began empty, and not from a restore, which leaves a snapshot record in term 1.
-/// Returns false if the beginning of the WAL has been purged.
-pub fn began_empty(disk: &dyn Disk, wal_dir: &Path) -> wal::Result<bool> {
-    let snapshots = Wal::valid_snapshots(disk, wal_dir)?;
-    let has_beginning = snapshots.iter().any(|snapshot| snapshot.raft_index() == Index::ZERO);
-    Ok(has_beginning && snapshots.iter().all(|snapshot| snapshot.raft_term() != EntryId::FIRST.term))
-}
-
 fn ids(members: &[Member]) -> Vec<MemberId> {
     members.iter().map(|member| member.id).collect()
 }

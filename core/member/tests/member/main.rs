@@ -1,6 +1,7 @@
 //! Tests of a whole member, with a simulated disk and clock and all stages on one thread.
 
 use backend::Committer;
+use data_dir::{DataDir, Layout};
 use disk::{
     Disk, OpenMode,
     sim::{Crash, SimDisk},
@@ -14,7 +15,7 @@ use member::{
     raft::{Node, NodeConfig, Role},
     reader,
     request_id::RequestIds,
-    restart::{Bootstrap, InitialMember, Layout, NewCluster, install, open},
+    restart::{Bootstrap, InitialMember, NewCluster, install, open},
 };
 use mvcc::{
     KeyRange, RangeEnd,
@@ -162,7 +163,7 @@ impl World {
             let members = names.iter().map(initial).collect();
             Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: names[place].into(), members }))
         };
-        let opened = open(&disk, &layout, options, state::Options::default(), new)?;
+        let opened = open(&DataDir::new(&disk, &layout), options, state::Options::default(), new)?;
         // Use distinct odd seeds, because the generator sets the lowest bit. Equal seeds would give equal election
         // timeouts, which split every vote.
         let seed = 2 * place as u64 + 1;

@@ -1,11 +1,12 @@
 //! Data directories that a member takes over, and those it refuses.
 
 use crate::{World, layout};
+use data_dir::DataDir;
 use disk::{Disk, OpenMode, sim::SimDisk};
 use member::{
     Notice,
     proposal::Payload,
-    restart::{self, Bootstrap, Error},
+    restart::{self, Error},
 };
 use proto::membershippb::DowngradeInfoSetRequest;
 use state::version::{V3_6, V3_7};
@@ -14,9 +15,8 @@ use units::{Index, Time};
 use wal::Wal;
 
 fn reopen(disk: &SimDisk) -> Result<restart::Opened, Error> {
-    let beginning = || -> Result<Bootstrap, Error> { unreachable!("there is a log") };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-    restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), beginning)
+    restart::open(&DataDir::new(&disk, &layout()), bolt::Options::default(), state::Options::default(), None)
 }
 
 /// The first segment of the log.

@@ -2,8 +2,9 @@
 
 use crate::hosts::{Host, Hosts, like_go, new_cluster, url};
 use auto::Rejoin;
+use data_dir::Part;
 use disk::sim::SimDisk;
-use member::{Cause, Fault, Part};
+use member::{Cause, Fault};
 use server::{Config, Exit};
 use std::sync::Arc;
 

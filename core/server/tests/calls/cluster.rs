@@ -6,8 +6,9 @@ use call::{
     CallId, Event, HttpRequest, Metadata, ResponsePart,
     peer::{ReceivedResponse, RequestId},
 };
+use data_dir::{DataDir, Layout};
 use disk::{Disk, sim::SimDisk};
-use member::restart::{self, Bootstrap, InitialMember, Layout, NewCluster};
+use member::restart::{self, Bootstrap, InitialMember, NewCluster};
 use proto::{Message, etcdserverpb::LeaseKeepAliveRequest, raftpb};
 use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
 use std::{collections::HashMap, sync::Arc};
@@ -43,9 +44,14 @@ impl Process {
             peer_urls: vec![format!("http://{name}.example:2380")],
         };
         let members = NAMES.map(initial).into();
-        let new = || Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: name.into(), members }));
-        let opened =
-            restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), new).unwrap();
+        let new = Some(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: name.into(), members }));
+        let opened = restart::open(
+            &DataDir::new(&disk, &layout),
+            bolt::Options::default(),
+            state::Options::default(),
+            new,
+        )
+        .unwrap();
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
         configure(&mut config);
         let server = Server::new(config, opened.log, opened.state, Time(1)).unwrap();

@@ -5,12 +5,13 @@ use call::{
     CallId, Event, HttpRequest, HttpResponse, Metadata, ResponsePart,
     peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
+use data_dir::{DataDir, Layout};
 use disk::{Disk, sim::SimDisk};
 use member::{
     Cause, Fault, Member,
     log_writer::LogDone,
     reader::ReadDone,
-    restart::{self, Bootstrap, InitialMember, Layout, NewCluster},
+    restart::{self, Bootstrap, InitialMember, NewCluster},
 };
 use proto::{Message, etcdserverpb as pb, raftpb};
 use server::{Config, Exit, JobResult, Output, PeerEvent, Server, inline::InlineDriver};
@@ -130,10 +131,14 @@ impl Hosts {
         bootstrap: Bootstrap,
         configure: impl Fn(&mut Config),
     ) -> usize {
-        let new = || Ok(bootstrap);
-        let opened =
-            restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), new)
-                .unwrap();
+        let new = Some(bootstrap);
+        let opened = restart::open(
+            &DataDir::new(&disk, &layout()),
+            bolt::Options::default(),
+            state::Options::default(),
+            new,
+        )
+        .unwrap();
         self.run(opened, peer_urls, configure)
     }
 

@@ -1,25 +1,22 @@
 //! The marks of a repair, and the decisions that a start takes from them.
 
 use crate::hosts::{layout, new_cluster, url};
+use data_dir::{Damage, DataDir, Part, Progress};
 use disk::sim::SimDisk;
-use member::{
-    Part,
-    restart::{Bootstrap, Opened, damaged::Ids},
-};
+use member::restart::{self, Bootstrap};
+use start::{Error, Flags, InitialState, Next, Obstacle, Options, Refusal, Start, Started};
 use std::sync::Arc;
-use units::MemberId;
-use upkeep::repair::{self, Damage, Files, Findings, Obstacle, Progress, StartError, StartOptions};
 
 const HOUR_MS: u64 = 3_600_000;
 
-pub fn options() -> StartOptions {
-    let (bolt, state) = Default::default();
-    StartOptions {
-        bolt,
-        state,
+pub fn flags() -> Flags {
+    Flags {
+        layout: layout(),
+        state: InitialState::New,
         forces_new_cluster: false,
         repairs_max: 2,
-        unix_ms: 0,
+        learners_max: 1,
+        peer_urls: Vec::new(),
         seeds: vec![vec![url("a")]],
     }
 }
@@ -29,28 +26,34 @@ pub fn damage(part: Part) -> Damage {
 }
 
 /// The files of the last of `names`, as its first start creates them.
-pub fn founded(names: &str) -> Files {
+pub fn founded(names: &str) -> DataDir {
     founded_on(SimDisk::new(), names)
 }
 
-fn founded_on(disk: SimDisk, names: &str) -> Files {
-    let files = Files { disk: Arc::new(disk), layout: layout() };
-    let new = || Ok(Bootstrap::NewCluster(new_cluster(names, names.chars().last().unwrap())));
-    repair::open(&files, &options(), new, |_| Err(Obstacle::NoAnswer)).unwrap();
+fn founded_on(disk: SimDisk, names: &str) -> DataDir {
+    let files = DataDir { disk: Arc::new(disk), layout: layout() };
+    let new = Bootstrap::NewCluster(new_cluster(names, names.chars().last().unwrap()));
+    restart::open(&files, Default::default(), Default::default(), Some(new)).unwrap();
     files
 }
 
-pub fn open(files: &Files, options: &StartOptions) -> Result<(Opened, Findings), StartError> {
-    repair::open(
-        files,
-        options,
-        || unreachable!("it has data"),
-        |_| Ok(Ids { member_id: MemberId(1), cluster_id: 1 }),
-    )
+/// Runs a start that needs no answer.
+pub fn open(files: &DataDir, flags: Flags, unix_ms: u64) -> Result<Started, Refusal> {
+    let mut start = Start::new(files.clone(), flags, Options { unix_ms, ..Options::default() });
+    loop {
+        match start.advance() {
+            Ok(Next::Open(opening)) if let Some(started) = start.open(&opening).unwrap() => {
+                return Ok(started);
+            }
+            Ok(Next::Open(_)) => {}
+            Err(Error::Refused(refusal)) => return Err(*refusal),
+            other => panic!("{other:?}"),
+        }
+    }
 }
 
-fn needs_repair(files: &Files) -> bool {
-    open(files, &options()).unwrap().1.repair.is_some()
+fn needs_repair(files: &DataDir) -> bool {
+    open(files, flags(), 0).unwrap().findings.repair.is_some()
 }
 
 #[test]
@@ -75,11 +78,8 @@ fn repairs_count_towards_their_limit_for_an_hour() {
         files.advance(Progress::Repaired(Part::Database), unix_ms).unwrap();
     }
     files.record(damage(Part::Database)).unwrap();
-    let start = |unix_ms| open(&files, &StartOptions { unix_ms, ..options() });
-    assert!(matches!(
-        start(HOUR_MS - 1),
-        Err(StartError::Unrepaired { obstacle: Obstacle::TooOften(2), .. })
-    ));
+    let start = |unix_ms| open(&files, flags(), unix_ms);
+    assert!(matches!(start(HOUR_MS - 1), Err(Refusal::Unrepaired { obstacle: Obstacle::TooOften(2), .. })));
     assert!(start(HOUR_MS).is_ok());
 }
 
@@ -87,8 +87,8 @@ fn repairs_count_towards_their_limit_for_an_hour() {
 fn a_forced_start_makes_a_new_cluster_and_removes_the_mark() {
     let files = founded("abc");
     files.record(damage(Part::Log)).unwrap();
-    let forced = StartOptions { forces_new_cluster: true, ..options() };
-    assert!(open(&files, &forced).unwrap().0.forced.is_some());
+    let forced = Flags { forces_new_cluster: true, ..flags() };
+    assert!(open(&files, forced, 0).unwrap().opened.forced.is_some());
     assert!(!needs_repair(&files));
 }
 
@@ -100,6 +100,6 @@ fn a_sole_member_on_a_share_names_its_lost_database() {
     files.disk.remove_file(&files.layout.backend()).unwrap();
     files.record(damage(Part::Database)).unwrap();
 
-    let error = open(&files, &options()).map(drop).unwrap_err();
-    assert!(matches!(error, StartError::Unrepaired { obstacle: Obstacle::Alone, .. }), "{error}");
+    let error = open(&files, flags(), 0).map(drop).unwrap_err();
+    assert!(matches!(error, Refusal::Unrepaired { obstacle: Obstacle::Alone, .. }), "{error}");
 }

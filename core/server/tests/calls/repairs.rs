@@ -2,10 +2,11 @@
 
 use crate::{
     hosts::{Host, Hosts, like_go, new_cluster, url},
-    repair_files::{damage, founded, open, options},
+    repair_files::{damage, flags, founded, open},
 };
+use data_dir::Part;
 use disk::sim::SimDisk;
-use member::{Cause, Part};
+use member::Cause;
 use proto::raftpb::MessageType;
 use server::Exit;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ fn intact(names: &str) -> Hosts {
 pub fn with_damaged(mut hosts: Hosts, names: &str, part: Part) -> Hosts {
     let files = founded(names);
     files.record(damage(part)).unwrap();
-    let (opened, findings) = open(&files, &options()).unwrap();
+    let start::Started { opened, findings, .. } = open(&files, flags(), 0).unwrap();
     hosts.run(opened, vec![url(&names[names.len() - 1..])], |config| {
         config.upkeep.findings = findings.clone()
     });

@@ -1,11 +1,12 @@
 //! The background pass over the database of a single member.
 
 use backend::{Bucket, HashScope, ReadTx};
+use data_dir::{DataDir, Layout, Part};
 use disk::{Disk, OpenMode, sim::SimDisk};
 use member::{
-    Cause, Fault, Part,
+    Cause, Fault,
     restart::{
-        self, Layout,
+        self,
         restored::{self, Log},
     },
 };
@@ -50,7 +51,7 @@ impl Process {
         let log = Log { dir: &layout.wal_dir, snap_dir: &layout.snap_dir, segment_bytes, first };
         log.write(&disk, &members, MemberId(1)).unwrap();
         let (bolt, options) = Default::default();
-        let opened = restart::open(&disk, &layout, bolt, options, || unreachable!("it has a log")).unwrap();
+        let opened = restart::open(&DataDir::new(&disk, &layout), bolt, options, None).unwrap();
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
         config.upkeep.scrub = scrub;
         adjust(&mut config.member);

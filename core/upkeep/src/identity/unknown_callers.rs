@@ -12,7 +12,7 @@
 //! evidence, because the operator has chosen that data: it is a stray only if the callers also have a leader without it.
 
 use crate::{
-    Context, Outputs, Response,
+    Context, Findings, Outputs, Response,
     members::{MEMBERS_PATH, listed},
     status::{self, Process},
 };
@@ -65,6 +65,9 @@ pub struct UnknownCallers {
     reported: usize,
     next_report_at: Time,
     is_stray: bool,
+    /// False if this member cannot be a stray. An operator has made a cluster of it with `--force-new-cluster`, or it runs under
+    /// `auto`, where a host looks for a running cluster before it bootstraps one.
+    is_watchful: bool,
     /// True if this member started without a snapshot in its log. A member that was restored from a backup always has one.
     began_empty: bool,
     /// The member serves no client before this time. If it has lost its data, that lets the peers of its earlier cluster
@@ -76,14 +79,11 @@ pub struct UnknownCallers {
 /// True if this member may have accidentally bootstrapped a second cluster with the IDs of a running one. That is
 /// possible only if it has bootstrapped alone, and has no record of any other voter. A restore erases the record of
 /// former members.
-fn may_be_stray(process: &Process, member: &Member) -> bool {
+fn is_sole_founder(member: &Member) -> bool {
     let members = member.state().members();
     members.voters().map(|voter| voter.id).eq([member.settings().member_id])
         && members.removed().next().is_none()
         && member.is_published()
-        && !process.was_forced
-        // In `auto` mode, a host looks for a running cluster before it bootstraps one, so it creates no second cluster.
-        && !process.is_auto
 }
 
 /// True if other hosts can reach one of this member's advertised peer URLs, so that it may have had peers on other hosts.
@@ -104,25 +104,25 @@ fn knows_as_started(response: &Response, caller: MemberId, own_id: MemberId, pro
 
 impl UnknownCallers {
     /// Call this before the server loop first runs the member.
-    pub fn new(process: &Process, member: &Member, now: Time) -> UnknownCallers {
+    pub fn new(process: &Process, findings: &Findings, member: &Member, now: Time) -> UnknownCallers {
         let node = member.consensus().node();
         let began_empty = member.applied_index() == Index::ZERO;
+        let is_watchful = !findings.was_forced && !process.is_auto;
         let is_blank_founder = began_empty
             && member.state().revision() <= 1
             && node.last_index() > Index::ZERO
             && !node.has_other_voters()
-            && !process.was_forced
-            && !process.is_auto;
+            && is_watchful;
 
         // Choose for how many election timeouts this member serves no clients, in case it has lost its data and its
         // former peers still run. One timeout is normally enough to notice them, since a peer tries to connect several
         // times in that period.
-        let timeouts = match process.was_stray {
+        let timeouts = match findings.was_stray {
             true => Some(GRACE_TIMEOUTS),
             false => (is_blank_founder && is_reachable(process)).then_some(1),
         };
         let waits_until = timeouts.map(|timeouts| now + timeouts * member.settings().election_ms);
-        UnknownCallers { began_empty, waits_until, ..UnknownCallers::default() }
+        UnknownCallers { is_watchful, began_empty, waits_until, ..UnknownCallers::default() }
     }
 
     pub fn may_serve(&self) -> bool {
@@ -145,7 +145,7 @@ impl UnknownCallers {
         }
     }
 
-    pub fn tick(&mut self, process: &Process, cx: &Context<'_>, out: &mut Outputs) {
+    pub fn tick(&mut self, cx: &Context<'_>, out: &mut Outputs) {
         let members = cx.member.state().members();
         let election_ms = cx.member.settings().election_ms;
         self.callers.retain(|id, caller| {
@@ -156,7 +156,8 @@ impl UnknownCallers {
         let is_unjudged = |(id, caller): (&MemberId, &Caller)| {
             caller.probed_at.is_none() || self.probe.is_some_and(|probe| probe.caller == *id)
         };
-        let has_open_case = may_be_stray(process, cx.member) && self.callers.iter().any(is_unjudged);
+        let has_open_case =
+            self.is_watchful && is_sole_founder(cx.member) && self.callers.iter().any(is_unjudged);
         self.waits_until
             .take_if(|until| cx.now >= *until + if has_open_case { GRACE_TIMEOUTS * election_ms } else { 0 });
         self.report(cx);
@@ -165,7 +166,8 @@ impl UnknownCallers {
         let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_at);
         if let Some((id, caller)) = next
             && self.probe.is_none()
-            && may_be_stray(process, cx.member)
+            && self.is_watchful
+            && is_sole_founder(cx.member)
             && caller.probed_at.is_none_or(|at| cx.now - at >= election_ms)
         {
             caller.probed_at = Some(cx.now);
@@ -210,7 +212,7 @@ impl UnknownCallers {
     ) {
         let Some(probe) = self.probe.take_if(|probe| probe.token == token) else { return };
         let Some(caller) = self.callers.get(&probe.caller) else { return };
-        if !may_be_stray(process, cx.member) {
+        if !self.is_watchful || !is_sole_founder(cx.member) {
             return;
         }
 

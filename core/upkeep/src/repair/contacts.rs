@@ -76,7 +76,8 @@ impl Contact {
 #[derive(Debug, Default)]
 pub(super) struct Contacts(pub Vec<Contact>);
 
-pub(super) fn of_member(member: &state::member::Member) -> peer::Member {
+/// The member as `GET /members` lists it.
+pub fn of_member(member: &state::member::Member) -> peer::Member {
     peer::Member {
         id: member.id,
         peer_urls: member.peer_urls.clone(),

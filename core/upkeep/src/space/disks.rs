@@ -5,8 +5,8 @@
 
 use super::{SpaceNotice, notify};
 use crate::{Event, Outputs};
+use data_dir::Layout;
 use disk::{Disk, Space};
-use member::restart::Layout;
 use units::Time;
 
 /// The time between two measurements of the free disk space.

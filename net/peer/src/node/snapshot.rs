@@ -162,6 +162,7 @@ impl Snapshots {
             output: connection.output,
             directory: cx.config.snap_dir.clone(),
             sync_directory: cx.config.sync_snap_dir,
+            make_room: cx.config.make_room,
             check: self.check.clone(),
             identity: cx.identity.clone(),
             counts: cx.counts.clone(),

@@ -62,6 +62,7 @@ pub(crate) struct Receiver {
     pub(crate) output: BytesMut,
     pub(crate) directory: PathBuf,
     pub(crate) sync_directory: DirectorySync,
+    pub(crate) make_room: fn(&Path),
     pub(crate) check: DatabaseCheck,
     pub(crate) identity: Arc<Identity>,
     pub(crate) counts: Arc<Counts>,
@@ -251,7 +252,7 @@ impl Receiver {
         );
 
         let check = |path: &Path| (self.check)(path, message);
-        let saved = save(incoming, &self.directory, index, check, self.sync_directory);
+        let saved = save(incoming, &self.directory, index, check, self.sync_directory, self.make_room);
         let Saved { bytes, sync, checked } = match saved {
             Ok(saved) => saved,
             Err(error) => {
@@ -316,9 +317,10 @@ fn save(
     index: Index,
     check: impl FnOnce(&Path) -> Result<CheckResult, String>,
     sync_directory: DirectorySync,
+    make_room: fn(&Path),
 ) -> Result<Saved, String> {
     let (mut file, temporary) = create(directory).map_err(failed("create a file in", directory))?;
-    let saved = copy(incoming, &mut file, &temporary).and_then(|bytes| {
+    let saved = copy(incoming, &mut file, &temporary, || make_room(directory)).and_then(|bytes| {
         let (checked, syncing) = check_and_sync(&file, &temporary, check)?;
 
         let name = saved_path(directory, index);
@@ -359,12 +361,18 @@ fn create(directory: &Path) -> io::Result<(File, PathBuf)> {
     Err(last.expect("at least one name was tried"))
 }
 
-fn copy(incoming: &mut BodyReader, file: &mut File, path: &Path) -> Result<u64, String> {
+fn copy(
+    incoming: &mut BodyReader,
+    file: &mut File,
+    path: &Path,
+    after_chunk: impl Fn(),
+) -> Result<u64, String> {
     let mut total = 0;
     loop {
         file.write_all(&incoming.bytes).map_err(failed("write", path))?;
         total += incoming.bytes.len() as u64;
         incoming.bytes.clear();
+        after_chunk();
         if !incoming.read_more()? {
             return Ok(total);
         }

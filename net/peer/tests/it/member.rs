@@ -64,6 +64,7 @@ impl Member {
             dial_timeout: TIMEOUT,
             snap_dir: directory.path().to_owned(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
+            make_room: |_| {},
             mode: peer::Mode::Manual,
             token_digest: None,
             seed_urls: Vec::new(),

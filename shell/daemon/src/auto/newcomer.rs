@@ -3,20 +3,18 @@
 //! The client port is closed meanwhile, so clients are refused and try another endpoint. A stop signal ends the process
 //! at once, which is safe because a newcomer's state is always durable.
 
-use super::waiting_pages::WaitingPages;
 use crate::{
     os::{clock::Clock, init::Init},
     peers,
     start_error::StartError,
     tokens::tokens,
+    waiting_pages::WaitingPages,
 };
 use auto::{Action, Beginning, Newcomer, WaitKind};
 use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
-use startup::{
-    Remote, Start,
-    discovery::source::{Found, Lookups},
-};
+use start::{Next, Question, Start};
+use startup::discovery::source::{Found, Lookups};
 use std::{
     sync::{Arc, mpsc},
     time::Duration,
@@ -34,23 +32,27 @@ enum Input {
     Source(Found),
 }
 
-/// Blocks until the host can start as a member. Returns `None` at once if it has data or does not run under `auto`.
+/// Under `auto`, advances the start until it can open the data. For a host without data, that blocks until it has a cluster.
 pub fn wait_for_cluster(
+    start: &mut Start,
     config: &Config,
     listeners: &mut Vec<Listener>,
     dialer: &Dialer,
-) -> Result<Option<Start>, StartError> {
-    let Some(auto) = config.cluster.auto() else { return Ok(None) };
-    startup::wait_for_database(&config.member.backend_path());
-    if auto::has_data(&super::data_dir(config)).map_err(member::Fault::from)? {
-        return Ok(None);
-    }
+) -> Result<(), StartError> {
+    let Some(auto) = config.cluster.auto() else { return Ok(()) };
+    startup::wait_for_database(&config.member.layout().backend());
 
-    check_settings(config)?;
-    let pages = WaitingPages::open(config)?;
-    let Beginning { bootstrap, remotes } = run(config, auto, listeners, dialer, pages)?;
-    let remotes = remotes.into_iter().map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
-    Ok(Some(Start { beginning: bootstrap, remotes: remotes.collect() }))
+    loop {
+        match start.advance()? {
+            Next::Ask(Question::Assembly) => {
+                check_settings(config)?;
+                let pages = WaitingPages::open(config)?;
+                start.answers().assembly = Some(run(config, auto, listeners, dialer, pages)?);
+            }
+            Next::Ask(question) => startup::answer(question, start.answers(), config, dialer)?,
+            Next::Open(_) => return Ok(()),
+        }
+    }
 }
 
 /// Finds the mistakes that would stop the member's start. A spare must not fail only when it is needed.
@@ -150,7 +152,7 @@ fn run(
         let watchdog_ms = init.wake_at().filter(|due_at| *due_at > now).unwrap_or(Time::MAX) - now;
         pages.serve(
             config.timing.heartbeat.min(Duration::from_millis(watchdog_ms)),
-            newcomer.wait_kind(),
+            Some(newcomer.wait_kind()),
             &public_reason,
         )?;
         for input in inputs.try_iter() {

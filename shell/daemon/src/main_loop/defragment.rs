@@ -31,7 +31,7 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
         }
         outcome => outcome.map_err(Fault::from)?,
     };
-    let read_tx = read_tx.ok_or_else(|| Error::NoSpaceToDefragment(config.member.backend_path()))?;
+    let read_tx = read_tx.ok_or_else(|| Error::NoSpaceToDefragment(config.member.layout().backend()))?;
     notices::defragment_finished(&read_tx, started.elapsed());
     opened.state.reopened(read_tx);
     Ok(())
@@ -41,6 +41,7 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
 mod tests {
     use super::*;
     use backend::{Batch, Bucket};
+    use data_dir::DataDir;
     use disk::{Disk, sim::SimDisk};
     use member::restart::{Bootstrap, open};
     use startup::settings;
@@ -60,10 +61,15 @@ mod tests {
                 disk.protect_open_files();
             }
             let disk: Arc<dyn Disk> = Arc::new(disk);
-            let layout = settings::layout(&config);
-            let begin = || Ok(Bootstrap::Join { member_id: MemberId(1), cluster_id: 1 });
-            let mut opened = open(&disk, &layout, bolt::Options::default(), state::Options::default(), begin)
-                .expect("a new member");
+            let layout = config.member.layout();
+            let begin = Some(Bootstrap::Join { member_id: MemberId(1), cluster_id: 1 });
+            let mut opened = open(
+                &DataDir::new(&disk, &layout),
+                bolt::Options::default(),
+                state::Options::default(),
+                begin,
+            )
+            .expect("a new member");
             let mut full = Batch::default();
             let mut empty = Batch::default();
             full.put(Bucket::Alarm, "k".into(), vec![7; 2 << 20].into());

@@ -28,11 +28,12 @@ use crate::{
 };
 use call::{CallId, Event, HttpRequest, Origin, Outbox};
 use config::Config;
+use data_dir::Marker;
 use logging::fault;
 use member::{LongEntry, LongEntryApplied, Member, Notice};
 use prefetch_index::prefetch_index;
 use server::{Driver, Exit, JobResult, LeaderNotice, Output, PeerEvent, Phase, RaftOnly, Server};
-use startup::{ban::Ban, force_new_cluster::DroppedMembers};
+use startup::DroppedMembers;
 use std::{
     collections::VecDeque,
     io,
@@ -159,11 +160,14 @@ impl Shell {
             audit.stop(server);
         }
 
-        if let Some(ban) = Ban::after(exit) {
-            ban.write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
-            fault::die(&ban.reason(&self.config));
+        if exit == Exit::Cloned {
+            damage::stop_as_clone(&auto::data_dir(&self.config));
+        }
+        if exit == Exit::Stray {
+            damage::stop_as_stray(&auto::data_dir(&self.config));
         }
         if exit == Exit::Removed {
+            damage::set_stopping();
             notices::removed();
             advice::removed(&self.config);
         }
@@ -336,10 +340,10 @@ impl Driver for Shell {
                 self.metrics.hash_mismatches.with([]).set(differing as i64);
             }
             Output::Upkeep(upkeep::Event::Outvoted(is_outvoted)) => {
-                damage::note("differing data", |files| files.note_outvoted(is_outvoted));
+                damage::note("differing data", |dir| dir.set(Marker::Differs, is_outvoted));
             }
             Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => {
-                damage::note("the Go members' checks", |files| files.note_checks(choice));
+                damage::note("the Go members' checks", |dir| dir.write_apply_checks(choice));
             }
             Output::Upkeep(upkeep::Event::MeasureDisks) => stages.measure_disks(),
             Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
@@ -361,6 +365,11 @@ impl Driver for Shell {
             }
             Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. } => {
                 self.peers.set_members(member.state().members());
+                if self.config.cluster.auto().is_none()
+                    && member.state().members().is_removed(member.settings().member_id)
+                {
+                    damage::set_stopping();
+                }
             }
             _ => {}
         }

@@ -5,7 +5,7 @@
 use super::shell::{self, Shell, Workers};
 use crate::{
     audit::Audit,
-    auto, damage, failpoints,
+    auto, damage, failpoints, lost_files,
     main_loop::defragment,
     os::{clock::Clock, init::Init, signals::Signals},
     peers::{self, Peers},
@@ -27,13 +27,13 @@ use crate::{
 use ::rpc::{Limits, ListenOptions};
 use call::Budget;
 use config::Config;
-use disk::Disk;
-use member::{log_writer::LogWriter, restart::Opened};
+use data_dir::DataDir;
+use member::log_writer::LogWriter;
 use peer::Dialer;
 use server::Server;
+use start::{Start, Started};
 use startup::{
-    Remote, Start, credentials, discovery,
-    force_new_cluster::{self, DroppedMembers},
+    DroppedMembers, credentials, discovery,
     memory::Sizes,
     security::{self, Clients},
     settings,
@@ -43,23 +43,22 @@ use std::{
     sync::{Arc, mpsc},
 };
 use telemetry::metrics::Metrics;
-use upkeep::repair::{Files, Findings};
 
 pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
 
-    damage::wait_after_loss();
-    startup::check_meant_dir(&config)?;
-
     config::log_own_settings(&config);
     let keyring = credentials::apply_secret(&mut config)?;
+    lost_files::wait(&config);
     let root_password = credentials::root_password(&config)?;
     discovery::prepare(&mut config)?;
 
     let members = security::for_peers(&config)?;
     let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
-    let start = auto::newcomer::wait_for_cluster(&config, &mut peer_sockets, &members.dialer)?;
+    let dir = DataDir { disk: settings::disk(&config, failpoints::disk()), layout: config.member.layout() };
+    let mut start = startup::begin(&config, dir.clone(), clock.unix_ms());
+    auto::newcomer::wait_for_cluster(&mut start, &config, &mut peer_sockets, &members.dialer)?;
 
     let budget = Budget::new(Sizes::of(&config).clients);
     let audit = config.audit.as_ref().map(|settings| Audit::start(settings, &budget)).transpose()?;
@@ -68,8 +67,7 @@ pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Serve
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = Certificates::new(&config, &members, &clients, keyring);
 
-    let disk = settings::disk(&config, failpoints::disk());
-    let (opened, findings, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
+    let Started { opened, findings, remotes } = open(&mut config, start, &members.dialer, &dir)?;
     let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
@@ -81,8 +79,8 @@ pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Serve
     let gateway = gateway.transpose()?;
     let traces = Tracer::start(&config, &budget, &to_main)?;
 
-    let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
-    let layout = settings::layout(&config);
+    let DataDir { disk, layout } = dir;
+    let log_writer = LogWriter::new(disk.clone(), opened.wal, layout.snap_dir.clone());
     let options = settings::bolt_options(&config);
     let backend = Backend { committer: opened.committer, disk: disk.clone(), layout, options };
     let stages = Stages::start(disk, log_writer, backend, &to_main)?;
@@ -95,9 +93,6 @@ pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Serve
         settings::server_config(&config, id, opened.cluster_id, api, autopilot, budget, rpc.workers())?;
     settings.root_password = root_password;
     settings.upkeep.findings = findings;
-    settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));
-    settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
-    settings.upkeep.process.was_stray = startup::ban::take_stray_marker(&config)?;
     let server = Server::new(settings, opened.log, opened.state, clock.now())?;
 
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
@@ -143,14 +138,13 @@ fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), sta
     Ok((server, clients))
 }
 
-/// Opens the data directory or bootstraps a new member. When joining a cluster, also returns its other members.
+/// Opens the data directory, or bootstraps a new member.
 fn open(
     config: &mut Config,
-    start: Option<Start>,
+    start: Start,
     dialer: &Dialer,
-    disk: &Arc<dyn Disk>,
-    clock: Clock,
-) -> Result<(Opened, Findings, Vec<Remote>), startup::Error> {
+    dir: &DataDir,
+) -> Result<Started, startup::Error> {
     config::log_summary(config, startup::is_initialized(&config.member))?;
     if cfg!(unoptimized) {
         log::warn!(
@@ -159,25 +153,18 @@ fn open(
     }
     config.log_limits();
 
-    startup::prepare_directories(&config.member)?;
-    startup::wait_for_database(&config.member.backend_path());
-    startup::ban::check(config, &**disk)?;
-    force_new_cluster::check_marker(config, dialer, &**disk)?;
-    startup::check_swap(config, dialer, &**disk)?;
-
-    damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) }, &config.cluster.state);
-    let (mut opened, findings, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
-        .inspect_err(|error| log::error!(error:err = *error; "bootstrap failed"))?;
-    force_new_cluster::write_marker(config, &**disk)?;
-    ::auto::finish_start(&auto::data_dir(config))?;
-    defragment::at_start(config, &mut opened)?;
+    let mut started = startup::open(start, config, dialer)?;
+    let Started { opened, findings, .. } = &mut started;
+    config.cluster.force_new = opened.forced.is_some();
+    damage::watch(dir.clone(), &config.cluster.state);
+    defragment::at_start(config, opened)?;
 
     config.log_quota();
-    notices::opened(config, &opened);
+    notices::opened(config, opened);
     config.log_replacements();
 
     if opened.restarted && findings.repair.is_none() && config.features.initial_corrupt_check {
-        startup::check_initial_hashes(&mut opened, dialer, config.timing.request_timeout())?;
+        startup::check_initial_hashes(opened, dialer, config.timing.request_timeout())?;
     }
-    Ok((opened, findings, remotes))
+    Ok(started)
 }

@@ -36,7 +36,7 @@ pub fn lock(config: &Config) -> Result<(), ExitCode> {
     };
 
     locked.map_err(|error| {
-        panic_line!(path:% = config.member.backend_path().display(), error; "failed to open database");
+        panic_line!(path:% = config.member.layout().backend().display(), error; "failed to open database");
         ExitCode::from(EXIT_USAGE)
     })
 }

@@ -34,7 +34,7 @@ pub fn listening(config: &Config) {
 
 pub fn opened(config: &Config, opened: &Opened) {
     let read_tx = opened.state.read_tx();
-    log::info!(path:% = config.member.backend_path().display(); "opened backend db");
+    log::info!(path:% = config.member.layout().backend().display(); "opened backend db");
 
     if let Some(forced) = opened.forced {
         if forced.discarded > 0 {
@@ -307,7 +307,7 @@ pub fn defragmented(outcome: &Result<ReadTx, member::Abandoned>, took: Duration,
 
 pub fn defragment_started(config: &Config, read_tx: &ReadTx) {
     log::info!(
-        path:% = config.member.backend_path().display(), "current-db-size-bytes" = read_tx.size(),
+        path:% = config.member.layout().backend().display(), "current-db-size-bytes" = read_tx.size(),
         "current-db-size-in-use-bytes" = read_tx.size_in_use(); "defragmenting"
     );
 }

@@ -16,12 +16,12 @@ use crate::{damage, os::descriptors::UsageWarning};
 use api::auth::secret::SecretResult;
 use backend::{Abandoned, Batch, ReadTx};
 use call::{CallId, HttpResponse};
+use data_dir::{Layout, kept};
 use disk::{Disk, Lost};
 use member::{
     InstallJob,
     log_writer::{LogDone, LogJob, LogWriter},
     reader::ReadDone,
-    restart::Layout,
     retention::Retention,
 };
 use state::State;
@@ -245,7 +245,7 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
         match file_job {
             FileJob::MeasureDisks => to_main.send(Done::DiskSpace {
                 space: upkeep::DiskSpace::measure(disk, layout),
-                aside_bytes: tree_bytes(&layout.aside()) + kept_bytes(layout),
+                aside_bytes: tree_bytes(&layout.aside()) + kept_bytes(disk, layout),
             }),
             FileJob::Purge { wals_max, snapshots_max, retention, log } => {
                 match retention.purge(disk, layout, wals_max, snapshots_max) {
@@ -258,21 +258,27 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
 }
 
 /// The size of the old databases that snapshots have replaced.
-fn kept_bytes(layout: &Layout) -> u64 {
-    let prefix = layout.kept_database().into_os_string().into_encoded_bytes();
-    let files = fs::read_dir(&layout.snap_dir).into_iter().flatten().flatten();
-    let kept = files.filter(|file| file.path().as_os_str().as_encoded_bytes().starts_with(&prefix));
-    kept.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
+fn kept_bytes(disk: &dyn Disk, layout: &Layout) -> u64 {
+    kept::list(disk, &layout.snap_dir)
+        .iter()
+        .flatten()
+        .flat_map(fs::metadata)
+        .map(|file| file_bytes(&file))
+        .sum()
 }
 
-/// Leaves out the holes of sparse files, such as log segments. Follows no link inside `dir`, and skips what cannot be read.
-fn tree_bytes(dir: &Path) -> u64 {
+/// Leaves out the holes of a sparse file, such as a log segment.
+fn file_bytes(file: &fs::Metadata) -> u64 {
     // `st_blocks` has this unit on every file system.
     const BLOCK_BYTES: u64 = 512;
+    file.len().min(file.blocks() * BLOCK_BYTES)
+}
 
+/// Follows no link inside `dir`, and skips what cannot be read.
+fn tree_bytes(dir: &Path) -> u64 {
     let sizes = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| match entry.metadata() {
         Ok(found) if found.is_dir() => tree_bytes(&entry.path()),
-        found => found.map_or(0, |file| file.len().min(file.blocks() * BLOCK_BYTES)),
+        found => found.map_or(0, |file| file_bytes(&file)),
     });
     sizes.sum()
 }

@@ -80,7 +80,7 @@ impl AutoWorld {
             let cluster = NewCluster { token: "static".into(), name, members: members.clone() };
             self.hosts[slot].lacks_auto = true;
             let beginning = Beginning { bootstrap: Bootstrap::NewCluster(cluster), remotes: Vec::new() };
-            self.start_member(slot, beginning).map_err(|error| error.to_string())?;
+            self.start_member(slot, Some(beginning)).map_err(|error| error.to_string())?;
             let record = self.new_cluster();
             self.clusters.entry(self.hosts[slot].identity.cluster).or_insert(record);
         }

@@ -7,13 +7,15 @@ use crate::{
     process::Due,
     schedule::{MS, Micros, SECOND},
     simulation::Simulation,
+    starting::StartError,
 };
-use auto::{Action, Addresses, Auto, Beginning, DataDir, Newcomer, Rejoin, Urls};
+use auto::{Action, Addresses, Auto, Beginning, Newcomer, Rejoin, Urls};
+use data_dir::DataDir;
 use disk::sim::Crash;
-use member::{Member, Notice, raft::Role, restart::Bootstrap};
-use server::{Exit, Fault, PeerEvent};
+use member::{Member, Notice, raft::Role};
+use server::{Exit, PeerEvent};
+use start::{Answers, InitialState, Question};
 use units::{MemberId, Time};
-use upkeep::repair::StartError;
 
 /// The peer URL that `etcdutl snapshot restore` registers by default. Each host reaches itself there.
 pub(super) const LOCALHOST: &str = "http://localhost:2380";
@@ -120,7 +122,7 @@ impl AutoWorld {
     }
 
     pub(super) fn data_dir(&self, slot: usize) -> DataDir {
-        DataDir { disk: self.env.machines[slot].seen_disk(), path: "d".into(), layout: boot::layout() }
+        DataDir { disk: self.env.machines[slot].seen_disk(), layout: boot::layout() }
     }
 
     /// True if a member runs on the host, and has published its attributes.
@@ -136,14 +138,12 @@ impl AutoWorld {
 
     pub(super) fn try_start(&mut self, slot: usize) -> Result<(), StartError> {
         self.hosts[slot].size = self.plan.size;
-        let dir = self.data_dir(slot);
-        if auto::has_data(&dir).map_err(Fault::from)? {
-            // A member with a log ignores the bootstrap.
-            let bootstrap = Bootstrap::Join { member_id: MemberId::NONE, cluster_id: 0 };
-            return self.start_member(slot, Beginning { bootstrap, remotes: Vec::new() });
+        match self.start_member(slot, None) {
+            Err(StartError::Waits(Question::Assembly)) => {}
+            outcome => return outcome,
         }
         self.env.tell(format_args!("m{slot} starts as a newcomer."));
-        let newcomer = Newcomer::open(dir, self.auto(slot), self.env.draw.number())?;
+        let newcomer = Newcomer::open(self.data_dir(slot), self.auto(slot), self.env.draw.number())?;
         let host = &mut self.hosts[slot];
         host.newcomer = Some(newcomer);
         host.identity = Identity::default();
@@ -151,26 +151,30 @@ impl AutoWorld {
         Ok(())
     }
 
-    pub(super) fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), StartError> {
-        let dir = self.data_dir(slot);
+    pub(super) fn start_member(
+        &mut self,
+        slot: usize,
+        beginning: Option<Beginning>,
+    ) -> Result<(), StartError> {
         let boot = Boot {
             autopilot: auto::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
                 stop_wait_ms: STOP_WAIT / MS,
-                lineage: dir.read_lineage(self.hosts[slot].identity.cluster)?,
+                ..Default::default()
             },
-            ..Boot::new(self.hosts[slot].name.clone(), beginning.bootstrap, self.plan.common.limits)
+            answers: Answers { assembly: beginning.clone(), ..Answers::default() },
+            ..Boot::new(self.hosts[slot].name.clone(), InitialState::Auto, self.plan.common.limits)
         };
         let effects = self.env.start_process(slot, &boot)?;
-        auto::finish_start(&dir)?;
         let settings = self.env.member(slot).expect("a process has started").settings();
         let cluster = settings.cluster_id;
         let member = settings.member_id;
         self.env.tell(format_args!("m{slot} starts as member {member:x} of cluster {cluster:x}."));
         let host = &mut self.hosts[slot];
         host.identity = Identity { cluster, member };
-        host.transport.introduce(beginning.remotes.iter().map(|remote| (remote.id, &remote.peer_urls)));
+        let remotes = beginning.iter().flat_map(|beginning| &beginning.remotes);
+        host.transport.introduce(remotes.map(|remote| (remote.id, &remote.peer_urls)));
         self.update_peers(slot);
         self.effects(slot, effects);
         Ok(())
@@ -226,7 +230,7 @@ impl AutoWorld {
                     self.note_beginning(slot, &beginning.bootstrap);
                     self.end_program(slot);
                     self.trigger_before_writing(slot, 40);
-                    self.start_member(slot, beginning)?;
+                    self.start_member(slot, Some(beginning))?;
                 }
             }
         }
@@ -241,7 +245,7 @@ impl AutoWorld {
                 .introduce(members.iter().map(|member| (member.id, &member.peer_urls))),
             auto::Event::Redirect { id, urls } => self.hosts[slot].transport.redirect(id, &urls),
             auto::Event::Record { cluster_id, lineage } => {
-                if let Err(error) = self.data_dir(slot).write_lineage(cluster_id, lineage) {
+                if let Err(error) = lineage.write(&self.data_dir(slot), cluster_id) {
                     self.failed(slot, &error);
                 }
             }

@@ -68,16 +68,18 @@ impl Driver for SimDriver<'_, '_> {
             Output::Upkeep(upkeep::Event::HashesCompared { differing, .. }) => {
                 cx.effects.extend((differing > 0).then_some(Effect::HashMismatch));
             }
-            Output::Upkeep(upkeep::Event::Outvoted(is_outvoted)) => _ = host.files.note_outvoted(is_outvoted),
-            Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => _ = host.files.note_checks(choice),
+            Output::Upkeep(upkeep::Event::Outvoted(is_outvoted)) => {
+                _ = host.dir.set(data_dir::Marker::Differs, is_outvoted)
+            }
+            Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => _ = host.dir.write_apply_checks(choice),
             Output::Upkeep(upkeep::Event::Introduce(members)) => {
                 cx.effects.push(Effect::Auto(auto::Event::Introduce(members)))
             }
             Output::Upkeep(upkeep::Event::Repair(progress)) => {
-                host.fault = host.files.advance(progress, host.clock.unix_ms(cx.now)).err().map(Into::into)
+                host.fault = host.dir.advance(progress, host.clock.unix_ms(cx.now)).err().map(Into::into)
             }
             Output::Upkeep(upkeep::Event::MeasureDisks) => {
-                let measured = upkeep::DiskSpace::measure(&*host.files.disk, &host.files.layout);
+                let measured = upkeep::DiskSpace::measure(&*host.dir.disk, &host.dir.layout);
                 host.results.push_back(JobResult::DiskSpace(measured));
                 if let Err(lost) = host.log.writer().check_file().and(host.commit.check_file()) {
                     host.fault = Some(Fault::Io(lost.into()));

@@ -118,7 +118,7 @@ impl World {
         let (what, exemption) = match lie {
             Lie::Emptied => {
                 machine.disk = SimDisk::new();
-                host.boot.has_lost_data = true;
+                host.boot.state = start::InitialState::Existing;
                 (String::new(), None)
             }
             Lie::WrongValue => {

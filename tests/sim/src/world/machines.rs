@@ -14,33 +14,28 @@ use crate::{
     transfer::{self, Transfer},
 };
 use call::peer::{Request, RequestId};
+use data_dir::{DataDir, Marker};
 use disk::sim::Crash;
-use member::{
-    Fault, Member, Notice, SnapshotJob,
-    restart::{Bootstrap, Error, InitialMember, NewCluster, damaged::Ids},
-};
+use member::{Fault, Member, Notice, SnapshotJob};
 use proto::raftpb::{self, MessageType};
 use server::{Exit, PeerEvent};
+use start::InitialState;
 use units::{Index, MemberId, Term};
-use upkeep::repair::{StartError, Step};
+use upkeep::repair::Step;
 
 impl World {
     pub(super) fn make_initial_members(&mut self) {
-        let initial =
-            |n: usize| InitialMember { name: format!("m{n}"), peer_urls: vec![format!("http://m{n}:2380")] };
-        let members: Vec<InitialMember> = (0..self.plan.initial_members).map(initial).collect();
-        for InitialMember { name, peer_urls } in members.clone() {
-            let cluster = NewCluster { token: "sim".into(), name: name.clone(), members: members.clone() };
-            self.make_machine(name, peer_urls[0].clone(), Bootstrap::NewCluster(cluster));
+        for n in 0..self.plan.initial_members {
+            self.make_machine(format!("m{n}"), format!("http://m{n}:2380"), InitialState::New);
         }
     }
 
-    pub(super) fn make_machine(&mut self, name: String, peer_url: String, beginning: Bootstrap) {
+    pub(super) fn make_machine(&mut self, name: String, peer_url: String, state: InitialState) {
         let boot = Boot {
             corruption_checks: self.plan.corruption_checks,
             features: self.plan.features,
             peer_urls: vec![peer_url.clone()],
-            ..Boot::new(name, beginning, self.plan.common.limits)
+            ..Boot::new(name, state, self.plan.common.limits)
         };
         self.env.machines.push(Machine::new(self.env.bug));
         self.hosts.push(Host::new(peer_url, boot));
@@ -55,8 +50,7 @@ impl World {
             return;
         }
         let url = member.peer_urls[0].clone();
-        let beginning = Bootstrap::Join { member_id, cluster_id: self.cluster_id };
-        self.make_machine(format!("m{}", self.env.machines.len()), url, beginning);
+        self.make_machine(format!("m{}", self.env.machines.len()), url, InitialState::Existing);
         let joiner = self.env.machines.len() - 1;
         self.env.tell(format_args!("The operator has added the member m{joiner}."));
         self.hosts[joiner].member_id = member_id;
@@ -65,24 +59,14 @@ impl World {
     }
 
     pub(super) fn start_member(&mut self, slot: usize) {
-        let others = self.hosts.iter().enumerate().filter(|(at, other)| *at != slot && !other.removed);
-        let seeds = others.map(|(_, other)| vec![other.peer_url.clone()]).collect();
-        let is_known_as_started = self.ledger.is_some() && self.is_known_as_started(slot);
-        let host = &mut self.hosts[slot];
-        host.boot.is_known_as_started = is_known_as_started;
+        self.ask_peers(slot);
         // Inputs that were scheduled while the machine was down are not for this process.
         self.env.machines[slot].incarnation += 1;
-        host.boot.ids = Ids { member_id: host.member_id, cluster_id: self.cluster_id };
-        host.boot.seeds = seeds;
-        let effects = match self.env.start_process(slot, &host.boot) {
+        let effects = match self.env.start_process(slot, &self.hosts[slot].boot) {
             Ok(effects) => effects,
-            Err(StartError::Fault(Fault::Start(
-                refusal @ (Error::Bootstrapped(_) | Error::EarlierCluster { .. }),
-            ))) => {
-                return self.refused_to_bootstrap(slot, &refusal);
-            }
-            Err(error) => return self.failed(slot, &format!("cannot start: {error}")),
+            Err(error) => return self.did_not_start(slot, &error),
         };
+        let host = &mut self.hosts[slot];
         let process = self.env.process(slot).expect("a process has started");
         host.member_id = process.member().settings().member_id;
         host.noted = 0;
@@ -142,10 +126,12 @@ impl World {
         if exit == Exit::Cloned && self.hosts[slot].is_clone {
             self.env.tell(format_args!("m{slot} exits because it is a copy of a running member."));
             self.hosts[slot].removed = true;
-        } else if exit == Exit::Stray && self.ledger.as_ref().is_some_and(|ledger| ledger.is_stray(slot)) {
+        } else if exit == Exit::Stray && self.ledger.as_ref().is_some_and(|ledger| ledger.may_be_stray(slot))
+        {
             self.env.tell(format_args!("m{slot} exits because it has founded a second cluster."));
             self.env.count(Count::Stray);
-            self.hosts[slot].removed = true;
+            let dir = DataDir { disk: self.env.machines[slot].seen_disk(), layout: boot::layout() };
+            dir.set(Marker::Stray, true).expect("a run with mistakes has sound disks");
         } else if matches!(exit, Exit::Cloned | Exit::Stray) {
             self.env.fail(format!("m{slot} exits with {exit:?}"));
         } else if exit == Exit::Removed {

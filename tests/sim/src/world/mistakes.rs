@@ -3,6 +3,7 @@
 //! The cluster's history forks, so the checks of a single history do not apply. [`ledger`] checks what still holds. In the
 //! end, members must not differ in silence, and the side that the operator keeps must become the whole cluster.
 
+mod boots;
 mod decision;
 mod emptied;
 mod ledger;
@@ -19,7 +20,7 @@ use crate::{
 };
 use disk::sim::{Crash, SimDisk};
 use ledger::Writes;
-use member::restart::Bootstrap;
+use start::InitialState;
 
 #[derive(Clone, Debug)]
 struct Backup {
@@ -47,6 +48,19 @@ impl World {
 
     pub(super) fn found_with_ledger(&mut self) {
         self.make_initial_members();
+        self.start_with_ledger();
+    }
+
+    /// Like [`World::found_with_ledger`], but some hosts keep `--force-new-cluster` in their settings for good.
+    fn found_with_forgotten_flags(&mut self) {
+        self.make_initial_members();
+        for host in &mut self.hosts {
+            host.boot.forces_new_cluster = self.env.draw.percent(40);
+        }
+        self.start_with_ledger();
+    }
+
+    fn start_with_ledger(&mut self) {
         self.ledger = Some(Ledger::new(self.hosts.len()));
         self.slots().for_each(|slot| self.start(slot));
         self.await_agreement(&Writes::new());
@@ -159,30 +173,21 @@ impl World {
     fn empty(&mut self, slot: usize, refills: bool) {
         self.hold(slot);
         self.env.machines[slot].disk = SimDisk::new();
-        self.hosts[slot].boot.has_lost_data = refills;
-        self.ledger().copies[slot] = ledger::Copy { is_held: true, ..Default::default() };
+        self.hosts[slot].boot.state = if refills { InitialState::Existing } else { InitialState::New };
+        self.ledger().copies[slot] =
+            ledger::Copy { is_held: true, may_be_stray: !refills, ..Default::default() };
     }
 
     fn restore(&mut self, slot: usize, Backup { database, writes }: &Backup) {
         self.empty(slot, false);
-        let Bootstrap::NewCluster(cluster) = &self.hosts[slot].boot.beginning else {
-            unreachable!("a founder")
-        };
-        backup::restore(&self.env.machines[slot].disk, database, cluster).expect("an intact backup");
+        backup::restore(&self.env.machines[slot].disk, database, &self.founders(slot))
+            .expect("an intact backup");
         self.ledger().copies[slot].writes = writes.clone();
     }
 
     /// False while the operator holds the member down.
     pub(super) fn may_start(&mut self, slot: usize) -> bool {
         self.ledger.as_ref().is_none_or(|ledger| !ledger.copies[slot].is_held)
-    }
-
-    /// True if one of the other initial members runs, and has this one's client URLs in its list.
-    pub(super) fn is_known_as_started(&self, slot: usize) -> bool {
-        let id = self.hosts[slot].member_id;
-        let mut own = (0..self.plan.initial_members)
-            .filter_map(|peer| self.env.member(peer)?.state().members().get(id));
-        own.any(|own| !own.attributes.client_urls.is_empty())
     }
 
     fn write_for_up_to(&mut self, duration_max: Micros) {

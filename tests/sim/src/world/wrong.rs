@@ -13,7 +13,6 @@ use crate::{
     simulation::Simulation,
 };
 use disk::sim::Crash;
-use member::restart::outvoted_note;
 use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
 use units::Index;
@@ -115,7 +114,7 @@ impl World {
             let disk = &self.env.machines[slot].disk;
             let done = match wrong.contains(&slot) {
                 true => lie::overwrite_meta_pages(disk),
-                false => outvoted_note::set(disk, &boot::layout(), false),
+                false => disk::small_file::remove(disk, &boot::layout().marker(data_dir::Marker::Differs)),
             };
             done.or_else(|error| {
                 if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error.to_string()) }

@@ -29,3 +29,9 @@ fn emptied_hosts_neither_serve_beside_their_cluster_nor_overwrite_it() {
     let Some(totals) = sound_totals(Mode::Emptied, 40) else { return };
     assert_all_counted(&totals, [Count::Stray, Count::KeptDatabase, Count::OtherHistory]);
 }
+
+#[test]
+fn hosts_that_boot_in_any_order_lose_no_write() {
+    let Some(totals) = sound_totals(Mode::Boots, 100) else { return };
+    assert_all_counted(&totals, [Count::Stray, Count::UnmountedVolume]);
+}

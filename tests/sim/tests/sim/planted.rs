@@ -46,6 +46,10 @@ fn searches(bug: Bug) -> Vec<Search> {
         Bug::DiscardedDatabase => Search { mode: Mode::Emptied, ..search(40, &["discards the last copy"]) },
         Bug::HastyFounder => Search { mode: Mode::Emptied, ..search(40, &["serves an empty store"]) },
         Bug::ForgottenRefusal => Search { mode: Mode::Mistakes, ..search(200, &["a peer has refused it"]) },
+        Bug::TrustingFounder => {
+            Search { mode: Mode::Boots, ..search(100, &["without the acknowledged write"]) }
+        }
+        Bug::ForcedWhenEmpty => Search { mode: Mode::Emptied, ..search(40, &["serves an empty store"]) },
         Bug::PartialList => search(200, &["two clusters"]),
         Bug::EarlyRemoval => search(200, &["removed without a successor that has caught up"]),
         Bug::CountedLearner => search(200, &["the other voters are no quorum"]),

@@ -10,9 +10,9 @@ use std::{
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
+use data_dir::{Layout, Marker};
 use follow::{Log, Position, Tail};
 use jiff::Timestamp;
-use member::restart::markers;
 use member::restart::recover::{Fate, RecoveryPoint};
 use notation::os_error;
 
@@ -99,8 +99,8 @@ impl Host for Machine {
 
     fn recoveries(&self) -> Vec<Recovery> {
         // The copies of a recovery outlive the recovered data, but this file does not.
-        let lines =
-            fs::read_to_string(self.data_dir.join("member").join(markers::RECOVERED_AT)).unwrap_or_default();
+        let lines = fs::read_to_string(Layout::new(&self.data_dir, None).marker(Marker::RecoveredAt))
+            .unwrap_or_default();
         let points = lines.lines().filter_map(|line| serde_json::from_str::<RecoveryPoint>(line).ok());
         points.filter(|point| point.fate == Fate::Kept).filter_map(|point| self.recovery(&point)).collect()
     }

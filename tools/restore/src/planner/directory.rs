@@ -1,8 +1,8 @@
 //! Replaces the data in a directory on this host, and gives it to the member's user.
 
+use data_dir::{Layout, Marker, switch};
 use disk::{Disk, RealDisk, error::failed};
 use member::restart::recover::{self, Error, Prepared, Recovered};
-use member::restart::{Layout, markers};
 use platform::filter::CHOWN;
 use proto::etcdserverpb::Metadata;
 use std::os::unix::fs::{MetadataExt, chown, lchown};
@@ -24,18 +24,13 @@ pub struct Directory {
 impl Directory {
     #[must_use]
     pub fn layout(&self) -> Layout {
-        let member = Path::new(&self.data).join("member");
-        Layout {
-            wal_dir: self.wal.as_ref().map_or_else(|| member.join("wal"), PathBuf::from),
-            snap_dir: member.join("snap"),
-            segment_bytes: wal::SEGMENT_BYTES,
-        }
+        Layout::new(self.data.as_ref(), self.wal.as_deref().map(Path::new))
     }
 
     /// The data that the last restore or join here has set aside. If it has no log, it gets `leftover_wal`.
     pub(super) fn replaced(&self, root: &Directory, leftover_wal: Option<String>) -> Option<Directory> {
-        let name = fs::read_to_string(Path::new(&self.data).join("member").join(markers::REPLACED)).ok()?;
-        let data = Path::new(&root.data).join("aside").join(name).display().to_string();
+        let name = fs::read_to_string(self.layout().marker(Marker::Replaced)).ok()?;
+        let data = root.layout().aside().join(name).display().to_string();
         let mut aside = Directory { data, wal: None };
 
         if matches!(wal::Wal::exists(&RealDisk, &aside.layout().wal_dir), Ok(false)) {
@@ -99,7 +94,7 @@ impl Directory {
     /// True if a restore was interrupted here. An unreadable directory gives false, and fails later when it is read.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
-        recover::is_unfinished(&RealDisk, &self.layout()).unwrap_or(false)
+        switch::is_unfinished(&RealDisk, &self.layout()).unwrap_or(false)
     }
 
     /// Completes an interrupted restore.
@@ -107,7 +102,7 @@ impl Directory {
     /// # Errors
     /// A file cannot be moved.
     pub fn finish(&self) -> Result<(), String> {
-        recover::finish(&RealDisk, &self.layout()).map_err(|error| interrupted(&error))
+        switch::finish(&RealDisk, &self.layout()).map_err(|error| interrupted(&error))
     }
 
     /// Runs `work` on a thread whose stack suffices for the most deeply nested transaction.

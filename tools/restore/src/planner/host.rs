@@ -9,11 +9,9 @@ use std::{
 };
 
 use cobra::exit::{self, Failure, Outcome, write_line};
+use data_dir::Layout;
 use disk::Disk;
-use member::restart::{
-    Layout,
-    recover::{Error, Prepared, Recovered},
-};
+use member::restart::recover::{Error, Prepared, Recovered};
 use messages::log::Peer;
 use notation::os_error;
 use rustix::fs::{Access, FlockOperation, access, flock};

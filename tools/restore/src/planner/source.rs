@@ -1,13 +1,11 @@
 //! One source of a restore: how far it reaches, and whether it is intact.
 
-use std::{any::Any, path::Path};
+use std::{any::Any, path::Path, sync::Arc};
 
 use cobra::exit::Failure;
+use data_dir::{DataDir, Marker};
 use disk::RealDisk;
-use member::restart::{
-    damaged, outvoted_note,
-    recover::{self, Fate, Origin, RecoveryPoint, Remains},
-};
+use member::restart::recover::{self, Fate, Origin, RecoveryPoint, Remains};
 use messages::log::{EntryId, Peer, Survivor};
 use terminal::{argument, line};
 use units::{Index, MemberId};
@@ -244,7 +242,8 @@ impl Source {
             }
         }
 
-        if let Some(database) = damaged::database_before_repair(&RealDisk, &layout).map_err(refused)? {
+        let dir = DataDir { disk: Arc::new(RealDisk), layout: layout.clone() };
+        if let Some(database) = dir.database_before_repair().map_err(refused)? {
             let text = format!(
                 "its repair is not finished. The database from before the repair may be the newest source, \
                  so add `--from {}`.",
@@ -267,7 +266,7 @@ impl Source {
 
             facts.data_dir = Some(directory.data.clone());
             facts.wal_dir.clone_from(&directory.wal);
-            if outvoted_note::exists(&RealDisk, &layout).map_err(refused)? {
+            if dir.has(Marker::Differs).map_err(refused)? {
                 facts.suspects.push(facts.member_id);
             }
         }

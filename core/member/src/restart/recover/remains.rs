@@ -1,11 +1,12 @@
 //! Reads what is left of a cluster: a stopped member's files, or a database alone. Nothing is changed.
 
-use super::{Error, ORIGIN_KEY, Origin, RecoveryPoint, is_unfinished, survivor};
+use super::{Error, ORIGIN_KEY, Origin, RecoveryPoint, survivor};
 use crate::{
     comparison::{Continuity, Indexed, Writes},
-    restart::{self, Layout, ahead, choose_snapshot, consistent_index, implied_commit, restored},
+    restart::{self, ahead, choose_snapshot, implied_commit, restored},
 };
 use backend::{Bucket, Committer, ReadTx};
+use data_dir::{DataDir, Layout, NewerData, consistent_index, switch};
 use disk::Disk;
 use messages::log::{EntryId, Survivor};
 use proto::raftpb;
@@ -133,13 +134,12 @@ fn open_without_log(read_tx: ReadTx) -> Result<State, restart::Error> {
 
 /// Applies `entries`, committed or not, to a database that no member will run on again.
 pub(in crate::restart) fn apply_to_database(
-    disk: &dyn Disk,
-    layout: &Layout,
+    dir: &DataDir,
     committer: &mut Committer,
     entries: &[raftpb::Entry],
 ) -> Result<(), restart::Error> {
     let mut state = open_without_log(committer.reader())?;
-    apply(&mut state, entries, &apply_context(disk, layout))?;
+    apply(&mut state, entries, &apply_context(dir))?;
     if let Some(batch) = state.seal() {
         committer.commit(&batch)?;
     }
@@ -153,11 +153,11 @@ pub(super) fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Erro
     })
 }
 
-pub(super) fn check_unused(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
-    if restart::damaged::is_running_on_scratch(disk, layout) {
+pub(super) fn check_unused(dir: &DataDir) -> Result<(), Error> {
+    if dir.is_running_on_scratch() {
         return Err(Error::InUse);
     }
-    if is_unfinished(disk, layout)? {
+    if switch::is_unfinished(&*dir.disk, &dir.layout)? {
         return Err(Error::Unfinished);
     }
     Ok(())
@@ -165,13 +165,17 @@ pub(super) fn check_unused(disk: &dyn Disk, layout: &Layout) -> Result<(), Error
 
 /// Reads a stopped member's database, and applies its WAL in memory. The thread needs a stack of [`state::STACK_BYTES`] for that.
 pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Error> {
-    check_unused(&**disk, layout)?;
+    let dir = DataDir::new(disk, layout);
+    check_unused(&dir)?;
     if !Wal::exists(&**disk, &layout.wal_dir)? {
         return Err(Error::NoLog(layout.wal_dir.clone()));
     }
-    restart::check_release(&**disk, layout)?;
 
     let backend = read_database(&**disk, &layout.backend())?;
+    if let Some(newer) = NewerData::find(&backend)? {
+        return Err(restart::Error::NewerData(newer).into());
+    }
+
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &backend)?;
     let mut database = layout.backend();
     let mut read_tx = backend.clone();
@@ -183,7 +187,7 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
 
     let replay = Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
     let is_foreign = !backend.is_last_commit_checksummed();
-    let flaw = ahead::judge(&**disk, layout, &read_tx, is_foreign, &snapshot, &replay).err();
+    let flaw = ahead::judge(&dir, &read_tx, is_foreign, &snapshot, &replay).err();
     let wal::Replay { metadata, hard_state, mut entries, end, .. } = replay;
     let options = state::Options {
         replay_from: snapshot.raft_index(),
@@ -213,7 +217,7 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
 
     let commit = hard_state.commit_index().max(applied.index).max(implied_commit(&entries));
     let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.raft_index() <= commit));
-    let context = apply_context(&**disk, layout);
+    let context = apply_context(&dir);
     let mut disputed = apply(&mut state, committed, &context)?;
 
     // `Survivor` has the revision and members as of the commit index, so build it before the uncommitted entries are applied.
@@ -242,13 +246,12 @@ fn check_own_log(remains: Remains) -> Result<Remains, Error> {
     Ok(remains)
 }
 
-fn apply_context(disk: &dyn Disk, layout: &Layout) -> state::Context {
-    let note = restart::checks_note::read(disk, layout);
+fn apply_context(dir: &DataDir) -> state::Context {
     state::Context {
         // The file with the stored permission checks may be out of date: it remains after a rollback to Go etcd, which may
         // have logged the last entries.
         are_checks_in_doubt: true,
-        apply_checks: note.unwrap_or_default().checks,
+        apply_checks: dir.apply_checks().unwrap_or_default().checks,
         ..Default::default()
     }
 }

@@ -18,9 +18,8 @@ fn layout(data_dir: &Path, wal_dir: &str) -> Layout {
 }
 
 fn open(disk: &Arc<dyn Disk>, layout: &Layout, start: Option<Bootstrap>) -> Result<Opened, restart::Error> {
-    restart::open(disk, layout, Default::default(), Default::default(), || {
-        Ok(start.expect("the member has a log"))
-    })
+    switch::finish(&**disk, layout)?;
+    restart::open(&DataDir::new(disk, layout), Default::default(), Default::default(), start)
 }
 
 /// Creates a member of three. Its log ends with the puts 4 to 9, of which it knows two to be committed.

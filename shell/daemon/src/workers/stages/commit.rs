@@ -8,11 +8,9 @@ use self::pace::{PAUSE_MAX, Pace};
 use super::{CommitTiming, Done, ResultSender};
 use crate::{damage, failpoints::pass};
 use backend::{Batch, Committer};
+use data_dir::Layout;
 use disk::Disk;
-use member::{
-    InstallJob,
-    restart::{self, Layout},
-};
+use member::{InstallJob, restart};
 use std::{
     sync::{
         Arc,

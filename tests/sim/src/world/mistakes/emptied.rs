@@ -23,7 +23,7 @@ const FILLER_BYTES: u64 = 16 << 20;
 
 impl World {
     pub(in crate::world) fn run_emptied(&mut self) {
-        self.found_with_ledger();
+        self.found_with_forgotten_flags();
         if self.hosts.len() == 1 { self.empty_sole_founder() } else { self.bootstrap_again() }
     }
 
@@ -89,7 +89,6 @@ impl World {
         }
 
         self.empty(0, false);
-        self.ledger().copies[0].is_stray = true;
         if self.env.draw.percent(50) {
             self.hold(2);
         }
@@ -98,7 +97,7 @@ impl World {
         self.pause(SECOND);
 
         self.release(0);
-        for _ in 0..50 {
+        for _ in 0..100 {
             let wait = self.env.draw.between(50 * MS, 300 * MS);
             self.pause(wait);
             if self.serves(0) {

@@ -12,8 +12,9 @@ use crate::{
     world::Event,
 };
 use disk::{sim::Crash, small_file};
-use member::{Fault, restart};
+use member::Fault;
 use proto::{etcdserverpb as pb, raftpb};
+use start::Refusal;
 use std::{collections::BTreeSet, mem::take};
 
 /// Each write has a number, which is also its key, or the last level of that.
@@ -32,14 +33,14 @@ pub struct Copy {
     pub has_alerted: bool,
     /// True once a peer has refused the start of this empty disk.
     pub was_refused: bool,
-    /// True if the member has founded a cluster alone, beside its former peers.
-    pub is_stray: bool,
+    /// True if the member has started without data and with the flags of a founder, beside its former peers.
+    pub may_be_stray: bool,
 }
 
 #[derive(Debug)]
 pub struct Ledger {
     pub(super) copies: Vec<Copy>,
-    acknowledged: Writes,
+    pub(super) acknowledged: Writes,
     failed: Writes,
     /// True once the shared bug is gone. Logs keep what it has written.
     pub is_bug_mended: bool,
@@ -80,8 +81,8 @@ impl Ledger {
         }
     }
 
-    pub fn is_stray(&self, slot: usize) -> bool {
-        self.copies[slot].is_stray
+    pub fn may_be_stray(&self, slot: usize) -> bool {
+        self.copies[slot].may_be_stray
     }
 
     pub fn is_acknowledged(&self, write: u64) -> bool {
@@ -177,9 +178,9 @@ impl World {
     }
 
     /// Its service manager starts the member again.
-    pub(in crate::world) fn refused_to_bootstrap(&mut self, slot: usize, refusal: &restart::Error) {
+    pub(in crate::world) fn refused_to_bootstrap(&mut self, slot: usize, refusal: &Refusal) {
         self.ledger().copies[slot].was_refused = true;
-        let is_remembered = matches!(refusal, restart::Error::EarlierCluster { .. });
+        let is_remembered = matches!(refusal, Refusal::EarlierCluster { .. });
         self.env.report.add(Count::RememberedRefusal, is_remembered.into());
 
         self.env.tell(format_args!("m{slot} does not start ({refusal})."));
@@ -189,16 +190,21 @@ impl World {
 
     /// Call this after a start.
     pub(in crate::world) fn check_bootstrap(&mut self, slot: usize) {
-        if self.ledger().copies[slot].was_refused {
+        // A member that joins or resyncs begins with an empty log.
+        let has_log =
+            self.env.member(slot).is_some_and(|it| it.consensus().node().last_index() > units::Index::ZERO);
+        if take(&mut self.ledger().copies[slot].was_refused) && has_log {
             self.env.fail(format!("m{slot} bootstraps an empty cluster, although a peer has refused it"));
         }
     }
 
-    /// The writes in the database that a snapshot has replaced, if the member has kept that.
+    /// The writes in the old databases that the member has kept.
     fn kept_writes(&self, slot: usize) -> Writes {
-        let file = small_file::read(&self.env.machines[slot].disk, &boot::layout().kept_database());
-        let changes = file.ok().flatten().and_then(|file| backup::read_database(&file).ok());
-        changes.map(|(_, changes)| right_writes(changes)).unwrap_or_default()
+        let disk = &self.env.machines[slot].disk;
+        let paths = data_dir::kept::list(disk, &boot::layout().snap_dir).unwrap_or_default();
+        let databases =
+            paths.iter().filter_map(|path| backup::read_database(&small_file::read(disk, path).ok()??).ok());
+        databases.flat_map(|(_, changes)| right_writes(changes)).collect()
     }
 
     /// Call this when a snapshot or an empty database has taken the place of the member's.

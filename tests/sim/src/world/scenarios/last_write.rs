@@ -25,9 +25,8 @@ impl World {
 
         let bolt = boot::bolt_options();
         let state = boot::state_options();
-        let opened = restart::open_as_new_cluster(&copy, &boot::layout(), bolt, state, || {
-            unreachable!("it has a log")
-        });
+        let opened =
+            restart::open_as_new_cluster(&data_dir::DataDir::new(&copy, &boot::layout()), bolt, state);
         let kept =
             opened.map_err(|error| error.to_string())?.forced.map_or(Index::ZERO, |forced| forced.commit);
         if kept < index {

@@ -3,7 +3,6 @@
 use super::World;
 use crate::{backup, boot, schedule::SECOND, simulation::Simulation};
 use disk::{Disk, sim::SimDisk, small_file};
-use member::restart::Bootstrap;
 use std::io;
 use upkeep::repair::Step;
 
@@ -30,16 +29,17 @@ impl World {
     /// An operator puts a restored directory in place before stopping the member.
     fn restore_under_running_member(&mut self) -> Result<(), String> {
         let slot = self.any_machine();
-        let Bootstrap::NewCluster(cluster) = &self.hosts[slot].boot.beginning else {
-            unreachable!("a founder")
-        };
+        let cluster = &self.founders(slot);
         let restored = SimDisk::new();
         let database = backup::copy_database(&self.env.machines[slot].disk).expect("an intact database");
         backup::restore(&restored, &database, cluster).expect("an intact backup");
 
         self.lose_until_exit(slot, &restored, Loss::Both)?;
         let disk = &self.env.machines[slot].disk;
-        if disk.exists(&boot::layout().damage_marker()).map_err(|error| error.to_string())? {
+        if disk
+            .exists(&boot::layout().marker(data_dir::Marker::Damaged))
+            .map_err(|error| error.to_string())?
+        {
             return Err(format!("m{slot} has marked the restored data as damaged"));
         }
 

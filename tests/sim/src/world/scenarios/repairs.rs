@@ -77,11 +77,10 @@ impl World {
         let age = *self.env.draw.pick(&[0, SECOND, 5 * SECOND]);
         self.run_for(age);
         let same_url = self.env.draw.percent(50).then(|| self.hosts[original].peer_url.clone());
-        let beginning = self.hosts[original].boot.beginning.clone();
         self.make_machine(
             format!("m{clone}"),
             same_url.unwrap_or(format!("http://m{clone}:2380")),
-            beginning,
+            self.hosts[original].boot.state,
         );
         self.env.tell(format_args!("m{clone} has a copy of the disk of m{original}."));
         self.env.machines[clone].disk = disk;

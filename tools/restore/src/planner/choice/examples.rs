@@ -1,10 +1,11 @@
 //! Sources for the tests, made of real files from a few words.
 
+use data_dir::{DataDir, Layout};
 use std::{path::Path, sync::Arc};
 
 use disk::{Disk, RealDisk};
 use member::restart::{
-    self, Bootstrap, InitialMember, Layout, NewCluster, Opened,
+    self, Bootstrap, InitialMember, NewCluster, Opened,
     recover::{self, Founder, Origin, RecoveryPoint},
 };
 use mvcc::CompactionStep;
@@ -151,8 +152,10 @@ impl Member {
             members: ["a", "b", "c"].map(initial).into(),
         };
         let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-        let start = || Ok(Bootstrap::NewCluster(cluster));
-        let mut files = restart::open(&disk, layout, Default::default(), Default::default(), start).unwrap();
+        let start = Some(Bootstrap::NewCluster(cluster));
+        let mut files =
+            restart::open(&DataDir::new(&disk, layout), Default::default(), Default::default(), start)
+                .unwrap();
 
         let entries = std::mem::take(&mut files.log.entries);
         let term = files.log.hard_state.raft_term() + 1;
