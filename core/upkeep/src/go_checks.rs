@@ -6,7 +6,8 @@
 //! left, so that a Go member can return, and so that a member that replays old entries gets the same keys.
 
 use crate::{
-    Context, Event, Outputs, Response,
+    Context, Event, Outputs, Response, members,
+    poll::Poll,
     status::{self, Process},
 };
 use call::peer::Versions;
@@ -14,7 +15,7 @@ use messages::{
     apply_checks::{self, ApplyChecks, Choice},
     process::{self, Status},
 };
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::cmp::Reverse;
 use units::{Index, Time};
 
 /// Election timeouts between two polls of the peers' etcd versions. A member's start triggers a poll sooner. The poll is
@@ -35,8 +36,8 @@ struct Round {
     /// The value of the counter [`member::ApplyRule::changes`] when this poll of the peers' versions began. The counter
     /// rises whenever a peer may have switched to another etcd release.
     asked_at: u64,
-    /// The peers whose response is awaited, by the token of the request.
-    pending: BTreeMap<u64, Peer>,
+    /// The peers whose response is awaited.
+    pending: Poll<Peer>,
     has_asked_seeds: bool,
     /// The name and version of each Go member.
     go: Vec<(String, String)>,
@@ -50,7 +51,7 @@ impl Round {
     fn ask(&mut self, peer: Peer, cx: &Context<'_>, out: &mut Outputs) {
         let path = if peer.is_go { "/version" } else { process::PATH };
         let token = status::get(&peer.urls, path, cx.member.settings().election_ms, cx, out);
-        self.pending.insert(token, peer);
+        self.pending.add(peer, token);
     }
 
     fn has_answer(&self) -> bool {
@@ -110,21 +111,21 @@ impl GoChecks {
 
         if self.round.is_none() && (is_mixed || rule.holds_entry()) && is_due {
             let mut round = Round { asked_at: rule.changes(), ..Round::default() };
-            for peer in state.members().iter().filter(|peer| peer.id != cx.member.settings().member_id) {
+            for peer in members::peers(cx.member) {
                 let peer = Peer { name: peer.name_or_id(), urls: peer.peer_urls.clone(), is_go: false };
                 round.ask(peer, cx, out);
             }
             self.round = Some(round);
         }
 
-        if let Some(round) = self.round.take_if(|round| round.pending.is_empty()) {
+        if let Some(round) = self.round.take_if(|round| round.pending.is_complete()) {
             self.conclude(round, process, cx, out);
         }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>, out: &mut Outputs) {
         let Some(round) = &mut self.round else { return };
-        let Some(peer) = round.pending.remove(&token) else { return };
+        let Some(peer) = round.pending.take(token) else { return };
 
         if peer.is_go {
             if let Some(Versions { server, .. }) = status::parse(response) {

@@ -4,10 +4,9 @@
 //! followers that it is late. Each follower then tests whether it reaches a majority quickly without the leader. If all
 //! links are slow, none does, and the leader stays.
 
-use crate::{Context, Outputs, Response, status};
+use crate::{Context, Outputs, Response, poll::Poll, status};
 use member::raft::Reluctance;
 use notation::hex;
-use std::collections::BTreeSet;
 use units::Time;
 
 /// Election timeouts for which a majority must keep answering heartbeats late before the leader transfers leadership.
@@ -50,7 +49,7 @@ pub struct LateLeader {
     attempts: u64,
     backoff: Backoff,
     /// The requests in flight by which a follower tests its links to the other voters. `answered` counts the timely responses.
-    in_flight: BTreeSet<u64>,
+    in_flight: Poll<()>,
     answered: usize,
     next_test_at: Time,
 }
@@ -72,7 +71,7 @@ impl LateLeader {
         let node = cx.member.consensus().node();
         if !node.is_leader_late() {
             cx.member.node_mut().set_well_connected(false);
-        } else if self.in_flight.is_empty() && cx.now >= self.next_test_at {
+        } else if self.in_flight.is_complete() && cx.now >= self.next_test_at {
             let leader = node.status().leader;
             let member::Settings { member_id, election_ms, .. } = cx.member.settings();
             let voters = cx.member.state().members().voters();
@@ -80,19 +79,19 @@ impl LateLeader {
 
             // Test the links to the other voters with a `/version` request each. Each request also opens a connection, so
             // its timeout must cover at least two round trips.
-            self.in_flight = others
-                .map(|voter| status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out))
-                .collect();
+            for voter in others {
+                self.in_flight.add((), status::get(&voter.peer_urls, "/version", election_ms / 2, cx, out));
+            }
             self.answered = 0;
             self.next_test_at = cx.now + *election_ms;
         }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
-        if self.in_flight.remove(&token) {
+        if self.in_flight.take(token).is_some() {
             self.answered += usize::from(response.as_ref().is_ok_and(|response| response.status == 200));
             let has_majority = self.answered + 1 >= crate::members::quorum(cx.member);
-            if has_majority || self.in_flight.is_empty() {
+            if has_majority || self.in_flight.is_complete() {
                 cx.member.node_mut().set_well_connected(has_majority);
             }
         }

@@ -11,6 +11,7 @@ mod hash_checks;
 mod identity;
 mod late_leader;
 mod members;
+mod poll;
 pub mod repair;
 mod restored;
 mod scrub;

@@ -14,6 +14,11 @@ pub fn quorum(member: &Member) -> usize {
     units::quorum(member.state().members().voters().count())
 }
 
+/// The members other than the local one, learners included.
+pub fn peers(member: &Member) -> impl Iterator<Item = &state::member::Member> {
+    member.state().members().iter().filter(|peer| peer.id != member.settings().member_id)
+}
+
 /// Returns the members' names, separated by commas, for a log line.
 pub fn names(ids: impl IntoIterator<Item = MemberId>, member: &Member) -> String {
     let name = |id| member.state().members().get(id).map_or(hex(id), |peer| peer.name_or_id());

@@ -15,7 +15,9 @@ use crate::{
     Context, Outputs, Response,
     hash_checks::peer_hashes::{self, RequestOptions},
     identity::PriorRunCheck,
-    members, status,
+    members,
+    poll::Poll,
+    status,
 };
 use call::peer::RequestError;
 use member::{
@@ -57,7 +59,7 @@ struct Answer {
 
 #[derive(Debug, Default)]
 struct Peer {
-    token: Option<u64>,
+    hash_request: Poll<()>,
     asked_at: Time,
     next_ask_at: Time,
     /// The number of hash requests that have timed out. Each lengthens the next timeout, because the peer may have far more data.
@@ -66,7 +68,7 @@ struct Peer {
     agrees: bool,
     /// The number of consecutive comparisons in which the peer's data differed.
     differences: u32,
-    status_token: Option<u64>,
+    status_request: Poll<()>,
     /// The peer's latest status; `None` for Go etcd, which serves none.
     status: Option<Status>,
     recounts: u32,
@@ -283,18 +285,18 @@ impl RestoreCheck {
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
         self.prior_run.on_response(token, response, cx.member);
-        if let Some(peer) = self.peers.values_mut().find(|peer| peer.status_token == Some(token)) {
-            peer.status_token = None;
-            peer.status = status::parse(response);
-        }
 
         let next_ask_at = self.next_attempt_at(cx);
         let reads_before = self.local.reads_begun;
-        let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
-        peer.token = None;
-        peer.next_ask_at = next_ask_at;
-        peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
-        peer.unjudged = peer_hashes::parse(response, 0).map(|hash| Answer { hash, reads_before });
+        for peer in self.peers.values_mut() {
+            if peer.status_request.take(token).is_some() {
+                peer.status = status::parse(response);
+            } else if peer.hash_request.take(token).is_some() {
+                peer.next_ask_at = next_ask_at;
+                peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
+                peer.unjudged = peer_hashes::parse(response, 0).map(|hash| Answer { hash, reads_before });
+            }
+        }
     }
 
     pub fn on_own_hash(&mut self, hash: HashKv) {
@@ -316,14 +318,14 @@ impl RestoreCheck {
 
         for voter in members.voters().filter(|voter| voter.id != own) {
             let peer = self.peers.entry(voter.id).or_default();
-            let is_idle = peer.token.is_none() && peer.unjudged.is_none();
+            let is_idle = peer.hash_request.is_complete() && peer.unjudged.is_none();
             if !peer.agrees && is_idle && cx.now >= peer.next_ask_at {
                 let timeout_ms = peer_hashes::timeout_ms(cx.member) * (1 + peer.timeouts);
-                peer.token =
-                    Some(peer_hashes::ask(&voter.peer_urls, 0, RequestOptions::prompt(timeout_ms), cx, out));
+                let options = RequestOptions::prompt(timeout_ms);
+                peer.hash_request.add((), peer_hashes::ask(&voter.peer_urls, 0, options, cx, out));
                 peer.asked_at = cx.now;
-                peer.status_token =
-                    Some(status::get(&voter.peer_urls, messages::process::PATH, timeout_ms, cx, out));
+                peer.status_request.clear();
+                peer.status_request.ask_status((), &voter.peer_urls, timeout_ms, cx, out);
             }
         }
     }
@@ -331,7 +333,7 @@ impl RestoreCheck {
     fn judge_answers(&mut self, caught_up: CaughtUp, cx: &mut Context<'_>) {
         let mut has_judged = false;
         for peer in self.peers.values_mut() {
-            if peer.status_token.is_some() {
+            if !peer.status_request.is_complete() {
                 continue;
             }
             let Some(answer) = peer.unjudged else { continue };

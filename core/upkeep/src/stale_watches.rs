@@ -9,7 +9,7 @@
 //! watch is cancelled only after a linearizable read that began after the watch was created. A member that joins the
 //! restored cluster cannot tell from its data that there was a restore, so each member asks its peers when it starts.
 
-use crate::{Context, Outputs, Response, status};
+use crate::{Context, Outputs, Response, members, poll::Poll, status};
 use disk::{Disk, small_file};
 use member::{
     InternalRequester,
@@ -60,8 +60,8 @@ pub struct StaleWatches {
     /// found valid. `reading` is its value when the read in flight began.
     checked: usize,
     reading: Option<usize>,
-    /// The tokens of the requests that ask the peers whether the cluster was recently restored; `None` until they are sent.
-    requests: Option<Vec<u64>>,
+    /// The requests that ask the peers whether the cluster was recently restored; `None` until they are sent.
+    requests: Option<Poll<()>>,
 }
 
 impl StaleWatches {
@@ -77,17 +77,15 @@ impl StaleWatches {
 
     pub fn tick(&mut self, cx: &Context<'_>, out: &mut Outputs) {
         if self.requests.is_none() && cx.member.is_published() {
-            let settings = cx.member.settings();
-            let peers = cx.member.state().members().iter().filter(|peer| peer.id != settings.member_id);
-            let ask = |peer: &state::member::Member| {
-                status::get(&peer.peer_urls, process::PATH, settings.request_timeout_ms, cx, out)
-            };
-            self.requests = Some(peers.map(ask).collect());
+            let requests = self.requests.insert(Poll::default());
+            for peer in members::peers(cx.member) {
+                requests.ask_status((), &peer.peer_urls, cx.member.settings().request_timeout_ms, cx, out);
+            }
         }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
-        if self.requests.as_ref().is_some_and(|tokens| tokens.contains(&token))
+        if self.requests.as_mut().is_some_and(|requests| requests.take(token).is_some())
             && let Some(process::Status { cluster_id, checks_watches_ms: Some(left_ms), .. }) =
                 status::parse(response)
             && cluster_id == cx.member.settings().cluster_id

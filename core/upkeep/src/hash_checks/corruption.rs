@@ -7,7 +7,7 @@ mod rounds;
 pub use rounds::Intervals;
 
 use super::peer_hashes::{HashRequests, RequestOptions};
-use crate::{Context, Outputs, Response};
+use crate::{Context, Outputs, Response, members};
 use member::{
     InternalRequester, Member,
     reader::{Pace, ReadJob},
@@ -95,9 +95,7 @@ impl CorruptionCheck {
     }
 
     fn ask_peers(&mut self, revision: i64, cx: &Context<'_>, out: &mut Outputs) {
-        let own = cx.member.settings().member_id;
-        let peers = cx.member.state().members().iter().filter(|peer| peer.id != own);
-        let peers = peers.map(|peer| (peer.id, &peer.peer_urls[..]));
+        let peers = members::peers(cx.member).map(|peer| (peer.id, &peer.peer_urls[..]));
         self.requests = HashRequests::send(peers, revision, RequestOptions::prompt(HASH_TIMEOUT_MS), cx, out);
         self.hashes.clear();
 

@@ -2,7 +2,7 @@
 //!
 //! Two hashes are comparable only at equal revision and compact revision.
 
-use crate::{Context, Outputs, Response, members::quorum, status};
+use crate::{Context, Outputs, Response, members::quorum, poll::Poll, status};
 use call::peer::HashKvResponse;
 use member::Member;
 use messages::process::Status;
@@ -79,8 +79,8 @@ pub fn majority(hashes: &[u32], quorum: usize) -> Option<u32> {
 #[derive(Debug, Default)]
 pub struct HashRequests {
     revision: i64,
-    /// The peers that have not responded, by the token of their request.
-    pending: BTreeMap<u64, MemberId>,
+    /// The peers that have not responded.
+    pending: Poll<MemberId>,
 }
 
 impl HashRequests {
@@ -92,18 +92,21 @@ impl HashRequests {
         cx: &Context<'_>,
         out: &mut Outputs,
     ) -> HashRequests {
-        let pending = peers.map(|(id, urls)| (ask(urls, revision, options, cx, out), id)).collect();
+        let mut pending = Poll::default();
+        for (id, urls) in peers {
+            pending.add(id, ask(urls, revision, options, cx, out));
+        }
         HashRequests { revision, pending }
     }
 
     /// If the response belongs to one of these requests, returns the peer's ID and the hash, if it has sent one.
     pub fn on_response(&mut self, token: u64, response: &Response) -> Option<(MemberId, Option<HashKv>)> {
-        let peer = self.pending.remove(&token)?;
+        let peer = self.pending.take(token)?;
         Some((peer, parse(response, self.revision)))
     }
 
     pub fn is_complete(&self) -> bool {
-        self.pending.is_empty()
+        self.pending.is_complete()
     }
 }
 

@@ -10,6 +10,7 @@
 use super::peer_hashes::{self, HashPoll, RequestOptions};
 use crate::{
     Context, Event, Outputs, Response, members,
+    poll::Poll,
     status::{self, Process},
 };
 use member::{
@@ -42,8 +43,8 @@ const BUSY_PERCENT_MAX: u64 = 2;
 struct Round {
     /// This member's status when it began this comparison of its key hash with its peers'.
     own: Status,
-    /// The peers whose status is awaited, by the token of the request.
-    pending: BTreeMap<u64, MemberId>,
+    /// The peers whose status is awaited.
+    pending: Poll<MemberId>,
     /// The members' statuses by ID, this member's included. Go members serve no status, and are missing.
     statuses: BTreeMap<MemberId, Status>,
     /// The number of raft snapshots that this member had installed when it began to compare hashes. If it installs
@@ -57,11 +58,11 @@ struct Round {
 impl Round {
     fn start(process: &Process, cx: &Context<'_>, out: &mut Outputs) -> Round {
         let own = status::describe(process, cx);
-        let path = messages::process::PATH;
         let timeout_ms = cx.member.settings().election_ms;
-        let peers = cx.member.state().members().iter().filter(|peer| peer.id != own.member_id);
-        let pending =
-            peers.map(|peer| (status::get(&peer.peer_urls, path, timeout_ms, cx, out), peer.id)).collect();
+        let mut pending = Poll::default();
+        for peer in members::peers(cx.member) {
+            pending.ask_status(peer.id, &peer.peer_urls, timeout_ms, cx, out);
+        }
 
         let statuses = [(own.member_id, own.clone())].into();
         let snapshots_installed = cx.member.snapshots_installed();
@@ -103,8 +104,7 @@ impl Round {
     fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
         let revision = self.revision(cx.member);
         let compact_revision = cx.member.state().mvcc().compact_revision();
-        let peers = cx.member.state().members().iter().filter(|peer| peer.id != self.own.member_id);
-        let peers = peers.map(|peer| (peer.id, &peer.peer_urls[..]));
+        let peers = members::peers(cx.member).map(|peer| (peer.id, &peer.peer_urls[..]));
         let poll =
             HashPoll::start(peers, revision, compact_revision, RequestOptions::resting(cx.member), cx, out);
 
@@ -205,7 +205,7 @@ impl SelfCheck {
             None if is_due && has_work && cx.member.is_published() => {
                 self.round = Some(Round::start(process, cx, out));
             }
-            Some(round @ Round { poll: None, .. }) if round.pending.is_empty() => {
+            Some(round @ Round { poll: None, .. }) if round.pending.is_complete() => {
                 let has_started = round.start_hashing(cx, out);
                 if !has_started {
                     self.round = None;
@@ -229,7 +229,7 @@ impl SelfCheck {
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
         let Some(round) = &mut self.round else { return };
-        if let Some(peer) = round.pending.remove(&token) {
+        if let Some(peer) = round.pending.take(token) {
             round.on_status(peer, response);
         } else if let Some(poll) = &mut round.poll {
             poll.on_response(token, response);

@@ -18,6 +18,7 @@ use super::verdict::{CheckState, Facts, Verdict, judge};
 use crate::{
     Context, Outputs, Response,
     members::{MEMBERS_PATH, listed},
+    poll::Poll,
     status::{self, Process},
 };
 use call::HttpRequest;
@@ -77,7 +78,7 @@ pub struct CloneCheck {
     /// This member's peer URLs as its peers list them. Used while corrupt files are being repaired, when the local
     /// membership does not have this member.
     reported_urls: Option<Vec<String>>,
-    in_flight: Option<(u64, Question)>,
+    in_flight: Poll<Question>,
     next_check_at: Time,
     /// True if this process has served `/members` since it last sent a request to its own registered peer URLs. A member
     /// list in the response may then come from this process, and so does not prove that another process listens there.
@@ -163,12 +164,12 @@ impl CloneCheck {
         let Some(urls) = self.registered_urls(process, cx.member).or(moved_from) else {
             // There are no URLs at which to look for a duplicate of this member. Drop any earlier request and findings:
             // `--force-new-cluster` may have removed the other members since the search began.
-            self.in_flight = None;
+            self.in_flight.clear();
             self.direct.forget_duplicates();
             return;
         };
 
-        if self.in_flight.is_none() && (cx.now >= self.next_check_at || urls != self.urls) {
+        if self.in_flight.is_complete() && (cx.now >= self.next_check_at || urls != self.urls) {
             self.urls = urls.to_vec();
             self.ask(Question::Process, cx, out);
         }
@@ -218,7 +219,7 @@ impl CloneCheck {
         cx: &Context<'_>,
         out: &mut Outputs,
     ) {
-        let Some((_, question)) = self.in_flight.take_if(|(awaited, _)| *awaited == token) else { return };
+        let Some(question) = self.in_flight.take(token) else { return };
         let member::Settings { cluster_id, member_id, .. } = *cx.member.settings();
         self.has_other_cluster_token =
             status::parse(response).is_some_and(|status| process.has_other_cluster_token(&status));
@@ -255,8 +256,7 @@ impl CloneCheck {
         };
 
         self.has_served_members = false;
-        let token = status::get(&self.urls, &path, settings.election_ms, cx, out);
-        self.in_flight = Some((token, question));
+        self.in_flight.add(question, status::get(&self.urls, &path, settings.election_ms, cx, out));
     }
 
     fn conclude(&mut self, responder: Responder, process: &Process, cx: &Context<'_>) {

@@ -6,16 +6,16 @@
 
 use crate::{
     Context, Outputs, Response,
+    poll::Poll,
     status::{self, Process},
 };
 use member::Fault;
-use messages::process::{PATH, Status};
-use std::collections::BTreeMap;
+use messages::process::Status;
 
 #[derive(Debug, Default)]
 pub struct CopyCheck {
-    /// The peer URLs whose status is awaited, by the token of the request.
-    pending: BTreeMap<u64, Vec<String>>,
+    /// The peer URLs whose status is awaited.
+    pending: Poll<Vec<String>>,
     /// The peer URLs of a member that has answered with this member's cluster ID, but a different cluster token. If set,
     /// the local data is a copy taken from that member's cluster.
     original: Option<Vec<String>>,
@@ -30,17 +30,16 @@ impl CopyCheck {
         let members = cx.member.state().members();
         let settings = cx.member.settings();
         let has_moved = members.get(settings.member_id).is_some_and(|own| process.has_moved(&own.peer_urls));
-        if process.is_auto && has_moved && !cx.member.is_published() && self.pending.is_empty() {
-            for urls in members.iter().map(|member| member.peer_urls.clone()) {
-                let token = status::get(&urls, PATH, settings.election_ms, cx, out);
-                self.pending.insert(token, urls);
+        if process.is_auto && has_moved && !cx.member.is_published() && self.pending.is_complete() {
+            for urls in members.iter().map(|member| &member.peer_urls) {
+                self.pending.ask_status(urls.clone(), urls, settings.election_ms, cx, out);
             }
         }
         Ok(())
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, process: &Process, cx: &Context<'_>) {
-        if let Some(urls) = self.pending.remove(&token)
+        if let Some(urls) = self.pending.take(token)
             && let Some(status) = status::parse::<Status>(response)
             && status.cluster_id == cx.member.settings().cluster_id
             && process.has_other_cluster_token(&status)

@@ -14,6 +14,7 @@
 use crate::{
     Context, Outputs, Response,
     members::{MEMBERS_PATH, listed},
+    poll::Poll,
     status::{self, Process},
 };
 use call::peer;
@@ -51,7 +52,6 @@ struct Caller {
 /// cluster counts this member as one of its own.
 #[derive(Clone, Copy, Debug)]
 struct Probe {
-    token: u64,
     caller: MemberId,
     /// False for the first request, which fetches the unknown peer's member list. True for the second, a linearizable
     /// read, which is sent if that list has this member.
@@ -61,7 +61,7 @@ struct Probe {
 #[derive(Debug, Default)]
 pub struct UnknownCallers {
     callers: BTreeMap<MemberId, Caller>,
-    probe: Option<Probe>,
+    probe: Poll<Probe>,
     reported: usize,
     next_report_at: Time,
     is_stray: bool,
@@ -154,7 +154,7 @@ impl UnknownCallers {
                 && !members.is_removed(*id)
         });
         let is_unjudged = |(id, caller): (&MemberId, &Caller)| {
-            caller.probed_at.is_none() || self.probe.is_some_and(|probe| probe.caller == *id)
+            caller.probed_at.is_none() || self.probe.awaited().any(|probe| probe.caller == *id)
         };
         let has_open_case = may_be_stray(process, cx.member) && self.callers.iter().any(is_unjudged);
         self.waits_until
@@ -164,13 +164,13 @@ impl UnknownCallers {
         // Ask the unknown peers for their member lists one at a time, starting with the peer that was asked longest ago.
         let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_at);
         if let Some((id, caller)) = next
-            && self.probe.is_none()
+            && self.probe.is_complete()
             && may_be_stray(process, cx.member)
             && caller.probed_at.is_none_or(|at| cx.now - at >= election_ms)
         {
             caller.probed_at = Some(cx.now);
             let token = status::get(&caller.urls, MEMBERS_PATH, election_ms, cx, out);
-            self.probe = Some(Probe { token, caller: *id, is_listed: false });
+            self.probe.add(Probe { caller: *id, is_listed: false }, token);
         }
     }
 
@@ -208,7 +208,7 @@ impl UnknownCallers {
         cx: &Context<'_>,
         out: &mut Outputs,
     ) {
-        let Some(probe) = self.probe.take_if(|probe| probe.token == token) else { return };
+        let Some(probe) = self.probe.take(token) else { return };
         let Some(caller) = self.callers.get(&probe.caller) else { return };
         if !may_be_stray(process, cx.member) {
             return;
@@ -225,7 +225,7 @@ impl UnknownCallers {
 
         if !is_proven && own.is_some() {
             let token = status::get(&caller.urls, LINEARIZABLE_PATH, 2 * election_ms, cx, out);
-            self.probe = Some(Probe { token, is_listed: true, ..probe });
+            self.probe.add(Probe { is_listed: true, ..probe }, token);
         } else if is_proven {
             log::error!(
                 "remote-peer-id":% = hex(probe.caller), "remote-peer-urls":serde = caller.urls, see = "docs/recovery.md";

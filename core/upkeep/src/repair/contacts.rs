@@ -1,7 +1,7 @@
 //! What a member under repair knows about the other members (its *contacts*). It polls each a few times per election timeout.
 
 use super::protocol::{Answer, PATH, Query, Step, Wish};
-use crate::{Context, Event, Outputs, Response, status};
+use crate::{Context, Event, Outputs, Response, poll::Poll, status};
 use call::peer;
 use units::{MemberId, Time};
 
@@ -41,7 +41,7 @@ pub(super) struct Contact {
     pub wish: Option<Wish>,
     /// The voter to which the next query asks this peer to transfer its leadership.
     pub successor: Option<MemberId>,
-    in_flight: Option<u64>,
+    in_flight: Poll<()>,
     asked_at: Time,
     next_at: Time,
 }
@@ -62,7 +62,7 @@ impl Contact {
 
     /// True if no request to this peer is queued or in flight, so that `reply` answers the last thing that the peer was asked.
     pub fn is_settled(&self) -> bool {
-        self.wish.is_none() && self.in_flight.is_none()
+        self.wish.is_none() && self.in_flight.is_complete()
     }
 
     pub fn name(&self) -> String {
@@ -150,7 +150,7 @@ impl Contacts {
     pub fn poll(&mut self, step: Step, cx: &Context<'_>, out: &mut Outputs) {
         let member::Settings { cluster_id, member_id, election_ms, request_timeout_ms, .. } =
             *cx.member.settings();
-        let is_due = |contact: &&mut Contact| contact.in_flight.is_none() && cx.now >= contact.next_at;
+        let is_due = |contact: &&mut Contact| contact.in_flight.is_complete() && cx.now >= contact.next_at;
 
         for contact in self.0.iter_mut().filter(is_due) {
             let query = Query {
@@ -167,15 +167,16 @@ impl Contacts {
                 false => out.request(urls, "POST", PATH, call::http::json_text(&query), timeout_ms),
             };
 
-            contact.in_flight = Some(token);
-
+            contact.in_flight.add((), token);
             contact.asked_at = cx.now;
             contact.next_at = cx.now + election_ms / POLLS_PER_TIMEOUT;
         }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>, out: &mut Outputs) {
-        let Some(contact) = self.0.iter_mut().find(|contact| contact.in_flight == Some(token)) else {
+        let Some(contact) =
+            self.0.iter_mut().find_map(|contact| contact.in_flight.take(token).map(|()| contact))
+        else {
             return;
         };
 
@@ -193,7 +194,6 @@ impl Contacts {
                 .map(|answer| Reply::Answer(Box::new(answer))),
         };
 
-        contact.in_flight = None;
         contact.reply = reply.unwrap_or_default();
         contact.reply_asked_at = contact.asked_at;
 

@@ -7,7 +7,7 @@
 //! An alarm is disarmed by an ordinary log entry. A learner raises no NOSPACE alarm, because its quota must not stop the voters.
 
 use super::{SpaceNotice, notify};
-use crate::{Context, Outputs, Response, status};
+use crate::{Context, Outputs, Response, poll::Poll, status};
 use messages::process::Status;
 use proto::etcdserverpb::AlarmType;
 use std::collections::BTreeMap;
@@ -56,8 +56,8 @@ struct Alarm {
     /// another member is responsible for disarming this alarm.
     disarm_at: Option<Time>,
     check_at: Time,
-    /// The token of the request that asks the member that raised the alarm whether it disarms its alarms automatically.
-    question: Option<u64>,
+    /// The request that asks the member that raised the alarm whether it disarms its alarms automatically.
+    question: Poll<()>,
 }
 
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Alarms {
         self.active.retain(|id, _| listed.iter().any(|alarm| MemberId(alarm.member_id) == *id));
 
         for id in listed.iter().map(|alarm| MemberId(alarm.member_id)) {
-            let new = Alarm { disarm_at: None, check_at: cx.now + FIRST_CHECK_MS, question: None };
+            let new = Alarm { disarm_at: None, check_at: cx.now + FIRST_CHECK_MS, question: Poll::default() };
             let alarm = self.active.entry(id).or_insert(new);
             if let Some(after_ms) = self.disarm_after_ms {
                 alarm.disarm_if_due(id, after_ms, cx, out);
@@ -89,9 +89,8 @@ impl Alarms {
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, out: &mut Outputs) {
-        let Some((&id, _)) = self.active.iter().find(|(_, alarm)| alarm.question == Some(token)) else {
-            return;
-        };
+        let asked = self.active.iter_mut().find_map(|(id, alarm)| alarm.question.take(token).map(|()| *id));
+        let Some(id) = asked else { return };
 
         let obstacle = match status::parse::<Status>(response) {
             Some(status) if status.member_id == id && status.disarms => return,
@@ -130,9 +129,7 @@ impl Alarm {
 
         match cx.member.state().members().get(id) {
             Some(peer) if id != settings.member_id => {
-                let timeout_ms = settings.request_timeout_ms;
-                self.question =
-                    Some(status::get(&peer.peer_urls, messages::process::PATH, timeout_ms, cx, out));
+                self.question.ask_status((), &peer.peer_urls, settings.request_timeout_ms, cx, out);
             }
             _ if disarms => {}
             _ => notify(SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff }, out),

@@ -7,16 +7,15 @@ use super::{PAUSE_TIMEOUTS, Responder};
 use crate::{
     Context, Outputs, Response,
     identity::verdict::CheckState,
+    members,
+    poll::Poll,
     status::{self, Process},
 };
 use call::{HttpRequest, HttpResponse, http, peer::RequestId};
 use member::Member;
 use messages::process::{self, Sighting, Status};
 use notation::Url;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
-};
+use std::net::IpAddr;
 use units::{Term, Time};
 
 /// Maximum number of requests that this member handles at once in which a peer asks which process answers at that peer's
@@ -27,7 +26,7 @@ const QUESTIONS_MAX: usize = 32;
 /// member's ID, this process runs on a copy of the member's disk.
 #[derive(Debug, Default)]
 pub struct IndirectCheck {
-    in_flight: BTreeSet<u64>,
+    in_flight: Poll<()>,
     next_at: Time,
     pub state: CheckState,
     /// True if the process that a peer last reached at this member's registered peer URLs has a different
@@ -57,7 +56,7 @@ impl IndirectCheck {
     }
 
     pub fn tick(&mut self, cx: &Context<'_>, out: &mut Outputs) {
-        if !self.in_flight.is_empty() || cx.now < self.next_at {
+        if !self.in_flight.is_complete() || cx.now < self.next_at {
             return;
         }
 
@@ -67,7 +66,7 @@ impl IndirectCheck {
             Some(false) => self.conclude(Responder::Unknown, cx),
             Some(true) => {
                 let body = http::json_text(&Sighting { member_id });
-                for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
+                for peer in members::peers(cx.member) {
                     let token = status::get_with_body(
                         &peer.peer_urls,
                         process::SIGHTING_PATH,
@@ -76,7 +75,7 @@ impl IndirectCheck {
                         cx,
                         out,
                     );
-                    self.in_flight.insert(token);
+                    self.in_flight.add((), token);
                 }
             }
         }
@@ -85,12 +84,12 @@ impl IndirectCheck {
     /// Handles a peer's answer to the question which process it reaches at this member's URLs. The first answer that
     /// names a process with this member's ID counts, and the remaining answers are ignored.
     pub fn on_response(&mut self, token: u64, response: &Response, process: &Process, cx: &Context<'_>) {
-        if !self.in_flight.remove(&token) {
+        if self.in_flight.take(token).is_none() {
             return;
         }
 
         let responder = Responder::of(response, process, cx.member);
-        if responder != Responder::Unknown || self.in_flight.is_empty() {
+        if responder != Responder::Unknown || self.in_flight.is_complete() {
             self.has_other_cluster_token =
                 status::parse(response).is_some_and(|status| process.has_other_cluster_token(&status));
             self.conclude(responder, cx);
@@ -111,8 +110,8 @@ impl IndirectCheck {
 #[derive(Debug, Default)]
 pub struct Relay {
     /// The peers' requests that this member has yet to answer. For each, it has sent a status request to that peer's
-    /// registered URLs, and the token of that status request is the key.
-    waiting: BTreeMap<u64, RequestId>,
+    /// registered URLs.
+    waiting: Poll<RequestId>,
 }
 
 impl Relay {
@@ -123,19 +122,18 @@ impl Relay {
         let asked = asked.and_then(|query| cx.member.state().members().get(query.member_id));
 
         match asked {
-            Some(member) if self.waiting.len() < QUESTIONS_MAX => {
+            Some(member) if self.waiting.awaited().len() < QUESTIONS_MAX => {
                 // The peer waits one election timeout for this member's answer. Give the status request only half of
                 // that, so that the answer reaches the peer in time.
                 let timeout_ms = cx.member.settings().election_ms / 2;
-                let token = status::get(&member.peer_urls, process::PATH, timeout_ms, cx, out);
-                self.waiting.insert(token, id);
+                self.waiting.ask_status(id, &member.peer_urls, timeout_ms, cx, out);
             }
             _ => out.responses.push((id, nobody())),
         }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, out: &mut Outputs) {
-        if let Some(id) = self.waiting.remove(&token) {
+        if let Some(id) = self.waiting.take(token) {
             let answer = status::parse::<Status>(response).map_or_else(nobody, |status| http::json(&status));
             out.responses.push((id, answer));
         }
