@@ -31,6 +31,13 @@ pub struct Peer {
     pub is_voter: bool,
 }
 
+impl Peer {
+    /// False if the member's peer URL is a placeholder, because an empty host has taken its address.
+    pub fn has_address(&self) -> bool {
+        self.peer_urls != crate::members::placeholder_urls(self.id)
+    }
+}
+
 /// A member's identity, the end of its log, and its view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survivor {

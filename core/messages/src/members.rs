@@ -7,6 +7,12 @@ use units::MemberId;
 /// `GET` returns a list of [`MemberNote`]. Members that have no status note are left out.
 pub const PATH: &str = "/quorate/members";
 
+/// The peer URL that the leader gives a dead member, so that an empty host can register that member's real address.
+/// Dialling this URL fails locally, without a DNS lookup.
+pub fn placeholder_urls(id: MemberId) -> Vec<String> {
+    vec![format!("unix://replaced-{id:x}:0")]
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberNote {
     /// The member's ID; `None` for a host without data that has not joined the cluster yet.

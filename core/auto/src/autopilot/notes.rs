@@ -1,9 +1,9 @@
 //! Builds the notes that `etcdctl member list -w table` shows for members in an unusual state, and for hosts that wait to join.
 
-use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS, step::placeholder_urls};
+use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS};
 use crate::Config;
 use member::Member;
-use messages::members::MemberNote;
+use messages::members::{MemberNote, placeholder_urls};
 use notation::GoDuration;
 use std::time::Duration;
 use units::{MemberId, Time};

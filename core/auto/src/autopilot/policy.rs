@@ -16,9 +16,10 @@ pub(super) use surplus::Surplus;
 
 use super::{
     obstacle::Obstacle,
-    step::{Step, StepKind, placeholder_urls},
+    step::{Step, StepKind},
 };
 use crate::{Auto, protocol::Host};
+use messages::members::placeholder_urls;
 use state::member::Member;
 use units::{MemberId, quorum};
 

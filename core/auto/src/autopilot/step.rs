@@ -4,6 +4,7 @@
 
 use crate::Urls;
 use member::Member;
+pub(super) use messages::members::placeholder_urls;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use state::{
     Membership,
@@ -82,12 +83,6 @@ pub struct Step {
     pub peer_urls: Urls,
     /// For [`StepKind::Remove`], the ID of the learner that takes the member's place.
     pub successor: Option<MemberId>,
-}
-
-/// The peer URL that a dead member is given so that another member can register its real address. Dialling this URL fails
-/// locally, without a DNS lookup.
-pub(super) fn placeholder_urls(id: MemberId) -> Urls {
-    vec![format!("unix://replaced-{id:x}:0")]
 }
 
 /// True if a log entry after `index` sets the attributes of member `id`. Also true if such an entry cannot be ruled out,

@@ -43,6 +43,7 @@ pub struct Host {
 impl Host {
     /// Completes the settings from the old member that has this host's name, URLs, data or host name.
     pub fn identify(&mut self, members: &[Peer]) -> Outcome {
+        let members: Vec<&Peer> = members.iter().filter(|peer| peer.has_address()).collect();
         let host_name = platform::host_name();
         let old_id = self.directory.log_ids().map(|ids| ids.member_id());
         let old = if self.name.is_empty() {
@@ -181,8 +182,11 @@ impl Host {
     }
 }
 
-/// The flags that make a host this member.
+/// The flags that make a host this member. The operator must fill in the URL of a member that has lost its address.
 pub fn identity_flags(peer: &Peer) -> String {
-    let urls = format!("--peer-urls {}", argument(peer.peer_urls.join(",")));
+    let urls = match peer.has_address() {
+        true => format!("--peer-urls {}", argument(peer.peer_urls.join(","))),
+        false => "--peer-urls URL".to_owned(),
+    };
     if peer.name.is_empty() { urls } else { format!("--name {} {urls}", argument(&peer.name)) }
 }

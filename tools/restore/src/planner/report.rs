@@ -174,14 +174,28 @@ pub fn command(data_dir: &str, wal_dir: Option<&str>) -> String {
 
 /// The voters of the old cluster, without this host's.
 fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
+    others(host, plan, old_members(plan).iter().filter(|peer| peer.is_voter))
+}
+
+/// The members whose hosts must join a restored cluster: the voters. If a voter has lost its address to an empty host
+/// that has become a learner, that learner takes its place.
+fn joining(members: &[Peer]) -> impl Iterator<Item = &Peer> {
+    let has_successor =
+        members.iter().any(|peer| !peer.has_address()) && members.iter().any(|peer| !peer.is_voter);
+    members.iter().filter(move |peer| if has_successor { peer.has_address() } else { peer.is_voter })
+}
+
+fn old_members(plan: &Plan) -> &[Peer] {
     // If a member's data is given up for older data, that member still has the more recent membership.
     let member = plan.rejected().find(|it| it.loss >= Loss::Later && it.data.is_member());
-    let hosts = member.map_or(plan.data(), |it| it.data).hosts();
+    member.map_or(plan.data(), |it| it.data).hosts()
+}
 
+/// Leaves out this host's member, and sorts the rest by name. A copy has no other hosts.
+fn others<'a>(host: &Host, plan: &Plan, members: impl Iterator<Item = &'a Peer>) -> Vec<&'a Peer> {
     let is_own =
         |peer: &Peer| peer.peer_urls == host.peer_urls || !peer.name.is_empty() && peer.name == host.name;
-    let mut others: Vec<&Peer> =
-        hosts.iter().filter(|peer| !plan.is_copy && peer.is_voter && !is_own(peer)).collect();
+    let mut others: Vec<&Peer> = members.filter(|peer| !plan.is_copy && !is_own(peer)).collect();
     others.sort_by_key(|peer| &peer.name);
     others
 }
@@ -368,7 +382,8 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
         ));
     }
 
-    let mut identities: Vec<String> = other_voters(host, plan).into_iter().map(identity_flags).collect();
+    let hosts = others(host, plan, joining(old_members(plan)));
+    let mut identities: Vec<String> = hosts.into_iter().map(identity_flags).collect();
     if identities.is_empty() {
         identities.push("--name NAME --peer-urls URL".into());
     }
@@ -395,4 +410,29 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
         text += "\nAdd --secret-file, or --cacert, --cert and --key, to these commands.";
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use messages::members::placeholder_urls;
+    use units::MemberId;
+
+    #[test]
+    fn no_host_is_told_to_join_at_a_placeholder() {
+        let peer = |id, name: &str, peer_urls, is_voter| Peer {
+            id: MemberId(id),
+            name: name.into(),
+            peer_urls,
+            is_voter,
+        };
+        let voter = peer(2, "m2", vec!["http://h2:2380".into()], true);
+        let vacated = peer(3, "m3", placeholder_urls(MemberId(3)), true);
+        let learner = peer(4, "m3", vec!["http://h3:2380".into()], false);
+        let flags = |members: &[Peer]| joining(members).map(identity_flags).collect::<Vec<_>>();
+
+        assert_eq!(flags(&[voter, learner.clone()]), ["--name m2 --peer-urls http://h2:2380"]);
+        assert_eq!(flags(&[vacated.clone(), learner]), ["--name m3 --peer-urls http://h3:2380"]);
+        assert_eq!(flags(&[vacated]), ["--name m3 --peer-urls URL"]);
+    }
 }
