@@ -34,6 +34,9 @@ pub struct Status {
     pub counts: Counts,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
+    /// True if no key exists at `revision`. Quorate 0.6.0 does not send it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_keys: bool,
     /// True while the member repairs its data. The other fields may then describe a temporary database instead of the real one.
     pub is_repairing: bool,
     /// True if the member disarms its NOSPACE alarm automatically.

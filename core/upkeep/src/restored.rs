@@ -155,7 +155,7 @@ impl Local {
     fn judge(
         &mut self,
         answer: Answer,
-        asked_at: Time,
+        peer: &Peer,
         caught_up: CaughtUp,
         cx: &mut Context<'_>,
     ) -> Option<Verdict> {
@@ -167,7 +167,7 @@ impl Local {
         if revision < caught_up.revision.min(mvcc.revision())
             || compact_revision < caught_up.compact_revision.min(mvcc.compact_revision())
         {
-            let may_lag = asked_at < caught_up.at + LAG_TIMEOUTS * cx.member.settings().election_ms;
+            let may_lag = peer.asked_at < caught_up.at + LAG_TIMEOUTS * cx.member.settings().election_ms;
             return Some(if may_lag { Verdict::Incomparable } else { Verdict::Differs });
         }
 
@@ -182,13 +182,17 @@ impl Local {
             return None;
         }
 
+        let is_settled = mvcc.compactions_queued() == 0
+            && peer_hashes::has_compacted(peer.status.as_ref(), compact_revision);
         let is_comparable =
             |own: &&HashKv| (own.hash_revision, own.compact_revision) == (revision, compact_revision);
         match self.hashes.iter().find(is_comparable) {
             Some(own) if own.hash == hash => Some(Verdict::Agrees),
-            // Different hashes prove nothing while a compaction runs: if all keys are deleted, a hash includes the rows
-            // that the compaction has yet to delete.
-            Some(_) if mvcc.compactions_queued() > 0 => Some(Verdict::Incomparable),
+            Some(own) if own.depends_on_compaction && !is_settled => {
+                // The local hash changes too as the compaction proceeds.
+                self.hashes.clear();
+                Some(Verdict::Incomparable)
+            }
             Some(_) => Some(Verdict::Differs),
             None if compact_revision < mvcc.compact_revision() => Some(Verdict::Incomparable),
             None => {
@@ -337,7 +341,7 @@ impl RestoreCheck {
                 continue;
             }
             let Some(answer) = peer.unjudged else { continue };
-            let Some(verdict) = self.local.judge(answer, peer.asked_at, caught_up, cx) else { continue };
+            let Some(verdict) = self.local.judge(answer, peer, caught_up, cx) else { continue };
 
             // The peer's lease count and auth state can be compared with this member's only once this member has applied
             // as many entries as the peer had when it reported them.

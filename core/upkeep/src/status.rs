@@ -69,6 +69,7 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         counts: counts(cx.member),
         token_digest: process.token_digest,
         is_compacting: state.mvcc().compactions_queued() > 0,
+        has_no_keys: state.mvcc().keys_live() == 0,
         is_repairing: false,
         disarms: false,
         checks_watches_ms: None,

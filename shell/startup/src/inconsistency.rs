@@ -31,7 +31,8 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
         let found = answers.find(Result::is_ok).unwrap_or_else(|| Err("no member URL answers".to_owned()));
 
         match found {
-            Ok(theirs) if theirs.hash == own.hash => {}
+            // Without any key, the hashes of healthy members differ until all have finished the last compaction.
+            Ok(theirs) if theirs.hash == own.hash || own.depends_on_compaction => {}
             Ok(theirs) if theirs.compact_revision == own.compact_revision => {
                 differ += 1;
                 log::warn!(

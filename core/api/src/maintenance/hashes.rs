@@ -134,7 +134,7 @@ fn start(requester: Requester, target: HashTarget, pace: Pace, env: &mut Env<'_>
 pub fn send_kv_hash(requester: Requester, hash: HashKv, env: &mut Env<'_>) {
     match requester {
         Requester::Client(id) => {
-            let HashKv { hash, compact_revision, hash_revision, current_revision } = hash;
+            let HashKv { hash, compact_revision, hash_revision, current_revision, .. } = hash;
             let header = headers::at(env.member, current_revision);
             env.reply(id, &pb::HashKvResponse { header, hash, compact_revision, hash_revision });
         }

@@ -106,7 +106,13 @@ fn other_members_requests_are_read_as_etcd_reads_them() {
 fn response_bodies_are_those_of_etcd() {
     let show =
         |response: HttpResponse| (response.status, String::from_utf8_lossy(&response.body).into_owned());
-    let hash = mvcc::HashKv { hash: 5, hash_revision: 4, compact_revision: 0, current_revision: 4 };
+    let hash = mvcc::HashKv {
+        hash: 5,
+        hash_revision: 4,
+        compact_revision: 0,
+        current_revision: 4,
+        depends_on_compaction: false,
+    };
     assert_eq!(
         show(hash_kv(hash, 1)),
         (200, "{\"header\":{\"revision\":4},\"hash\":5,\"hash_revision\":4}".to_owned())

@@ -49,6 +49,10 @@ pub struct HashKv {
     pub compact_revision: i64,
     /// The store's revision at the time of the request.
     pub current_revision: i64,
+    /// True if no key exists at `hash_revision`, and the store has been compacted. The hash then covers the rows that the
+    /// last compaction has yet to delete, so healthy members may differ until all have finished it. A peer's response
+    /// does not carry this flag.
+    pub depends_on_compaction: bool,
 }
 
 /// The hash of the key space that is computed during a compaction, over the rows that the compaction has visited.
@@ -86,6 +90,7 @@ impl Mvcc {
                 hash_revision: known.revision,
                 compact_revision: known.compact_revision,
                 current_revision,
+                depends_on_compaction: false,
             }));
         }
 
@@ -201,7 +206,13 @@ impl HashWork {
 
         let hash = self.if_nothing_kept.as_ref().unwrap_or(&self.hasher).finish();
         let hash = self.tail.as_ref().map_or(hash, |tail| crc32c_combine(hash, tail.hash, tail.bytes));
-        Ok(Some(HashKv { hash, hash_revision, compact_revision, current_revision: self.current_revision }))
+        Ok(Some(HashKv {
+            hash,
+            hash_revision,
+            compact_revision,
+            current_revision: self.current_revision,
+            depends_on_compaction: self.if_nothing_kept.is_some() && compact_revision > 0,
+        }))
     }
 
     /// The number of keys that this computation holds in memory: those that have changed since the last compaction.

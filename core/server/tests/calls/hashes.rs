@@ -119,6 +119,29 @@ fn a_go_member_counts_towards_the_majority() {
     assert_eq!([0, ODD].map(|host| hosts.all[host].server.upkeep().is_outvoted()), [false, true]);
 }
 
+/// The garbled row stands for the rows that a slow compaction has yet to delete: it changes the hash, and no key has it.
+#[test]
+fn while_no_key_exists_only_members_that_have_compacted_can_outvote() {
+    for are_go in [false, true] {
+        let mut hosts = Hosts::found("abc", checking);
+        hosts.put(0, "value");
+        hosts.call(0, "Compact", &pb::CompactionRequest { revision: 2, physical: true });
+        hosts.pass_seconds(1);
+        if are_go {
+            (0..ODD).for_each(|host| hosts.all[host].interceptor = like_go);
+        }
+        hosts.all[ODD].garbles_entries = true;
+        hosts.put(0, "value?");
+        hosts.call(0, "DeleteRange", &pb::DeleteRangeRequest { key: "k".into(), ..Default::default() });
+        hosts.pass_seconds(INTERVAL_S + 5);
+        assert_eq!(outvoted(&hosts).is_empty(), are_go);
+
+        hosts.put(0, "value");
+        hosts.pass_seconds(INTERVAL_S + 5);
+        assert_eq!(outvoted(&hosts), [ODD]);
+    }
+}
+
 #[test]
 fn etcds_periodic_check_raises_an_alarm() {
     let mut hosts =

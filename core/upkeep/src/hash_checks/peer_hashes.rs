@@ -1,6 +1,7 @@
 //! Asks peers for the hash of their keys with `GET /members/hashkv`, which Go etcd serves too.
 //!
-//! Two hashes are comparable only at equal revision and compact revision.
+//! Two hashes are comparable only at equal revision and compact revision. If no key exists at that revision, different
+//! hashes also prove nothing unless both members are known to have finished that compaction ([`has_compacted`]).
 
 use crate::{Context, Outputs, Response, members::quorum, poll::Poll, status};
 use call::peer::HashKvResponse;
@@ -67,7 +68,19 @@ pub fn parse(response: &Response, revision: i64) -> Option<HashKv> {
     let HashKvResponse { header, hash, compact_revision, hash_revision } = status::parse(response)?;
     let hash_revision =
         [hash_revision, revision, header.revision].into_iter().find(|revision| *revision != 0)?;
-    Some(HashKv { hash, hash_revision, compact_revision, current_revision: header.revision })
+    Some(HashKv {
+        hash,
+        hash_revision,
+        compact_revision,
+        current_revision: header.revision,
+        depends_on_compaction: false,
+    })
+}
+
+/// True if a member's status shows that it has deleted all rows of the compaction at `compact_revision`. Without a
+/// status that is unknown: Go etcd serves none.
+pub fn has_compacted(status: Option<&Status>, compact_revision: i64) -> bool {
+    status.is_some_and(|status| status.compact_revision == compact_revision && !status.is_compacting)
 }
 
 /// Returns the hash that occurs at least `quorum` times.
@@ -160,6 +173,20 @@ impl HashPoll {
 
     pub fn is_complete(&self) -> bool {
         self.requests.is_complete()
+    }
+
+    /// Drops each hash that differs from `hash`, which is that of the member `reference`, unless both members have finished
+    /// the last compaction. Call this if the hashes depend on it ([`HashKv::depends_on_compaction`]).
+    pub fn drop_unsettled(
+        &mut self,
+        statuses: &BTreeMap<MemberId, Status>,
+        reference: MemberId,
+        hash: Option<u32>,
+    ) {
+        let is_settled = |id| has_compacted(statuses.get(&id), self.compact_revision);
+        let count = self.hashes.len();
+        self.hashes.retain(|id, other| Some(*other) == hash || is_settled(reference) && is_settled(*id));
+        self.has_gaps |= self.hashes.len() < count;
     }
 
     /// Makes a peer's hash differ if its status proves that its data differs from that of the member `reference`. That is

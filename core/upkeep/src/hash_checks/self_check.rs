@@ -52,7 +52,7 @@ struct Round {
     snapshots_installed: u64,
     poll: Option<HashPoll>,
     hashing_since: Time,
-    own_hash: Option<u32>,
+    own_hash: Option<HashKv>,
 }
 
 impl Round {
@@ -115,16 +115,6 @@ impl Round {
         self.hashing_since = cx.now;
         self.poll = Some(poll);
         true
-    }
-
-    /// Drops a peer's hash that differs from `own_hash` if that peer or this member is compacting. The difference may be
-    /// harmless: if all keys are deleted, a hash includes the rows that the compaction has yet to delete.
-    fn drop_unsettled(&self, poll: &mut HashPoll, own_hash: u32) {
-        let is_compacting =
-            |id| self.own.is_compacting || self.statuses.get(&id).is_some_and(|peer| peer.is_compacting);
-        let count = poll.hashes.len();
-        poll.hashes.retain(|id, hash| *hash == own_hash || !is_compacting(*id));
-        poll.has_gaps |= poll.hashes.len() < count;
     }
 }
 
@@ -238,7 +228,7 @@ impl SelfCheck {
 
     pub fn on_own_hash(&mut self, hash: HashKv, cx: &Context<'_>) {
         if let Some(round) = &mut self.round {
-            round.own_hash = Some(hash.hash);
+            round.own_hash = Some(hash);
             // Count half of the elapsed time as work, because the hash job pauses for the other half. Cap that time: the
             // next hash comparison is delayed in proportion to it, and a stall of the process must not cause a long
             // delay.
@@ -250,7 +240,7 @@ impl SelfCheck {
         &mut self,
         round: &Round,
         mut poll: HashPoll,
-        own_hash: u32,
+        own: HashKv,
         cx: &Context<'_>,
         out: &mut Outputs,
     ) {
@@ -261,7 +251,10 @@ impl SelfCheck {
             return;
         }
 
-        round.drop_unsettled(&mut poll, own_hash);
+        let own_hash = own.hash;
+        if own.depends_on_compaction {
+            poll.drop_unsettled(&round.statuses, round.own.member_id, Some(own_hash));
+        }
         poll.mix_in(&round.statuses, &round.own, own_hash);
         self.record(&poll, own_hash, cx.member);
 

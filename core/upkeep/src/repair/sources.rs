@@ -141,7 +141,11 @@ impl Sources {
     /// comparable hash.
     fn conclude(&mut self, comparison: Comparison, contacts: &Contacts) -> bool {
         let Comparison { mut poll, statuses, reference, asked } = comparison;
-        if let Some(hash) = poll.hashes.get(&reference.member_id).copied() {
+        let hash = poll.hashes.get(&reference.member_id).copied();
+        if reference.has_no_keys && reference.compact_revision > 0 {
+            poll.drop_unsettled(&statuses, reference.member_id, hash);
+        }
+        if let Some(hash) = hash {
             poll.mix_in(&statuses, &reference, hash);
         }
 

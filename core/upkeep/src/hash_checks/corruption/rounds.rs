@@ -249,7 +249,13 @@ mod tests {
     use super::*;
 
     fn hash(hash: u32, revision: i64, compact: i64) -> HashKv {
-        HashKv { hash, hash_revision: revision, compact_revision: compact, current_revision: revision }
+        HashKv {
+            hash,
+            hash_revision: revision,
+            compact_revision: compact,
+            current_revision: revision,
+            depends_on_compaction: false,
+        }
     }
 
     fn compaction(hash: u32, revision: i64) -> CompactionHash {
