@@ -186,7 +186,7 @@ impl Env<'_> {
     pub fn propose(&mut self, call: &Call, payload: Payload<'_>) -> Result<(), Status> {
         let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
         self.check_size(payload)?;
-        if self.needs_foresight(&caller, payload) && self.foresee(&caller, payload).is_err() {
+        if self.check_proposal(&caller, payload, None).is_err() {
             self.postpone(call, payload);
             return Ok(());
         }
@@ -199,9 +199,7 @@ impl Env<'_> {
     /// Queues a proposal and returns its request ID.
     pub fn propose_as(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Status> {
         self.check_size(payload)?;
-        if self.needs_foresight(caller, payload) {
-            self.foresee(caller, payload)?;
-        }
+        self.check_proposal(caller, payload, None)?;
         self.queue_proposal(caller, payload)
     }
 

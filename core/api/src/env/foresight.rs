@@ -23,13 +23,34 @@ use state::{
 };
 
 impl Env<'_> {
+    /// Makes the checks that come before a proposal, on the first try as on a retry. `write` is the decoded `payload` if
+    /// that changes keys. It may be left out unless a size limit concerns it, or it reads a past revision.
+    #[inline(always)]
+    pub(super) fn check_proposal(
+        &self,
+        caller: &Caller,
+        payload: Payload<'_>,
+        write: Option<Write<'_>>,
+    ) -> Result<(), Status> {
+        if self.needs_foresight(caller, payload, write) {
+            self.foresee(caller, payload)?;
+        }
+        match write.filter(|write| self.concerns_limits(*write)) {
+            Some(write) => self.member.state().check_write(caller, write).map_err(status::of_auth),
+            None => Ok(()),
+        }
+    }
+
     #[inline]
-    pub(super) fn needs_foresight(&self, caller: &Caller, payload: Payload<'_>) -> bool {
+    fn needs_foresight(&self, caller: &Caller, payload: Payload<'_>, write: Option<Write<'_>>) -> bool {
         let state = self.member.state();
         if !state.may_have_older_go() {
             return self.is_stranger(caller);
         }
-        state.auth().is_enabled() || !state.alarms().is_empty() || matches!(payload, Payload::Auth(_))
+        state.auth().is_enabled()
+            || !state.alarms().is_empty()
+            || matches!(payload, Payload::Auth(_))
+            || matches!(write, Some(Write::Txn(txn)) if state::past_reads(txn).next().is_some())
     }
 
     /// True if authentication is on and the caller is not a known user: it has not logged in, or its certificate names
@@ -39,10 +60,11 @@ impl Env<'_> {
         self.is_auth_enabled() && !self.member.state().auth().has_user(&caller.name)
     }
 
-    pub(super) fn foresee(&self, caller: &Caller, payload: Payload<'_>) -> Result<(), Status> {
+    fn foresee(&self, caller: &Caller, payload: Payload<'_>) -> Result<(), Status> {
         let data = self.encode(caller, payload)?;
         let request = command::read(&data).map_err(|error| status::undecodable(&error))?;
-        self.foresee_command(caller, &request.command)
+        let refusal = self.member.state().foresee_refusal(caller, &request.command);
+        refusal.map_or(Ok(()), |reject| Err(status::of_reject(&reject)))
     }
 
     /// Encodes a request as the data of a log entry, so that the checks before proposing can decode it just as the apply would.
@@ -52,11 +74,6 @@ impl Env<'_> {
             return Err(status::of_refused(Refused::TooLarge));
         }
         Ok(data)
-    }
-
-    fn foresee_command(&self, caller: &Caller, command: &Command<'_>) -> Result<(), Status> {
-        let refusal = self.member.state().foresee_refusal(caller, command);
-        refusal.map_or(Ok(()), |reject| Err(status::of_reject(&reject)))
     }
 
     pub fn postpone(&mut self, call: &Call, payload: Payload<'_>) {
@@ -91,15 +108,12 @@ impl Env<'_> {
         let caller = self.caller(&postponed.credentials).map_err(status::of_auth)?;
         let data = self.encode(&caller, payload)?;
         let command = command::read(&data).map_err(|error| status::undecodable(&error))?.command;
-        if self.member.state().may_have_older_go() || self.is_stranger(&caller) {
-            self.foresee_command(&caller, &command)?;
-        }
+        let payload = if let Command::Auth(request) = &command { Payload::Auth(request) } else { payload };
+        let write = Write::of_command(&command);
+        self.check_proposal(&caller, payload, write)?;
 
-        match Write::of_command(&command).filter(|write| self.concerns_limits(*write)) {
-            Some(write) => {
-                self.member.state().check_write(&caller, write).map_err(status::of_auth)?;
-                self.admit(&caller, payload, write)
-            }
+        match write.filter(|write| self.concerns_limits(*write)) {
+            Some(write) => self.admit(&caller, payload, write),
             None => Ok(Admission::Proposed { request_id: self.queue_proposal(&caller, payload)? }),
         }
     }

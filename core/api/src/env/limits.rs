@@ -52,9 +52,7 @@ impl Env<'_> {
         let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
         // If a check fails, this member's state may just be out of date. So wait for a read index and check again,
         // instead of refusing the write now.
-        if self.member.state().check_write(&caller, write).is_err()
-            || self.needs_foresight(&caller, payload) && self.foresee(&caller, payload).is_err()
-        {
+        if self.check_proposal(&caller, payload, Some(write)).is_err() {
             self.postpone(call, payload);
             return Ok(());
         }
