@@ -60,9 +60,7 @@ impl<C: Clone> Credentials<C> {
         let has_key = pair.is_some() || settings.identity.is_some();
         let key = (has_key || remote == Sender::Client).then(load_key).transpose()?;
 
-        let verifies_clients = settings.ca_file.is_some()
-            || settings.verifying_identity().is_some()
-            || settings.client_cert_auth;
+        let verifies_clients = settings.verifies_clients();
         let verifies = match remote {
             Sender::Client => verifies_clients,
             Sender::Server => !settings.insecure_skip_verify,

@@ -72,8 +72,7 @@ impl ExpiryMonitor {
                 settings.certificate.iter().chain(&settings.client_certificate).cloned().map(Source::Pair),
             );
             sources.extend(settings.ca_file.clone().map(Source::Authorities));
-            // The revocation list applies only where clients are verified.
-            if settings.ca_file.is_some() || settings.client_cert_auth {
+            if settings.verifies_clients() {
                 sources.extend(settings.crl_file.clone().map(Source::Revocations));
             }
         }

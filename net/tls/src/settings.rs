@@ -131,6 +131,11 @@ impl Settings {
         if self.insecure_skip_verify { None } else { self.identity.as_ref() }
     }
 
+    /// True if an acceptor with these settings verifies the certificates of clients. Only then does `crl_file` apply.
+    pub(crate) fn verifies_clients(&self) -> bool {
+        self.ca_file.is_some() || self.verifying_identity().is_some() || self.client_cert_auth
+    }
+
     /// Returns a provider restricted to `cipher_suites`. As in Go, the list does not apply to TLS 1.3.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
         let mut provider =

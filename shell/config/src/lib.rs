@@ -32,6 +32,7 @@ pub use auto::{Auto, PeerSource, bracketed, read_cluster_size};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
 pub use invalid::{Invalid, Unprotected};
+pub use port::Verification;
 pub use root_password::{RootPassword, check_password_path, read_password_file};
 pub use secret::{PlainPeer, Secret};
 pub use security::{Security, TlsConfig};

@@ -1,4 +1,5 @@
-//! The names of the flags that configure the client port and the peer port, and the source of a port's certificate.
+//! The names of the flags that configure the client port and the peer port, the source of a port's certificate, and how
+//! the port verifies its callers.
 
 use crate::flags::Flags;
 
@@ -56,7 +57,45 @@ pub(super) enum Certificate {
     Missing,
 }
 
+/// How a port verifies the certificates of those who connect to its TLS URLs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    /// The port asks for no certificate.
+    Off,
+    /// The port requires a certificate from any CA of the system. [`crate::check_protections`] refuses this.
+    SystemRoots,
+    /// The port requires a certificate from a CA in its CA file. `names_users` is true if the common name is an etcd user.
+    CaFile { names_users: bool },
+    /// The port requires a certificate from the secret. If `accepts_passwords`, a client needs none while authentication is on.
+    Secret { accepts_passwords: bool },
+}
+
+impl Verification {
+    /// True if the common name of a client's certificate is its etcd user.
+    pub fn names_users(self) -> bool {
+        match self {
+            Verification::Off => false,
+            Verification::CaFile { names_users } => names_users,
+            Verification::SystemRoots | Verification::Secret { .. } => true,
+        }
+    }
+}
+
 impl Port {
+    pub(super) fn verification(&self, flags: &Flags) -> Verification {
+        let has_cert_auth = flags.is_on(self.cert_auth);
+        match self.certificate(flags) {
+            Certificate::Files if flags.is_on(self.ca_file) => {
+                Verification::CaFile { names_users: has_cert_auth }
+            }
+            Certificate::Files if has_cert_auth => Verification::SystemRoots,
+            Certificate::Secret => {
+                Verification::Secret { accepts_passwords: self.listen == CLIENT.listen && !has_cert_auth }
+            }
+            Certificate::Files | Certificate::Automatic | Certificate::Missing => Verification::Off,
+        }
+    }
+
     /// The flags that restrict who may connect.
     pub(super) fn demands(&self) -> [&'static str; 5] {
         [self.cert_auth, self.ca_file, self.allowed_cn, self.allowed_hostname, self.crl_file]

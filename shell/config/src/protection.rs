@@ -14,7 +14,7 @@ use crate::{
     },
     ignored::{Ignored, Kind, Sources},
     invalid::Unprotected,
-    port::{CLIENT, Certificate, PEER, Port},
+    port::{CLIENT, Certificate, PEER, Port, Verification},
     secret::{self, FILE, PASSWORD_FILE, PlainPeer},
 };
 use notation::{Scheme, Url};
@@ -86,7 +86,8 @@ impl Settings<'_> {
 
         if flag == port.cert_auth {
             // With a secret alone, a client may log in with a password instead.
-            let is_by_secret = flag == PEER.cert_auth && port.certificate(self.flags) == Certificate::Secret;
+            let is_by_secret =
+                port.verification(self.flags) == Verification::Secret { accepts_passwords: false };
             let is_by_ca = is_on(port.ca_file) && !self.flags.is_given(flag);
             return !(is_on(flag) || is_by_ca || is_by_secret);
         }
@@ -112,8 +113,7 @@ impl Settings<'_> {
             }
         }
 
-        if CLIENT.certificate(self.flags) == Certificate::Secret
-            && !self.flags.is_on(CLIENT.cert_auth)
+        if CLIENT.verification(self.flags) == (Verification::Secret { accepts_passwords: true })
             && let Some(names) = self.names_of(&[CLIENT.allowed_cn, CLIENT.allowed_hostname])
         {
             let cause =
@@ -170,6 +170,18 @@ impl Settings<'_> {
             Err(Unprotected { setting, cause, remedy: format!("name your CA in {ca}"), lacks_setting: true })
         };
 
+        match port.verification(self.flags) {
+            Verification::CaFile { .. } | Verification::Secret { .. } => return Ok(()),
+            Verification::SystemRoots => {
+                let cause = format!(
+                    "{} would accept a certificate from any CA of the system",
+                    self.name(port.cert_auth)
+                );
+                return lacks_ca(demands.unwrap_or_default(), cause);
+            }
+            Verification::Off => {}
+        }
+
         match (port.certificate(self.flags), demands) {
             (Certificate::Automatic, Some(demands)) => {
                 let remedy = match self.flags.is_on(FILE) {
@@ -183,14 +195,6 @@ impl Settings<'_> {
                     format!("{auto_tls} verifies no certificate, so {demands} cannot apply"),
                     remedy,
                 )
-            }
-            (Certificate::Files, _) if self.flags.is_on(port.ca_file) => Ok(()),
-            (Certificate::Files, Some(demands)) if self.flags.is_on(port.cert_auth) => {
-                let cause = format!(
-                    "{} would accept a certificate from any CA of the system",
-                    self.name(port.cert_auth)
-                );
-                lacks_ca(demands, cause)
             }
             (Certificate::Files, Some(demands)) => lacks_ca(
                 demands.clone(),

@@ -1,6 +1,11 @@
 //! The TLS settings for clients and for peers.
 
-use super::{Invalid, flags::Flags, secret::Secret};
+use super::{
+    Invalid,
+    flags::Flags,
+    port::{CLIENT, PEER, Verification},
+    secret::Secret,
+};
 use std::path::PathBuf;
 use tls::{ExpiringClients, KeyPairFiles, Settings, Versions};
 
@@ -22,12 +27,13 @@ pub struct TlsConfig {
     pub settings: Settings,
     /// Generate a self-signed certificate if none is given.
     pub automatic: bool,
+    pub verification: Verification,
 }
 
 impl Security {
     /// True if the secret decides who may connect to the peer port. It does not during a conversion.
     pub fn guards_peers(&self) -> bool {
-        self.secret.is_some() && self.members.settings.certificate.is_none() && !self.members.automatic
+        matches!(self.members.verification, Verification::Secret { .. })
     }
 
     pub(super) fn new(flags: &Flags) -> Security {
@@ -64,9 +70,17 @@ impl Security {
         };
 
         Security {
-            clients: TlsConfig { settings: clients, automatic: flags.bool("auto-tls") },
+            clients: TlsConfig {
+                settings: clients,
+                automatic: flags.bool("auto-tls"),
+                verification: CLIENT.verification(flags),
+            },
             verify_metrics_client_san: !flags.bool("client-skip-client-san-verification"),
-            members: TlsConfig { settings: members, automatic: flags.bool("peer-auto-tls") },
+            members: TlsConfig {
+                settings: members,
+                automatic: flags.bool("peer-auto-tls"),
+                verification: PEER.verification(flags),
+            },
             validity: flags.uint("self-signed-cert-validity"),
             secret: Secret::new(flags),
         }

@@ -231,7 +231,6 @@ fn told_settings(config: &Config) -> messages::settings::Settings {
 
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {
     let some = |d: Duration| if d.is_zero() { None } else { Some(d) };
-    let tls = &config.security.clients.settings;
 
     Limits {
         // A gRPC message may be 512 KiB larger than its request, as in etcd.
@@ -246,7 +245,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
         worker_threads: connection_workers(config.limits.connection_workers),
         budget: budget.clone(),
         connections_max,
-        certificates_name_clients: tls.client_cert_auth || tls.verifying_identity().is_some(),
+        certificates_name_clients: config.security.clients.verification.names_users(),
         timed: config.observe.extensive_metrics,
         streaming_paths: if config.http.gateway { gateway::streaming_paths() } else { &[] },
     }
@@ -323,10 +322,8 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
 
 /// True if every caller of the peer port has shown a certificate.
 pub fn verifies_peers(config: &Config) -> bool {
-    let tls = &config.security.members.settings;
-    let verifies_with_files = tls.certificate.is_some() && (tls.client_cert_auth || tls.ca_file.is_some());
-    let demands_certificates = config.security.guards_peers() || verifies_with_files;
-    demands_certificates && config.listen.peer_urls.iter().all(|url| url.scheme().is_tls())
+    config.security.members.verification != config::Verification::Off
+        && config.listen.peer_urls.iter().all(|url| url.scheme().is_tls())
 }
 
 /// Runs `work` on a new thread. At startup, that thread builds the key index while the caller reads the database.

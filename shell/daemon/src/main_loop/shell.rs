@@ -133,10 +133,11 @@ impl Shell {
     /// Under a secret, a client needs no certificate while it needs a password. Call this after a turn, so that the
     /// client that has disabled authentication still gets its response.
     pub fn follow_authentication(&self, server: &Server) {
-        let settings = &self.config.security.clients.settings;
-        if let Some(identity) = &settings.identity {
-            identity
-                .admit_anonymous(!settings.client_cert_auth && server.member().state().auth().is_enabled());
+        let clients = &self.config.security.clients;
+        if let (Some(identity), config::Verification::Secret { accepts_passwords }) =
+            (&clients.settings.identity, clients.verification)
+        {
+            identity.admit_anonymous(accepts_passwords && server.member().state().auth().is_enabled());
         }
     }
 
