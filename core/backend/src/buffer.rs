@@ -220,11 +220,6 @@ impl Buffer {
         View::new(self.read_tx.clone(), self.rows.segments())
     }
 
-    /// A view of the last commit, without the uncommitted rows.
-    pub fn committed_view(&self) -> View {
-        View::new(self.read_tx.clone(), Default::default())
-    }
-
     fn put_meta(&mut self, key: Bytes, value: Bytes) {
         for &index in &self.meta_ops {
             if let Op::Put { key: known, value: last, .. } = &mut self.open.ops[index]

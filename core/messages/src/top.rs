@@ -22,10 +22,8 @@ pub struct Report {
     /// The slowest requests of the last minute or two, slowest first.
     pub slowest: Vec<SlowEntry>,
     /// The clients that have the most watchers and connections.
-    #[serde(default)]
     pub holders: Vec<Holder>,
     /// The most recent compaction request that the member refused because the client lacked permission.
-    #[serde(default)]
     pub refused_compaction: Option<RefusedCompaction>,
 }
 
@@ -84,7 +82,6 @@ pub struct Counts {
     pub bytes_out: u64,
     /// The number of requests that were refused for lack of storage space or memory, or because the client was not logged
     /// in or lacked a permission.
-    #[serde(default)]
     pub refused: u64,
 }
 

@@ -123,10 +123,6 @@ impl ConfState {
     pub fn voter_ids(&self) -> impl Iterator<Item = MemberId> + Clone {
         self.voters.iter().copied().map(MemberId)
     }
-
-    pub fn learner_ids(&self) -> impl Iterator<Item = MemberId> + Clone {
-        self.learners.iter().copied().map(MemberId)
-    }
 }
 
 impl ConfChange {

@@ -40,7 +40,7 @@ fn index_of(snapshot: &raftpb::Snapshot) -> Index {
 
 impl Member {
     /// Declares that the member's database is corrupted, and that its state holds only the membership, as returned by
-    /// [`crate::restart::open_without_database`]. Call this before the first turn.
+    /// [`crate::restart::damaged::open_without_database`]. Call this before the first turn.
     pub fn begin_without_database(&mut self) {
         self.snapshots.lack = Some(Lack::default());
     }
