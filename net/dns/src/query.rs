@@ -91,7 +91,9 @@ pub(crate) fn answer(name: &str, kind: TYPE, servers: &[SocketAddr]) -> Result<A
 /// Returns `None` if the response is malformed, does not match the query, reports a server failure, or is a referral.
 fn exchange(name: &str, kind: TYPE, server: SocketAddr) -> io::Result<Option<Vec<RData<'static>>>> {
     // A random ID makes a response hard to forge.
-    let mut request = Packet::new_query(getrandom::u32().map_err(io::Error::other)? as u16);
+    let mut id = [0; 2];
+    aws_lc_rs::rand::fill(&mut id).map_err(|_| io::Error::other("the system has no random numbers"))?;
+    let mut request = Packet::new_query(u16::from_le_bytes(id));
     request.set_flags(PacketFlag::RECURSION_DESIRED);
     let owner = Name::new(name).map_err(io::Error::other)?;
     request.questions.push(Question::new(owner, kind.into(), CLASS::IN.into(), false));

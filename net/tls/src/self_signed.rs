@@ -101,14 +101,13 @@ fn sec1(key: &KeyPair) -> Result<Vec<u8>, String> {
 fn write(path: &Path, tag: &str, der: &[u8], mode: u32) -> Result<(), String> {
     let text = pem::encode_config(&Pem::new(tag, der), EncodeConfig::new().set_line_ending(LineEnding::LF));
     // Write to a temporary file and rename it, so that a crash cannot leave a partial file for the next start.
-    let temporary = path.with_extension("new");
-    remove(&temporary)?;
-
-    let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary);
-    let mut file = opened.map_err(failed("open", &temporary))?;
-    file.write_all(text.as_bytes()).map_err(failed("write", &temporary))?;
-    file.sync_all().map_err(failed("sync", &temporary))?;
-    fs::rename(&temporary, path).map_err(failed("rename", &temporary))
+    let create =
+        |temporary: &Path| OpenOptions::new().write(true).create_new(true).mode(mode).open(temporary);
+    let directory = path.parent().expect("the path is absolute");
+    let mut file = tempfile::Builder::new().make_in(directory, create).map_err(failed("open", path))?;
+    file.as_file_mut().write_all(text.as_bytes()).map_err(failed("write", path))?;
+    file.as_file().sync_all().map_err(failed("sync", path))?;
+    file.persist(path).map(drop).map_err(|failure| failed("rename", path)(failure.error))
 }
 
 fn remove(path: &Path) -> Result<(), String> {

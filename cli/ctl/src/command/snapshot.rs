@@ -4,14 +4,13 @@
 //! name. The server appends a checksum to the database. This command checks from the length that the checksum is
 //! present, but does not verify its value. The temporary file is removed on any error.
 
-use std::fs;
-use std::path::PathBuf;
 use std::time::Instant;
 
 use client::{CallOptions, Client, ServerStream, method};
 use disk::{Appender, Disk as _, File, OpenMode, RealDisk};
 use notation::{GoDuration, os_error, si_size};
 use proto::etcdserverpb as pb;
+use tempfile::TempPath;
 use terminal::Progress;
 
 use super::text;
@@ -57,16 +56,6 @@ pub async fn save(run: &mut Invocation) -> Outcome {
     Ok(())
 }
 
-/// The temporary file, which is removed on drop.
-struct PartialFile(PathBuf);
-
-impl Drop for PartialFile {
-    fn drop(&mut self) {
-        // After a rename there is nothing to remove.
-        let _ignored = fs::remove_file(&self.0);
-    }
-}
-
 /// Saves the snapshot, and returns the server's version, which is empty if the server sent none.
 async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<String, Failure> {
     let [endpoint] = session.config.endpoints.as_slice() else {
@@ -75,19 +64,20 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
     };
     let client = session.client().await?;
 
-    let part = PartialFile(PathBuf::from(format!("{path}.part")));
-    let shown = part.0.display().to_string();
+    let shown = format!("{path}.part");
+    let part =
+        TempPath::try_from_path(&shown).or_else(|error| fail(format!("could not open {shown} ({error})")))?;
     // Only the owner may read the new file.
     let file = RealDisk
-        .open(&part.0, OpenMode::Truncate)
+        .open(&part, OpenMode::Truncate)
         .or_else(|error| fail(format!("could not open {shown} ({error})")))?;
     info("created temporary db file", &[("path", &shown)]);
 
     let start = Instant::now();
     let version = receive(&client, call, &*file, endpoint, start).await?;
 
-    fs::rename(&part.0, path)
-        .or_else(|error| fail(format!("could not rename {shown} to {path} ({})", os_error(&error))))?;
+    part.persist(path)
+        .or_else(|error| fail(format!("could not rename {shown} to {path} ({})", os_error(&error.error))))?;
     info("saved", &[("path", path)]);
     Ok(version)
 }

@@ -36,22 +36,25 @@ impl Directory {
             .map_err(failed("create", &self.0))
     }
 
-    fn write(&self, folder: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
+    fn write(&self, folder: &Path, name: &str, content: &[u8]) -> io::Result<()> {
         if create_folder(folder)? {
             File::open(&self.0)?.sync_all()?;
         }
 
-        // Another host may write the same object meanwhile.
-        let mut partial = path.as_os_str().to_owned();
-        partial.push(format!(".{:016x}{PARTIAL}", getrandom::u64().map_err(io::Error::other)?));
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&partial)?;
+        // Another host may write the same object meanwhile, so the temporary name is random. `make_in` and `as_file_mut`
+        // keep the system's error codes, which the other methods of `tempfile` replace by a text.
+        let create =
+            |partial: &Path| OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(partial);
+        let mut partial =
+            tempfile::Builder::new().prefix(&format!("{name}.")).suffix(PARTIAL).make_in(folder, create)?;
+        let file = partial.as_file_mut();
         if is_shared(folder) {
             let _fixed_by_the_mount = file.set_permissions(Permissions::from_mode(SHARED_FILE_MODE));
         }
 
-        let written =
-            file.write_all(content).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&partial, path));
-        written.inspect_err(|_| drop(fs::remove_file(&partial)))?;
+        file.write_all(content)?;
+        file.sync_all()?;
+        partial.persist(folder.join(name))?;
         File::open(folder)?.sync_all()
     }
 }
@@ -59,7 +62,7 @@ impl Directory {
 impl Store for Directory {
     fn put(&self, folder: &str, name: &str, content: Bytes) -> Result<(), Error> {
         let folder = self.0.join(folder);
-        self.write(&folder, &folder.join(name), &content).map_err(failed("write in", &folder))
+        self.write(&folder, name, &content).map_err(failed("write in", &folder))
     }
 
     fn get(&self, folder: &str, name: &str) -> Result<Bytes, Error> {

@@ -205,7 +205,7 @@ impl Plan {
         let founder = Founder {
             name: host.name.clone(),
             peer_urls: host.peer_urls.clone(),
-            random: getrandom::u64().map_err(exit::with(exit::ERROR))?,
+            random: random_number()?,
             revision,
             origin: self.origin(revision),
             label: if self.is_copy { Some(Vec::new()) } else { backup.map(|it| it.label.clone()) },
@@ -217,6 +217,13 @@ impl Plan {
         self.sources.iter_mut().for_each(|source| source.data = None);
         host.replace_data(|disk, layout| recover::prepare_from(disk, layout, remains, founder))
     }
+}
+
+fn random_number() -> Result<u64, Failure> {
+    let mut number = [0; 8];
+    aws_lc_rs::rand::fill(&mut number)
+        .map_err(|_| Failure::new(exit::ERROR, "the system has no random numbers"))?;
+    Ok(u64::from_le_bytes(number))
 }
 
 #[cfg(test)]
