@@ -1,7 +1,7 @@
 // Admit, remove, promote: one more failure stops the cluster only in known windows, and at most one place is ever vacant.
 //
 // Stands for:
-//   core/auto/src/autopilot/policy.rs           next_repair has_quorum has_place may_grow advance_learner admit
+//   core/auto/src/autopilot/policy.rs           next_repair has_quorum has_place may_grow replaceable is_displaced advance_learner admit
 //   core/auto/src/autopilot/policy/surplus.rs   idle_learner
 //   core/auto/src/autopilot/leader.rs           tick decide is_current overdue_learner
 //   core/auto/src/autopilot/step.rs             conf_change append
@@ -9,9 +9,10 @@
 //
 // A cluster has SIZE voters and SPARES newcomers. Hosts crash or are cut off FAILURES times, and may return; one that has lost
 // its disk never does. In every state, the model tries one more failure. An inspection may see each host as it was at any time
-// since the last step, and every wait may be over. The log has only the changes of membership. Each member counts votes by the
-// last change that it has applied, and a crash may undo that. An election is one step, and erases an entry that the winner
-// lacks. Left out: reservations, hung disks, resizing, an operator's changes, addresses, and the failure of single links.
+// since the last step, and every wait may be over, as it is at once for a voter whose address an empty host has taken. The log
+// has only the changes of membership. Each member counts votes by the last change that it has applied, and a crash may undo
+// that. An election is one step, and erases an entry that the winner lacks. Left out: reservations, hung disks, resizing, an
+// operator's changes, addresses, and the failure of single links.
 //
 // The cluster must go on if the surviving voters are a majority of SIZE. That leaves these windows:
 //   window_voter_down     Voters are down.

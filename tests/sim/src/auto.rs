@@ -11,6 +11,7 @@ mod closing;
 mod conversion;
 mod faults;
 mod hosts;
+mod lost_disks;
 mod mistake;
 mod peers;
 mod plan;

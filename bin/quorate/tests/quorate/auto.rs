@@ -3,12 +3,14 @@
 use super::site::Site;
 use std::fs;
 
-/// The wait is so long that only the operator's command can free a place.
+/// The wait is so long that no test sees its end.
 const AUTO: &str = "--initial-cluster-state auto --quorate-replace-after 1h";
+/// Only the operator's command can free a place.
+const NEVER: &str = "--initial-cluster-state auto --quorate-replace-after 0";
 
 /// Starts three members with a key, and destroys the third. Returns its ID too.
-fn lose_third() -> (Site, String) {
-    let mut site = Site::electing(3, AUTO);
+fn lose_third(flags: &str) -> (Site, String) {
+    let mut site = Site::electing(3, flags);
     site.until("put key kept @1", 0, "OK");
     let list = site.expect("member list @1", 0, "m3");
     let id = list.lines().find(|line| line.contains("m3")).and_then(|line| line.split(',').next());
@@ -26,9 +28,16 @@ fn await_third(site: &Site) -> String {
 }
 
 #[test]
-fn member_replace_completes_for_a_host_that_waits() {
-    let (mut site, _) = lose_third();
+fn an_empty_host_at_the_same_address_replaces_its_member_without_the_wait() {
+    let (mut site, id) = lose_third(AUTO);
     site.start(3, AUTO);
+    assert!(!await_third(&site).contains(&id), "the new member has a new ID");
+}
+
+#[test]
+fn member_replace_completes_for_a_host_that_waits() {
+    let (mut site, _) = lose_third(NEVER);
+    site.start(3, NEVER);
     site.until("member replace m3 --peer-urls unix://localhost:23 @1 @2", 0, "");
     await_third(&site);
 }
@@ -36,7 +45,7 @@ fn member_replace_completes_for_a_host_that_waits() {
 #[test]
 fn a_newcomer_takes_the_place_that_an_operator_has_added() {
     for kind in ["--learner", ""] {
-        let (mut site, id) = lose_third();
+        let (mut site, id) = lose_third(AUTO);
         site.until(&format!("member remove {id} @1"), 0, "removed");
         let added =
             site.until(&format!("member add m3 --peer-urls unix://localhost:23 {kind} @1"), 0, "added");

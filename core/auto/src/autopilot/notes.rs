@@ -1,9 +1,9 @@
 //! Builds the notes that `etcdctl member list -w table` shows for members in an unusual state, and for hosts that wait to join.
 
-use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS};
+use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS, step::placeholder_urls};
 use crate::Config;
 use member::Member;
-use messages::members::{MemberNote, placeholder_urls};
+use messages::members::MemberNote;
 use notation::GoDuration;
 use std::time::Duration;
 use units::{MemberId, Time};
@@ -31,6 +31,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now: Ti
             parts.push(format!("unreachable for {}", seconds(seen.silent_ms(member.id))));
             if let Some(after_ms) = auto.replace_after_ms
                 && !member.is_leaving()
+                && member.peer_urls != placeholder_urls(member.id)
             {
                 parts.push(format!("replaceable after {}", seconds(after_ms)));
             }

@@ -7,6 +7,9 @@
 //! except when a cluster grows from one voter to two.
 //! `tests/models/replacement.pml` checks these rules.
 //!
+//! The removal waits for `--quorate-replace-after`, because the voter may return. It does not wait for a voter that is
+//! known to be gone: one that was permitted to leave, or at whose own address an empty host has answered.
+//!
 //! The price of this order is that a cluster of three has two voters for about a second. If the successor dies just
 //! then, the cluster stays at two until the next empty host arrives.
 
@@ -16,10 +19,9 @@ pub(super) use surplus::Surplus;
 
 use super::{
     obstacle::Obstacle,
-    step::{Step, StepKind},
+    step::{Step, StepKind, placeholder_urls},
 };
 use crate::{Auto, protocol::Host};
-use messages::members::placeholder_urls;
 use state::member::Member;
 use units::{MemberId, quorum};
 
@@ -72,9 +74,12 @@ impl Finding<'_> {
     /// True if the leader has permitted the member to leave the cluster for good, and the member has since become
     /// unreachable. The leader then need not wait for it to come back.
     fn has_left(&self, auto: &Auto) -> bool {
-        self.member.is_leaving()
-            && auto.replace_after_ms.is_some()
-            && self.unreachable_ms >= UNREACHABLE_TIMEOUTS * auto.election_ms
+        self.member.is_leaving() && self.is_unreachable(auto)
+    }
+
+    /// True if the member has been unreachable for long enough to get a successor. Always false if replacement is off.
+    fn is_unreachable(&self, auto: &Auto) -> bool {
+        auto.replace_after_ms.is_some() && self.unreachable_ms >= UNREACHABLE_TIMEOUTS * auto.election_ms
     }
 }
 
@@ -108,8 +113,18 @@ impl Findings<'_> {
         voters < self.size(auto) && (voters == 1 || self.dependable() >= quorum(voters + 1))
     }
 
-    /// The voters that were started with `auto` and have been unreachable or failing for at least `for_ms`. A failing voter
-    /// (hung disk, crash loop) may still help the quorum, so it is included only while the healthy voters are a quorum.
+    /// True if the member is unreachable, and an empty host has answered at its peer URL, in this inspection or before the
+    /// member got its placeholder URL. The member has then lost its disk or its host.
+    fn is_displaced(&self, found: &Finding<'_>, auto: &Auto) -> bool {
+        let member = found.member;
+        found.is_unreachable(auto)
+            && (member.peer_urls == placeholder_urls(member.id)
+                || self.applicants.iter().any(|host| has_address(member, host)))
+    }
+
+    /// The voters that were started with `auto`, and are known to be gone, or have been unreachable or failing for at least
+    /// `for_ms`. A failing voter (hung disk, crash loop) may still help the quorum, so it is included only while the healthy
+    /// voters are a quorum.
     fn replaceable(&self, auto: &Auto, for_ms: u64) -> impl Iterator<Item = &Finding<'_>> {
         let for_ms =
             auto.replace_after_ms.map_or(u64::MAX, |_| for_ms.max(UNREACHABLE_TIMEOUTS * auto.election_ms));
@@ -118,7 +133,8 @@ impl Findings<'_> {
         let can_spare = sound >= quorum(self.voters().count());
 
         self.voters().filter(move |found| {
-            let is_dead = found.unreachable_ms >= for_ms || found.has_left(auto);
+            let is_dead =
+                found.unreachable_ms >= for_ms || found.has_left(auto) || self.is_displaced(found, auto);
             let is_failing = can_spare && found.failing_ms >= for_ms;
             found.member.attributes.is_auto && (is_dead || is_failing)
         })

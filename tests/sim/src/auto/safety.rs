@@ -17,7 +17,7 @@ const EVIDENCE_AGE_MAX: Micros = ELECTION * 21 / 10;
 /// The least time for which a disk must hang before its member is replaced.
 const HUNG_AFTER: Micros = 10 * ELECTION;
 
-/// The least time for which a leaving member must be silent before it is replaced.
+/// The least time for which a leaving or displaced member must be silent before it is replaced.
 const LEFT_AFTER: Micros = 2 * ELECTION;
 
 /// The least time in which a member can measure `duration`, with a fast clock that it reads once per tick.
@@ -44,7 +44,7 @@ struct Contact {
     last: Micros,
     /// The end of the last silence that was long enough for a replacement.
     silence_ended: Option<Micros>,
-    /// The end of the last silence that was long enough for the replacement of a leaving member.
+    /// The end of the last silence that was long enough for the replacement of a leaving or displaced member.
     short_silence_ended: Option<Micros>,
     /// The first contact after the last lost connection.
     regained: Micros,
@@ -77,6 +77,8 @@ pub(super) struct Cluster {
     losses: BTreeMap<(MemberId, MemberId), Vec<Micros>>,
     /// The members whose removal has been in a leader's log.
     pub proposed_removals: BTreeSet<MemberId>,
+    /// The members at whose peer URLs an empty host has run.
+    pub displaced: BTreeSet<MemberId>,
 }
 
 impl Cluster {
@@ -110,7 +112,7 @@ impl Cluster {
             && (now - self.last_contact(observer, peer) >= self.replace_after || ended >= Some(since))
     }
 
-    /// Like [`Cluster::was_silent`], for a leaving peer.
+    /// Like [`Cluster::was_silent`], for a leaving or displaced peer.
     fn has_left(&self, observer: MemberId, peer: MemberId, since: Micros, now: Micros) -> bool {
         let ended = self.contacts.get(&(observer, peer)).and_then(|contact| contact.short_silence_ended);
         observer != peer
@@ -283,6 +285,7 @@ impl AutoWorld {
 
     /// Records a member's state after its turn, and checks the changes that it has proposed as the leader.
     pub(super) fn observe(&mut self, slot: usize) {
+        self.note_displaced(slot);
         let host = &self.hosts[slot];
         let (Some(member), Some(cluster)) =
             (self.env.member(slot), self.clusters.get_mut(&host.identity.cluster))
@@ -370,9 +373,10 @@ impl AutoWorld {
             if is_surplus && members.voters().all(|voter| cluster.has_caught_up(voter.id, needed, since)) {
                 return Ok(());
             }
+            let is_gone = target.is_leaving() || cluster.displaced.contains(&id);
             let has_missed = |observer| {
                 cluster.was_silent(observer, id, since, self.env.now)
-                    || target.is_leaving() && cluster.has_left(observer, id, since, self.env.now)
+                    || is_gone && cluster.has_left(observer, id, since, self.env.now)
                     || self.may_be_looping(observer, id, cluster.replace_after)
             };
             let hung_for = cluster.replace_after.max(shortest(HUNG_AFTER));

@@ -60,6 +60,10 @@ listed! {
         UnlistedSpare,
         /// An unlisted host has a trusted certificate, and replaces a lost voter.
         VerifiedHost,
+        /// A voter's host comes back empty at its peer URL, and replaces it long before `--quorate-replace-after`.
+        LostDisk,
+        /// A spare is the learner when the voter's host comes back empty, and need not wait any longer either.
+        LostDiskBesideSpare,
     }
 }
 
@@ -105,6 +109,8 @@ impl AutoWorld {
             Scenario::Strangers => self.strangers_apply(),
             Scenario::UnlistedSpare => self.spare_leaves_list(),
             Scenario::VerifiedHost => self.verified_host_applies(),
+            Scenario::LostDisk => self.disk_is_lost(0),
+            Scenario::LostDiskBesideSpare => self.disk_is_lost(1),
         };
         self.check(result);
     }

@@ -25,6 +25,7 @@ fn urls(number: u64) -> Vec<String> {
 /// ten seconds, F current but in a long crash loop, f learner with a disk that has hung for long.
 /// G is a current Go voter, and B a current voter with the size 5. u and v are a learner and a voter that an operator has added
 /// long ago, and never started. The first member leads. One applicant waits at the address of `applicant`.
+/// p is silent for ten seconds and has a placeholder URL; P has one too, but is current.
 /// X is a leaving voter that is current, x one that is silent for ten seconds; K and k are such learners.
 pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_>) -> R) -> R {
     let member = |(id, kind): (u64, char)| {
@@ -33,7 +34,8 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
         let name = if "uv".contains(kind) { String::new() } else { format!("m{id}") };
         let attributes =
             Attributes { name, is_auto: !"gGuv".contains(kind), stop_reservation, ..Attributes::default() };
-        Member { id: MemberId(id), peer_urls: urls(id), is_learner: "LlfuKk".contains(kind), attributes }
+        let peer_urls = if "pP".contains(kind) { placeholder_urls(MemberId(id)) } else { urls(id) };
+        Member { id: MemberId(id), peer_urls, is_learner: "LlfuKk".contains(kind), attributes }
     };
     let members: Vec<Member> = (1..).zip(cluster.chars()).map(member).collect();
     let members = members.iter().zip(cluster.chars()).map(|(member, kind)| Finding {
@@ -48,7 +50,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
             _ => kind.is_uppercase().then_some(1),
         },
         unreachable_ms: match kind {
-            's' | 'x' | 'k' => 10_000,
+            's' | 'p' | 'x' | 'k' => 10_000,
             'd' | 'g' | 'u' | 'v' => 300_000,
             _ => 0,
         },
@@ -78,6 +80,13 @@ fn repairs() {
         ("VVs", 3, 2, "m2 is behind or has fallen silent; its place"),
         ("VVg", 3, 9, "m3 is not known to run under auto"),
         ("VVsL", 3, 9, "m4 is joining first"),
+        ("VVp", 3, 3, "Admit new"),
+        ("VVpl", 3, 9, "m4 is joining first"),
+        ("VVpL", 3, 9, "Remove m3"),
+        ("VVPL", 3, 9, "m4 is joining first"),
+        ("VVsL", 3, 3, "Remove m3"),
+        ("VVsL", 3, 2, "m4 is joining first"),
+        ("VVgL", 3, 3, "m4 is joining first"),
         ("VVdl", 3, 9, "m4 is joining first"),
         ("VVgL", 3, 9, "m4 is joining first"),
         ("VVdL", 3, 9, "Remove m3"),
@@ -139,9 +148,9 @@ fn possibly_damaged_data_is_not_copied() {
 fn without_replacement_a_cluster_still_grows() {
     let never = Auto { replace_after_ms: None, ..auto(3) };
     let next = |cluster| {
-        inspect(cluster, 9, |findings| findings.next_repair(&never, None).ok().map(|step| step.kind))
+        inspect(cluster, 3, |findings| findings.next_repair(&never, None).ok().map(|step| step.kind))
     };
-    assert_eq!(["VVd", "VVdL", "VV"].map(next), [None, None, Some(StepKind::Admit)]);
+    assert_eq!(["VVd", "VVdL", "VVpL", "VV"].map(next), [None, None, None, Some(StepKind::Admit)]);
 }
 
 #[test]

@@ -128,7 +128,7 @@ pub const ROWS: &[Row] = &[
         all hosts.").unit("URL"),
     row("quorate-peers-file", Kind::Text, "", Quorate, "With auto: a file that lists the hosts, as URL or name=URL.").unit("path"),
     row("quorate-peers-command", Kind::Text, "", Quorate, "With auto: a shell command that prints the hosts, as URL or name=URL."),
-    row("quorate-replace-after", Kind::Duration, "5m", Quorate, "With auto: how long a member must be unreachable before it is replaced; 0 for never.").unit("duration"),
+    row("quorate-replace-after", Kind::Duration, "5m", Quorate, "With auto: how long a member must be unreachable before it is replaced, unless an empty host has its peer URL; 0 for never.").unit("duration"),
     row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long no other member may stop after `quorate \
         member stoppable` has succeeded, unless the stopped member returns sooner.").unit("duration"),
     row("quorate-stop-wait", Kind::Duration, "0s", Quorate, "After SIGTERM or SIGINT, keep serving for up to this long, until the member is safe to stop. A second signal ends the wait.").unit("duration"),
