@@ -1,7 +1,7 @@
 //! `etcdctl`: etcd's command-line client.
 //!
 //! The `cobra` crate resolves the arguments against [`cli::table`]. Global flags and environment variables configure a
-//! [`session::Session`], the command makes its calls through the `client` crate, and [`print`] renders the response in
+//! [`session::Session`], the command makes its calls through the `client` crate, and [`mod@print`] renders the response in
 //! one of five formats. Commands, output, errors and exit codes are Go etcdctl's.
 //!
 //! To add a flag or command, add a row to [`cli::table`] and implement its action in [`command`].

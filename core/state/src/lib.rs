@@ -51,7 +51,7 @@ pub use status::status;
 pub use unreadable::{JsonError, Unreadable};
 pub use version::Version;
 
-/// The reason why a request is rejected. [`status`] maps it to the gRPC code and etcd's text.
+/// The reason why a request is rejected. [`status()`] maps it to the gRPC code and etcd's text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reject {
     Compacted,

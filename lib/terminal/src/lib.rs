@@ -1,7 +1,7 @@
 //! Output for people and scripts: text that cannot steer a terminal, colours, columns and progress.
 //!
-//! Keys, values, names and a server's messages come from other people. Each must pass through [`name`], [`line`],
-//! [`argument`] or [`json`] before it is printed.
+//! Keys, values, names and a server's messages come from other people. Each must pass through [`name`], [`line()`],
+//! [`argument`] or [`json()`] before it is printed.
 
 mod colour;
 mod columns;

@@ -50,7 +50,7 @@ pub static GLOBAL: [Flag; 22] = [
 /// Prints the global flags. `commands` names the commands that take them.
 ///
 /// # Errors
-/// See [`exit::write_out`].
+/// See [`cobra::exit::write_out`].
 pub fn options(commands: &str) -> Outcome {
     let usages = help::flag_usages(&GLOBAL, "etcdctl");
     write_line(&format!("The following options can be passed to {commands}:\n\n{usages}"))

@@ -1,6 +1,6 @@
 //! Writes log lines to standard error in zap's JSON format, as etcd's tools do.
 //!
-//! The log level applies only to lines from the `log` facade; [`line`] always writes.
+//! The log level applies only to lines from the `log` facade; [`line()`] always writes.
 
 use std::io::Write as _;
 

@@ -94,7 +94,7 @@ pub fn history(state: &mut State, from: i64) -> Result<Changes, mvcc::Error> {
     stored(state, from)
 }
 
-/// Like [`history`], but also returns the older versions that a compaction has left.
+/// Like [`history()`], but also returns the older versions that a compaction has left.
 pub fn stored(state: &mut State, mut from: i64) -> Result<Changes, mvcc::Error> {
     let view = state.view();
     let end = state.revision() + 1;

@@ -1,6 +1,6 @@
 //! Returns the keys of a prefix to an earlier state, which comes from the cluster's history or from a backup.
 //!
-//! [`plan`] and [`apply`] each compare that state with the cluster at one revision, key by key, so their memory does not
+//! [`plan()`] and [`apply()`] each compare that state with the cluster at one revision, key by key, so their memory does not
 //! grow with the number of keys. Only names are kept: of Kubernetes' objects and their owners, and of the keys that
 //! [`Undo::keeps_later`] protects.
 //!
