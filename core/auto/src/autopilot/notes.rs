@@ -31,6 +31,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now: Ti
             parts.push(format!("unreachable for {}", seconds(seen.silent_ms(member.id))));
             if let Some(after_ms) = auto.replace_after_ms
                 && !member.is_leaving()
+                && member.peer_urls != placeholder_urls(member.id)
             {
                 parts.push(format!("replaceable after {}", seconds(after_ms)));
             }
