@@ -9,6 +9,7 @@
 //! | Does that other process have another cluster token? | [`clones`], [`verdict`] | exits | stays |
 //! | Has it moved, while its cluster runs with another cluster token? | [`copies`] | exits | stays |
 //! | Has it bootstrapped alone, while a member of its earlier cluster still runs? | [`unknown_callers`] | exits | stays |
+//! | Has it just bootstrapped, while a peer knows it from an earlier run? | [`prior_run`] | starts over as a member without data | has only the bootstrap, and is deleted |
 //! | Was it restored, while its cluster went on? | [`prior_run`] | exits | stays |
 //! | Was it restored with other keys than a majority? | [`crate::restored`] | exits | stays |
 //! | Has the cluster removed it? | `auto`: `host_poller` | under `auto`, joins again, unless its data is just restored; otherwise exits | is set aside if it joins again |
@@ -37,8 +38,7 @@ use units::Time;
 use unknown_callers::UnknownCallers;
 
 /// The checks, run for the whole life of the process, that this process is the real member and that its cluster is the
-/// real cluster. The check for a freshly restored member ([`PriorRunCheck`]) is not here: it belongs to the module
-/// `restored`, and ends earlier.
+/// real cluster. [`PriorRunCheck`] is not here, because it ends earlier.
 #[derive(Debug)]
 pub struct Identity {
     pub clones: CloneCheck,

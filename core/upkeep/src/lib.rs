@@ -32,7 +32,7 @@ use call::{HttpRequest, HttpResponse, http, peer};
 use data_dir::Progress;
 use go_checks::GoChecks;
 use hash_checks::{corruption::CorruptionCheck, self_check::SelfCheck};
-use identity::{Identity, Verdict};
+use identity::{Identity, PriorRunCheck, Verdict};
 use late_leader::LateLeader;
 use member::{Fault, InternalRequester, Member};
 use messages::{apply_checks::Choice, process::Status};
@@ -99,6 +99,10 @@ pub struct Upkeep {
     hashes: Option<SelfCheck>,
     /// Set after a restore from a backup, until a majority of the voters is known to have the same data.
     restored: Option<RestoreCheck>,
+    /// Set after a bootstrap or a restore, until the member has logged an entry of a leader.
+    prior_run: Option<PriorRunCheck>,
+    /// True once a peer has known a member that has just bootstrapped from an earlier run.
+    has_run_before: bool,
     stale_watches: StaleWatches,
     /// Set while this member repairs its corrupt files. The hash checks, the scrub and leadership transfers pause meanwhile.
     repair: Option<Repair>,
@@ -119,6 +123,7 @@ impl Upkeep {
         let mut out = Outputs::default();
         let mut findings = config.findings;
         let repair = findings.repair.take().map(|plan| Repair::begin(plan, member, now, &mut out));
+        let restored = if repair.is_none() { RestoreCheck::start(member, now) } else { None };
 
         Upkeep {
             identity: Identity::new(&config.process, &findings, member, now),
@@ -127,7 +132,10 @@ impl Upkeep {
             corruption: CorruptionCheck::new(config.corruption_checks, member, now),
             hashes: config.hash_check_ms.map(|interval_ms| SelfCheck::new(interval_ms, findings.is_outvoted)),
             stale_watches: StaleWatches::new(now + findings.cancels_watches_ms),
-            restored: if repair.is_none() { RestoreCheck::start(member, now) } else { None },
+            prior_run: (findings.has_just_bootstrapped || member.is_as_restored())
+                .then(PriorRunCheck::default),
+            has_run_before: false,
+            restored,
             repair,
             support: Support::default(),
             needs_restart: false,
@@ -146,10 +154,30 @@ impl Upkeep {
     pub fn after_apply(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.corruption.take_read(cx, &mut self.out);
         self.stale_watches.advance(cx);
+        if self.prior_run.is_some() {
+            self.check_prior_run(cx)?;
+        }
         if let Some(restored) = &mut self.restored
             && restored.advance(cx, &mut self.out)?
         {
             self.restored = None;
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn check_prior_run(&mut self, cx: &Context<'_>) -> Result<(), Fault> {
+        let Some(check) = &mut self.prior_run else { return Ok(()) };
+        match check.knowing_peers(cx.member) {
+            // The operator has chosen the restored data, so the running cluster must not overwrite it.
+            Some(peers) if self.restored.is_some() => return Err(Fault::RestoredBesideOthers { peers }),
+            Some(peers) if !self.has_run_before => {
+                log::error!(peers, see = "docs/recovery.md"; "a running cluster counts on this member, which has none of its data");
+                self.has_run_before = true;
+            }
+            Some(_) => {}
+            None if cx.member.has_logged_leader_entry() => self.prior_run = None,
+            None => check.advance(cx, &mut self.out),
         }
         Ok(())
     }
@@ -203,7 +231,10 @@ impl Upkeep {
 
     /// False while the member's data may be wrong. The member then accepts no clients.
     pub fn may_serve(&self) -> bool {
-        self.restored.is_none() && self.repair.is_none() && self.identity.unknown_callers.may_serve()
+        self.prior_run.is_none()
+            && self.restored.is_none()
+            && self.repair.is_none()
+            && self.identity.unknown_callers.may_serve()
     }
 
     /// The repair of this member's corrupt files, if one is in progress.
@@ -225,11 +256,14 @@ impl Upkeep {
     }
 
     /// Returns false if this incoming raft message must be dropped. That can happen only while the member is repairing
-    /// corrupt files, or has just been restored from a backup.
+    /// corrupt files, or has just bootstrapped or been restored from a backup.
     #[inline]
     pub fn passes(&mut self, message: &Message, member: &Member, now: Time) -> bool {
+        if let Some(check) = self.prior_run.as_mut().filter(|check| !check.accepts_from(message.sender())) {
+            check.report_wait(message.sender(), member, now);
+            return false;
+        }
         self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now))
-            && self.restored.as_ref().is_none_or(|restored| restored.accepts_from(message.sender(), member))
     }
 
     /// Fails if an incoming raft message has shown that the local log lacks entries that this member has acknowledged, or
@@ -279,7 +313,7 @@ impl Upkeep {
     /// original cluster, which has the same cluster ID, still runs.
     #[inline]
     pub fn is_stray(&self) -> bool {
-        self.identity.unknown_callers.is_stray()
+        self.has_run_before || self.identity.unknown_callers.is_stray()
     }
 
     /// Records a request on the peer port from a process that is not a member. `is_foreign` is true if the sender's
@@ -355,6 +389,9 @@ impl Upkeep {
         }
         if let Some(hashes) = &mut self.hashes {
             hashes.on_response(token, response);
+        }
+        if let Some(check) = &mut self.prior_run {
+            check.on_response(token, response, cx.member);
         }
         if let Some(restored) = &mut self.restored {
             restored.on_response(token, response, cx);

@@ -2,7 +2,7 @@
 //!
 //! A restore derives the IDs from the flags, and writes a log that ends in a snapshot of term 1. Raft therefore cannot
 //! tell apart members that were restored from different backups. Nor does raft notice a running cluster with the same
-//! IDs that was not restored. [`PriorRunCheck`] detects such a cluster before the member accepts any message from it.
+//! IDs that was not restored. [`crate::identity::PriorRunCheck`] detects such a cluster before the member accepts any message from it.
 //!
 //! Once that check has passed, the member takes part in raft, because only applying the log shows a difference. It writes no
 //! snapshot of its own meanwhile, so a restart repeats the comparison. If a majority differs, it exits, and keeps its data.
@@ -14,7 +14,6 @@
 use crate::{
     Context, Outputs, Response,
     hash_checks::peer_hashes::{self, RequestOptions},
-    identity::PriorRunCheck,
     members,
     poll::Poll,
     status,
@@ -209,7 +208,6 @@ pub struct RestoreCheck {
     peers: BTreeMap<MemberId, Peer>,
     local: Local,
     caught_up: Option<CaughtUp>,
-    prior_run: PriorRunCheck,
     next_report_at: Time,
 }
 
@@ -228,16 +226,8 @@ impl RestoreCheck {
         Some(RestoreCheck { next_report_at, ..RestoreCheck::default() })
     }
 
-    /// Returns false if raft messages from this peer must be dropped, because it may belong to a cluster that was not restored.
-    pub fn accepts_from(&self, id: MemberId, member: &Member) -> bool {
-        !member.is_as_restored() || self.prior_run.accepts_from(id, member)
-    }
-
     /// Call this in every iteration of the server loop, after entries were applied. Returns true once the member may serve.
     pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
-        if cx.member.is_as_restored() {
-            self.prior_run.advance(cx, out)?;
-        }
         if cx.now >= self.next_report_at {
             self.next_report_at = cx.now + REPORT_TIMEOUTS * cx.member.settings().election_ms;
             self.report(cx.member);
@@ -288,8 +278,6 @@ impl RestoreCheck {
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
-        self.prior_run.on_response(token, response, cx.member);
-
         let next_ask_at = self.next_attempt_at(cx);
         let reads_before = self.local.reads_begun;
         for peer in self.peers.values_mut() {

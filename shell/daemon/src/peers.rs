@@ -12,7 +12,6 @@ use peer::{Dialer, Event, Image, Listener, Mode, Request, RequestId, Socket, Tra
 use proto::raftpb::{Message, MessageType};
 use server::PeerEvent;
 use startup::{
-    Remote,
     discovery::source::{Found, Lookups},
     settings,
 };

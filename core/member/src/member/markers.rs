@@ -94,6 +94,12 @@ impl Member {
         self.markers.forced = true;
     }
 
+    /// False while the durable log ends with the entries of a bootstrap or a restore, which the member has written itself.
+    pub fn has_logged_leader_entry(&self) -> bool {
+        let node = self.consensus.node();
+        node.term_of(node.persisted_index()) != Some(messages::log::EntryId::FIRST.term)
+    }
+
     /// True while the member runs on data restored from a backup, and has not yet written any entry from a leader to its WAL.
     pub fn is_as_restored(&self) -> bool {
         let node = self.consensus.node();

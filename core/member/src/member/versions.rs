@@ -99,10 +99,10 @@ impl Member {
             }
         }
 
-        // A member restored from a backup publishes its client URLs only after it has logged an entry from a leader. Until
-        // then, a peer that already lists those URLs must have data that is not from the same restore.
+        // After a bootstrap or a restore, a member publishes its client URLs only once it has logged an entry of a leader.
+        // Until then, a peer that already lists those URLs knows the member from an earlier run.
         let is_publish_due = !self.versions.published && self.now >= self.versions.publish_again_at;
-        if is_publish_due && !self.is_as_restored() {
+        if is_publish_due && self.has_logged_leader_entry() {
             match self.speaks_v2() {
                 Some(v2) => self.publish(v2),
                 None => self.ask_versions(out),

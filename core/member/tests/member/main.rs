@@ -159,10 +159,9 @@ impl World {
             name: (*name).into(),
             peer_urls: vec![format!("http://{name}.example:2380")],
         };
-        let new = || {
-            let members = names.iter().map(initial).collect();
-            Ok(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: names[place].into(), members }))
-        };
+        let members = names.iter().map(initial).collect();
+        let new =
+            Some(Bootstrap::NewCluster(NewCluster { token: "t".into(), name: names[place].into(), members }));
         let opened = open(&DataDir::new(&disk, &layout), options, state::Options::default(), new)?;
         // Use distinct odd seeds, because the generator sets the lowest bit. Equal seeds would give equal election
         // timeouts, which split every vote.

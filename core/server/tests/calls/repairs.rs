@@ -147,7 +147,7 @@ fn a_damaged_member_waits_for_its_peers_without_starting_again() {
 #[test]
 fn a_damaged_member_that_was_removed_exits() {
     let mut hosts = intact("abc");
-    let id = open(&founded("abc"), &options()).unwrap().0.member_id;
+    let id = open(&founded("abc"), flags(), 0).unwrap().opened.member_id;
     hosts.call(0, "MemberRemove", &proto::etcdserverpb::MemberRemoveRequest { id: id.0 });
     hosts.until(|all| all[0].member().state().members().is_removed(id));
     with_damaged(hosts, "abc", Part::Log).until(|all| matches!(all[2].end, Some(Ok(Exit::Removed))));

@@ -124,7 +124,7 @@ fn with_authentication_only_root_gets_the_directories() {
 
 #[test]
 fn a_member_under_repair_serves_only_the_routes_that_need_none_of_its_data() {
-    let mut hosts = with_damaged(Hosts::default(), "abc", member::Part::Log);
+    let mut hosts = with_damaged(Hosts::default(), "abc", data_dir::Part::Log);
     let served = [messages::process::PATH, messages::process::SIGHTING_PATH, upkeep::repair::PATH];
     for (route, port) in routes_by_port() {
         let response = send(&mut hosts.all[0].server, route, port, route.method, CALLERS[0]);

@@ -116,13 +116,13 @@ fn only_a_founder_that_others_can_reach_waits_for_callers() {
 #[test]
 fn data_that_was_forced_is_never_a_stray() {
     let mut hosts = cluster_without_founder();
-    let empty = start_empty(&mut hosts, |config| config.upkeep.process.was_forced = true);
+    let empty = start_empty(&mut hosts, |config| config.upkeep.findings.was_forced = true);
     expect_only_alert(&mut hosts, empty);
 }
 
 #[test]
 fn a_former_stray_is_judged_again_before_it_serves() {
-    let was_stray = |config: &mut Config| config.upkeep.process.was_stray = true;
+    let was_stray = |config: &mut Config| config.upkeep.findings.was_stray = true;
     let mut hosts = cluster_without_founder();
     hosts.pass_seconds(3);
     let first = start_empty(&mut hosts, was_stray);

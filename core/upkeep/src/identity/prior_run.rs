@@ -1,67 +1,95 @@
-//! Keeps a restored member from joining a cluster with the same IDs that has kept running, and was not restored.
+//! Keeps a member that has just bootstrapped, or was just restored, from joining a cluster that knows it from an earlier run.
 //!
-//! A restore registers its members without client URLs. So a peer that lists client URLs for this member belongs to a
-//! cluster in which this member ran before the restore. The member accepts raft messages only from peers whose member
-//! list, which Go etcd serves too, has none. An earlier run that never published its URLs passes this check;
-//! [`crate::Upkeep::check_log`] detects that case.
+//! The flags give such a member the IDs that it had before, but it has forgotten its votes and the entries that it acknowledged.
+//! It publishes its client URLs only after it has logged an entry of a leader. So until then, a peer whose member list has client
+//! URLs for it belongs to the cluster of an earlier run. The member accepts raft messages only from peers whose list, which Go etcd
+//! serves too, has none. An earlier run that never published its URLs passes this check; [`crate::Upkeep::check_log`] detects that.
 //!
-//! The operator has chosen the restored data, so the running cluster must not overwrite it. Each start checks the peers again.
+//! Each start checks the peers again, for as long as the log has no entry of a leader.
 
-use crate::{Context, Outputs, Response, members, status};
-use member::{Fault, Member};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::{Context, Outputs, Response, members, poll::Poll, status};
+use call::peer;
+use member::Member;
+use std::collections::BTreeSet;
 use units::{MemberId, Time};
+
+/// Milliseconds between two requests to a peer that has not answered. The first election of a cluster waits for these answers.
+const RETRY_MS: u64 = 50;
+/// Maximum number of members that are remembered from the peers' lists. No cluster has so many.
+const ADDED_MAX: usize = 64;
+const REPORT_INTERVAL_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub struct PriorRunCheck {
-    /// The peers whose member list is awaited, by the token of the request.
-    pending: BTreeMap<u64, MemberId>,
-    next_ask_at: Time,
-    /// The peers whose member list has this restored member without client URLs. That shows that it has never run in
-    /// their cluster.
-    unused_at: BTreeSet<MemberId>,
-    /// The peers whose member list has this restored member with client URLs. That shows that it ran in their cluster
-    /// before the restore, so their cluster was not restored.
-    used_at: BTreeSet<MemberId>,
+    asked: Poll<MemberId>,
+    next_retry_at: Time,
+    /// When the peers that have answered are asked again. A peer may learn of the earlier run as it catches up.
+    next_refresh_at: Time,
+    next_report_at: Option<Time>,
+    /// The peers that list this member without client URLs.
+    trusted: BTreeSet<MemberId>,
+    /// The members on those peers' lists that were added after the bootstrap, and that this member therefore cannot ask.
+    added: BTreeSet<MemberId>,
+    /// The peers that list this member with client URLs.
+    knowing: BTreeSet<MemberId>,
 }
 
 impl PriorRunCheck {
-    /// True if this restored member may receive raft messages from peer `id`, because the peer's member list shows that
-    /// this member has never run in the peer's cluster. A peer that was added after the restore is not in the local
-    /// membership and cannot be asked, so it is accepted once any other peer is.
-    pub fn accepts_from(&self, id: MemberId, member: &Member) -> bool {
-        self.unused_at.contains(&id)
-            || !self.unused_at.is_empty() && member.state().members().get(id).is_none()
+    /// True if this member may receive raft messages from peer `id`.
+    pub fn accepts_from(&self, id: MemberId) -> bool {
+        self.knowing.is_empty() && (self.trusted.contains(&id) || self.added.contains(&id))
     }
 
-    pub fn advance(&mut self, cx: &Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
-        if !self.used_at.is_empty() {
-            return Err(Fault::RestoredBesideOthers {
-                peers: members::names(self.used_at.clone(), cx.member),
-            });
+    /// The names of the peers that know this member from an earlier run, if there are any.
+    pub fn knowing_peers(&self, member: &Member) -> Option<String> {
+        (!self.knowing.is_empty()).then(|| members::names(self.knowing.clone(), member))
+    }
+
+    pub fn advance(&mut self, cx: &Context<'_>, out: &mut Outputs) {
+        if cx.now < self.next_retry_at || cx.member.state().members().is_empty() {
+            return;
+        }
+        self.next_retry_at = cx.now + RETRY_MS;
+
+        let member::Settings { election_ms, request_timeout_ms, .. } = *cx.member.settings();
+        let refreshes = cx.now >= self.next_refresh_at;
+        if refreshes {
+            self.next_refresh_at = cx.now + election_ms;
         }
 
-        let member::Settings { member_id, election_ms, request_timeout_ms, .. } = *cx.member.settings();
-        if cx.now < self.next_ask_at {
-            return Ok(());
-        }
-        self.next_ask_at = cx.now + election_ms / 10;
-
-        for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
-            if !self.unused_at.contains(&peer.id) && self.pending.values().all(|id| *id != peer.id) {
+        for peer in members::peers(cx.member).filter(|peer| refreshes || !self.trusted.contains(&peer.id)) {
+            if self.asked.awaited().all(|id| *id != peer.id) {
                 let token = status::get(&peer.peer_urls, members::MEMBERS_PATH, request_timeout_ms, cx, out);
-                self.pending.insert(token, peer.id);
+                self.asked.add(peer.id, token);
             }
         }
-        Ok(())
+    }
+
+    /// Call this when a message of `sender` was dropped. Logs that if it keeps happening.
+    pub fn report_wait(&mut self, sender: MemberId, member: &Member, now: Time) {
+        let due_at = self.next_report_at.get_or_insert(now + member.settings().request_timeout_ms);
+        if now >= *due_at {
+            *due_at = now + REPORT_INTERVAL_MS;
+            log::warn!(
+                peer = members::names([sender], member), see = "docs/errors.md";
+                "waiting for the member list of a peer; this member ignores its messages until then"
+            );
+        }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, member: &Member) {
-        let Some(peer) = self.pending.remove(&token) else { return };
+        let Some(peer) = self.asked.take(token) else { return };
         let member::Settings { cluster_id, member_id, .. } = *member.settings();
-        if let Some(own) = members::listed(response, cluster_id, member_id) {
-            let peers = if own.client_urls.is_empty() { &mut self.unused_at } else { &mut self.used_at };
-            peers.insert(peer);
+        let Some(own) = members::listed(response, cluster_id, member_id) else { return };
+
+        if own.client_urls.is_empty() {
+            self.trusted.insert(peer);
+            let listed: Vec<peer::Member> = status::parse(response).unwrap_or_default();
+            let added =
+                listed.iter().map(|it| it.id).filter(|id| member.state().members().get(*id).is_none());
+            self.added.extend(added.take(ADDED_MAX.saturating_sub(self.added.len())));
+        } else {
+            self.knowing.insert(peer);
         }
     }
 }

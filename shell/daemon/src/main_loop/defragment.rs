@@ -44,7 +44,6 @@ mod tests {
     use data_dir::DataDir;
     use disk::{Disk, sim::SimDisk};
     use member::restart::{Bootstrap, open};
-    use startup::settings;
     use std::sync::Arc;
     use units::MemberId;
 

@@ -2,11 +2,11 @@
 
 use data_dir::{Layout, Marker, switch};
 use disk::{Disk, RealDisk, error::failed};
-use member::restart::recover::{self, Error, Prepared, Recovered};
+use member::restart::recover::{Error, Prepared, Recovered};
 use platform::filter::CHOWN;
 use proto::etcdserverpb::Metadata;
 use std::os::unix::fs::{MetadataExt, chown, lchown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io, thread};
 use terminal::argument;

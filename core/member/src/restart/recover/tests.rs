@@ -56,7 +56,7 @@ fn recover(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Recovered, Error> {
 }
 
 fn former_ids(disk: &dyn Disk) -> Option<String> {
-    switch::read(&*disk.open(Path::new("/d/member/recovered-from"), OpenMode::Read).ok()?).ok()
+    String::from_utf8(disk::small_file::read(disk, Path::new("/d/member/recovered-from")).ok()??).ok()
 }
 
 /// Starts the member, and repeats the recovery if it has the old data. Then checks the new data and the data set aside.
@@ -212,7 +212,7 @@ fn a_bad_sector_in_the_old_files_does_not_block_a_restore() {
     restore(&disk, &from, &to);
     let segment = switch::segments(&*disk, &to.wal_dir).unwrap().remove(0);
     sim.make_unreadable(&to.wal_dir.join(&segment), 5000).unwrap();
-    restart::checks_note::write(&*disk, &to, Choice::default()).unwrap();
+    DataDir::new(&disk, &to).write_apply_checks(Choice::default()).unwrap();
     sim.make_unreadable(Path::new("/new/member/apply-checks.json"), 0).unwrap();
 
     let new = restore(&disk, &from, &to);
@@ -223,8 +223,9 @@ fn a_bad_sector_in_the_old_files_does_not_block_a_restore() {
 #[test]
 fn a_restore_removes_the_scratch_database_of_a_repair() {
     let (_, disk, layout) = survivor("member/wal");
-    let ids = restart::damaged::salvage(&*disk, &layout).ids.unwrap();
-    drop(restart::damaged::open_without_data(&disk, &layout, Default::default(), ids).unwrap());
+    let dir = DataDir::new(&disk, &layout);
+    let ids = dir.inspect(0).unwrap().ids.unwrap();
+    drop(restart::damaged::open_without_data(&dir, Default::default(), ids).unwrap());
     let scratch = Path::new("/d/member/stand-in");
     assert!(disk.exists(scratch).unwrap());
 
@@ -269,7 +270,7 @@ fn a_request_that_only_an_older_go_accepts_is_counted() {
     assert_eq!(read_member(&disk, &layout).unwrap().disputed, 1);
 
     for (checks, refused) in [(ApplyChecks::All, 1), (ApplyChecks::AnyGrant, 0)] {
-        restart::checks_note::write(&*disk, &layout, Choice { checks, ..Choice::default() }).unwrap();
+        DataDir::new(&disk, &layout).write_apply_checks(Choice { checks, ..Choice::default() }).unwrap();
         assert_eq!(read_member(&disk, &layout).unwrap().disputed, refused);
     }
 
