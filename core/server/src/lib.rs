@@ -23,6 +23,7 @@ mod peer_requests;
 mod root_password;
 mod server;
 mod shutdown;
+mod standing;
 mod timers;
 
 pub use config::Config;
@@ -33,3 +34,4 @@ pub use root_password::RootPassword;
 pub use server::{
     Driver, Port, ROUTES, RaftOnly, Route, RouteReply, RouteRequest, Server, verdict_response, versions,
 };
+pub use standing::Standing;

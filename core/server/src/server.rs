@@ -3,9 +3,9 @@
 mod driver;
 mod inputs;
 mod outputs;
-mod refusal;
 mod routes;
 mod snapshots;
+mod standing;
 
 pub use driver::{Driver, RaftOnly};
 pub use inputs::versions;
@@ -18,6 +18,7 @@ use crate::{
     peer_requests::PeerRequests,
     root_password::RootSetup,
     shutdown::Shutdown,
+    standing::{Rights, Standing},
     timers::Timers,
 };
 use api::{Api, Context};
@@ -35,7 +36,7 @@ use member::{
 use messages::{members::MemberNote, stoppable::StopAction};
 use state::State;
 use units::{MemberId, Time};
-use upkeep::Upkeep;
+use upkeep::{Upkeep, repair::Repair};
 
 /// Milliseconds between two checks of the memory budget while work waits for memory. The main loop must poll, because
 /// other threads release that memory.
@@ -52,6 +53,11 @@ pub struct Server {
     requests: PeerRequests,
     autopilot: Autopilot,
     upkeep: Upkeep,
+    standing: Standing,
+    /// The row of `standing` in the table of rights.
+    rights: Rights,
+    /// True if the member has had no leader since it learned that another cluster continues its data.
+    is_stale: bool,
     /// The task that creates the user `root` and enables authentication at startup. No client is served while this is `Some`.
     root_setup: Option<Box<RootSetup>>,
     /// True once the driver has been told to accept clients.
@@ -88,15 +94,12 @@ impl Server {
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
 
         let upkeep = Upkeep::new(config.upkeep, &mut member, now);
-        if is_only_voter && !upkeep.is_suspended(&member) {
-            member.campaign_once_applied();
-        }
         if config.autopilot.auto.is_some() {
             member.publish_as_auto();
         }
         let autopilot = Autopilot::new(config.autopilot, &mut member, now);
 
-        Ok(Server {
+        let mut server = Server {
             member,
             api: Api::new(config.api, config.budget, unix_ms ^ id.0, config.hash_secret),
             out: Outputs::default(),
@@ -108,11 +111,19 @@ impl Server {
             has_more_results: false,
             autopilot,
             upkeep,
+            standing: Standing::Joining,
+            rights: Standing::Joining.rights(),
+            is_stale: false,
             root_setup: config.root_password.map(|password| Box::new(RootSetup::new(password))),
             is_serving: false,
             departure: None,
             shutdown: None,
-        })
+        };
+        server.update_standing();
+        if is_only_voter && server.rights.runs_raft {
+            server.member.campaign_once_applied();
+        }
+        Ok(server)
     }
 
     /// Runs one iteration of the main loop: takes the driver's inputs, does a bounded amount of work, and passes the
@@ -175,12 +186,9 @@ impl Server {
 
     /// Asks the cluster for permission to stop this member, and returns true once the member may stop. Call this before
     /// each iteration of the main loop until it returns true, then call [`Server::shut_down`]. A member may stop at once
-    /// if it is repairing corrupt data, or has suspended raft because another process may have its ID: it then has no
-    /// vote that a quorum could need.
+    /// if it has no vote that a quorum could need.
     pub fn request_stop(&mut self) -> bool {
-        self.upkeep.is_suspended(&self.member)
-            || self.upkeep.repair().is_some()
-            || self.autopilot.request_stop(self.now)
+        !(self.rights.votes && self.rights.has_data) || self.autopilot.request_stop(self.now)
     }
 
     /// Starts a graceful shutdown. A later call of [`Server::turn`] returns [`Exit::ShutDown`] when it is complete.
@@ -220,17 +228,6 @@ impl Server {
     /// see [`Autopilot::keep_cluster`]. The decision is on disk before the responses of this main loop iteration are sent.
     pub fn keep_cluster(&mut self) -> Result<Vec<u64>, KeepRefusal> {
         self.autopilot.keep_cluster(&self.member)
-    }
-
-    /// True while the member serves no client, because it was started with a root password and authentication is not enabled yet.
-    pub fn awaits_authentication(&self) -> bool {
-        self.root_setup.is_some()
-    }
-
-    /// True if the member's data is known to belong to its cluster, and the member has applied the log entry with which
-    /// it published its name and client URLs at startup.
-    fn has_joined(&self) -> bool {
-        self.member.is_published() && self.upkeep.may_serve() && !self.upkeep.is_suspended(&self.member)
     }
 
     pub fn autopilot(&self) -> &Autopilot {
@@ -300,13 +297,11 @@ impl Server {
         }
         self.read_wall_clock(driver);
 
-        // While another process may be running with this member's ID, tick neither raft nor the membership management
-        // (autopilot).
-        if self.upkeep.is_suspended(&self.member) {
+        if !self.rights.runs_raft {
             if self.upkeep.is_clone() {
                 self.departure.get_or_insert(Departure { at: now, reason: Rejoin::Cloned });
             }
-            return self.with_upkeep(Upkeep::tick);
+            return self.tick_upkeep();
         }
 
         for _ in 0..ticks {
@@ -314,13 +309,11 @@ impl Server {
         }
         self.with_api(Api::tick);
 
-        // A member that is repairing corrupt data runs on an empty log or database. Return before the autopilot's tick,
-        // which must not base membership changes on that state.
-        if let Some(repair) = self.upkeep.repair() {
-            if repair.is_removed() {
+        if !self.rights.has_data {
+            if self.upkeep.repair().is_some_and(Repair::is_removed) {
                 self.departure.get_or_insert(Departure { at: now, reason: Rejoin::Removed });
             }
-            return self.with_upkeep(Upkeep::tick);
+            return self.tick_upkeep();
         }
 
         let has_leader = self.member.consensus().status().leader != MemberId::NONE;
@@ -338,12 +331,13 @@ impl Server {
         if let Some(reason) = self.autopilot.tick(&mut self.member, connected, now) {
             self.departure.get_or_insert(Departure { at: now, reason });
         }
-        self.with_upkeep(Upkeep::tick)?;
-        self.update_refusal();
+        self.is_stale = (self.is_stale || self.autopilot.knows_successor())
+            && !self.autopilot.has_live_leader(&self.member);
+        self.tick_upkeep()?;
 
         // Tick the task that sets the root password only after the API's tick above. The API drops queued proposals that
         // no client waits for, which would include this task's proposal.
-        if self.has_joined()
+        if self.standing == Standing::AwaitsRoot
             && let Some(setup) = &mut self.root_setup
             && let Some(job) = setup.tick(&mut self.member, now)
         {
@@ -362,6 +356,12 @@ impl Server {
         Ok(())
     }
 
+    fn tick_upkeep(&mut self) -> Result<(), Fault> {
+        self.with_upkeep(Upkeep::tick)?;
+        self.update_standing();
+        Ok(())
+    }
+
     fn retention(&mut self) -> Retention {
         let connected = self.api.connected_mut();
         self.member.retention(|id| connected.is_active(id))
@@ -373,18 +373,17 @@ impl Server {
         let index = self.member.applied_index();
         let revision = self.member.state().revision();
 
-        // If this member's data differs from the majority's (by hash), it must not spread that data by sending snapshots.
-        self.member.withhold_database(self.upkeep.is_outvoted(), &mut self.out);
+        self.member.withhold_database(!self.rights.sends_snapshots, &mut self.out);
         self.member.turn(self.now, &mut self.out)?;
 
         // The next entry touches many keys and takes long to apply. Start the jobs queued so far, so that they do not
         // wait for it.
         if self.member.has_long_entry() {
+            self.update_standing();
             self.dispatch(driver);
         }
-        let is_suspended = self.member.has_long_entry() && self.upkeep.is_suspended(&self.member);
         if let Some((entry, raft)) = self.member.take_long_entry() {
-            let raft = RaftOnly::new(raft, &mut self.timers, &mut self.out, is_suspended);
+            let raft = RaftOnly::new(raft, &mut self.timers, &mut self.out, self.rights.runs_raft);
             let applied = driver.apply_long_entry(entry, raft)?;
             self.read_clock(driver);
             self.member.long_entry_applied(applied, &mut self.out);
@@ -394,6 +393,7 @@ impl Server {
         if let Some(setup) = &mut self.root_setup {
             setup.after_apply(&mut self.out);
         }
+        self.update_standing();
 
         let applied_entries = self.member.applied_index() > index;
         let changed_keys = self.member.state().revision() > revision;

@@ -9,10 +9,11 @@ use self::http::{
     Deferred, Handled, Headers, HealthCheck, MemberStatus, Port, Progress, RaftStatus, ReadResults,
 };
 use ::rpc::{ListenOptions, Server};
+use ::server::Standing;
 use api::Probe;
 use call::{CallId, HttpRequest, Origin};
 use config::{Config, Listen};
-use member::{Member, raft::Role};
+use member::raft::Role;
 use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
 use telemetry::metrics::Metrics;
@@ -75,10 +76,9 @@ impl Web {
     ) -> Option<(Deferred, Headers)> {
         let is_root = request.path.starts_with(http::DEBUG_PREFIX) && server.is_root(origin, request);
         let arguments = is_root.then_some(&self.arguments[..]);
-        let handled =
-            with_member_status(server.member(), server.upkeep().is_outvoted(), arguments, |facts| {
-                http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
-            });
+        let handled = with_member_status(server, arguments, |facts| {
+            http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
+        });
 
         match handled {
             Handled::Response(response) => server.outbox().http(call, response),
@@ -98,29 +98,25 @@ impl Web {
     pub fn probed(&mut self, server: &mut ::server::Server, metrics: &Metrics) {
         for Probe { call, result } in server.with_api(|api, _| api.take_probes()) {
             let Some(plan) = self.plans.remove(&call) else { continue };
-            let linearizable = match result {
-                Ok(()) if server.awaits_authentication() => {
-                    Err("authentication is not enabled yet".to_owned())
-                }
-                result => result.map_err(|status| status.message),
+            let linearizable = match (result, server.standing().unready_reason()) {
+                (Err(status), _) => Err(status.message),
+                (Ok(()), Some(reason)) => Err(reason.to_owned()),
+                (Ok(()), None) => Ok(()),
             };
             let outcomes = ReadResults { serializable: Ok(()), linearizable };
 
-            let response =
-                with_member_status(server.member(), server.upkeep().is_outvoted(), None, |facts| {
-                    plan.answer(&outcomes, facts, metrics)
-                });
+            let response = with_member_status(server, None, |facts| plan.answer(&outcomes, facts, metrics));
             server.outbox().http(call, response);
         }
     }
 }
 
 fn with_member_status<R>(
-    member: &Member,
-    is_outvoted: bool,
+    server: &::server::Server,
     arguments: Option<&[String]>,
     act: impl FnOnce(&MemberStatus<'_>) -> R,
 ) -> R {
+    let member = server.member();
     let state = member.state();
     let raft = member.consensus().status();
     let progress = member.consensus().node().progress();
@@ -130,7 +126,7 @@ fn with_member_status<R>(
         alarms: &state.alarms().list(AlarmType::None as i32),
         has_leader: raft.leader != MemberId::NONE,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
-        is_outvoted,
+        is_outvoted: server.standing() == Standing::Outvoted,
         raft: RaftStatus {
             id: member.settings().member_id,
             term: raft.term,

@@ -70,8 +70,8 @@ pub struct RaftOnly<'a> {
     raft: RaftHalf<'a>,
     timers: &'a mut Timers,
     out: &'a mut Outputs,
-    /// True if raft must not run, because another process may have this member's ID. See [`upkeep::Upkeep::is_suspended`].
-    is_suspended: bool,
+    /// False if the member's [`crate::Standing`] forbids it to run raft.
+    runs_raft: bool,
 }
 
 impl<'a> RaftOnly<'a> {
@@ -79,9 +79,9 @@ impl<'a> RaftOnly<'a> {
         raft: RaftHalf<'a>,
         timers: &'a mut Timers,
         out: &'a mut Outputs,
-        is_suspended: bool,
+        runs_raft: bool,
     ) -> Self {
-        RaftOnly { raft, timers, out, is_suspended }
+        RaftOnly { raft, timers, out, runs_raft }
     }
 
     /// Returns true for the raft message types that [`RaftOnly::turn`] can handle while another thread applies a slow
@@ -96,7 +96,7 @@ impl<'a> RaftOnly<'a> {
         for done in logged {
             self.raft.log_done(done, now, self.out);
         }
-        if self.is_suspended {
+        if !self.runs_raft {
             return;
         }
 

@@ -76,6 +76,7 @@ impl Server {
             JobResult::Installed(state) => {
                 self.member.installed(*state, &mut self.out);
                 self.with_api(Api::state_replaced);
+                self.update_standing();
             }
             JobResult::Defragmented(read_tx) => {
                 let outcome = self.member.defragmentation_ended(read_tx);
@@ -129,12 +130,9 @@ impl Server {
 
     pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
         match event {
-            // While another process may be running with this member's ID, raft must not vote or acknowledge entries.
-            PeerEvent::Messages(_) if self.upkeep.is_suspended(&self.member) => {}
+            PeerEvent::Messages(_) | PeerEvent::Refused(_) if !self.rights.runs_raft => {}
             PeerEvent::Messages(mut messages) => {
-                // Only a member that is under repair or was just restored from a backup must drop some raft messages.
-                // `may_serve` is false in both cases, so a healthy member skips the filter.
-                if !self.upkeep.may_serve() {
+                if !self.rights.trusts_peers {
                     messages.retain(|message| self.upkeep.passes(message, &self.member, self.now));
                 }
 
@@ -153,7 +151,6 @@ impl Server {
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
 
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
-            PeerEvent::Refused(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
             PeerEvent::Connected(id) => {
                 self.autopilot.on_connection(id, true, self.now);
@@ -183,7 +180,8 @@ impl Server {
                 }
                 Some(Completed::Autopilot { token, result }) => self.autopilot.on_response(token, &result),
                 Some(Completed::Upkeep { token, result }) => {
-                    self.with_upkeep(|upkeep, cx| upkeep.on_response(token, &result, cx))
+                    self.with_upkeep(|upkeep, cx| upkeep.on_response(token, &result, cx));
+                    self.update_standing();
                 }
                 None => {}
             },

@@ -4,10 +4,9 @@ use super::{
     Departure, Server,
     driver::{Driver, dispatch_raft},
 };
-use crate::io::Output;
+use crate::{io::Output, standing::Clients};
 use auto::Rejoin;
 use member::Notice;
-use messages::refusal::ClientRefusal;
 use std::{collections::BTreeMap, mem::take};
 
 /// Milliseconds for which a member keeps running after it has applied its own removal, so that its last messages reach
@@ -58,14 +57,13 @@ impl Server {
             driver.notify(notice, &self.member);
         }
 
-        // A member whose data differs from the majority's (`Outvoted`) accepts client connections even if it has not caught up
-        // with the cluster. It may be too far behind ever to catch up, and the operator must still be able to reach its data.
         if !self.is_serving
-            && (self.has_joined() || self.api.refusal() == Some(ClientRefusal::Outvoted))
+            && self.rights.clients != Clients::Waiting
             && self.root_setup.as_ref().is_none_or(|setup| setup.conclude(&self.member))
         {
             self.root_setup = None;
             self.is_serving = true;
+            self.update_standing();
             driver.execute(Output::AcceptClients);
         }
     }

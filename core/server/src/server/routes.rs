@@ -143,8 +143,8 @@ impl Server {
     /// True if the caller has the role `root`, or authentication is disabled. Always false while the member is under
     /// repair or has yet to set the root password, because it then has no users to check the caller against.
     pub fn is_root(&mut self, origin: &Origin, http: &HttpRequest) -> bool {
-        self.upkeep.repair().is_none()
-            && !self.awaits_authentication()
+        self.rights.has_data
+            && self.root_setup.is_none()
             && self.with_api(|api, cx| api.check_role(Role::Root, origin, http, cx)).is_ok()
     }
 
@@ -164,8 +164,7 @@ impl Server {
     /// Returns a 503 response if the member is repairing corrupt data, unless `route` is marked as served during a
     /// repair. Such a member runs on an empty log or database, which no client or peer must mistake for its real data.
     pub(super) fn refuse_under_repair(&self, route: Option<&Route>) -> Option<HttpResponse> {
-        let is_served =
-            self.upkeep.repair().is_none() || route.is_some_and(|route| route.is_served_under_repair);
+        let is_served = self.rights.has_data || route.is_some_and(|route| route.is_served_under_repair);
         (!is_served).then(|| text_error(503, "this member is being repaired"))
     }
 }

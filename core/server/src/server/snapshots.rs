@@ -43,7 +43,7 @@ impl Server {
         // Compare the snapshot's keys with the local ones only if installing it could overwrite data that matters. Raft ignores a
         // snapshot that is not ahead of the applied index, and a member under repair has already discarded its data.
         let own_index = self.member.state().consistent_index();
-        let risks_data = self.upkeep.repair().is_none()
+        let risks_data = self.rights.has_data
             && snapshot_index(&message) > Some(own_index)
             && !comparison::is_blank(self.member.state());
 
@@ -107,8 +107,8 @@ impl Server {
     }
 
     fn refuse_snapshot(&mut self, message: &Message) -> Option<HttpResponse> {
-        if self.upkeep.is_suspended(&self.member) {
-            return Some(text_error(503, "another process may be this member"));
+        if !self.rights.votes {
+            return self.rights.unready.map(|reason| text_error(503, reason));
         }
         // Accept one snapshot at a time. Otherwise a member with a hung disk would pile up received databases, each of
         // which it would have to keep.
@@ -117,7 +117,7 @@ impl Server {
         }
 
         let passes = self.upkeep.passes(message, &self.member, self.now);
-        if self.upkeep.repair().is_some() {
+        if !self.rights.has_data {
             return if passes { None } else { Some(text_error(503, "this member is being repaired")) };
         }
         if !passes {
@@ -129,7 +129,7 @@ impl Server {
             return Some(text_error(503, "the sender is no longer the leader"));
         }
 
-        if self.upkeep.is_outvoted() {
+        if !self.rights.takes_snapshots {
             log::error!(see = "docs/split-brain.md"; "refused a snapshot, because this member's data differs from a majority's");
             return Some(text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
         }

@@ -1,0 +1,49 @@
+//! Keeps the member's [`Standing`] current, and tells the client API when it changes.
+
+use super::Server;
+use crate::standing::{Clients, Facts, Standing};
+
+impl Server {
+    pub fn standing(&self) -> Standing {
+        self.standing
+    }
+
+    /// Computes the standing. Call this once per turn, after entries were applied, and after each rare input that can
+    /// change it earlier: a tick, a peer's HTTP response, or an installed snapshot.
+    #[inline]
+    pub(super) fn update_standing(&mut self) {
+        let standing = Standing::of(Facts {
+            is_suspect: self.upkeep.is_suspended(&self.member),
+            is_repairing: self.upkeep.repair().is_some(),
+            is_outvoted: self.upkeep.is_outvoted(),
+            is_stale: self.is_stale,
+            is_verified: self.upkeep.may_serve(),
+            is_published: self.member.is_published(),
+            awaits_root: self.root_setup.is_some(),
+        });
+        if standing != self.standing {
+            self.enter(standing);
+        }
+    }
+
+    #[cold]
+    fn enter(&mut self, standing: Standing) {
+        self.standing = standing;
+        self.rights = standing.rights();
+
+        let refusal = match self.rights.clients {
+            Clients::Waiting => return,
+            Clients::Refused(reason) => Some(reason),
+            Clients::AfterRoot | Clients::Served => None,
+        };
+        if refusal == self.api.refusal() {
+            return;
+        }
+
+        match refusal {
+            Some(reason) => log::error!(reason:%, see = "docs/errors.md"; "this member refuses clients"),
+            None => log::info!("this member no longer refuses clients"),
+        }
+        self.with_api(|api, cx| api.set_refusal(refusal, cx));
+    }
+}
