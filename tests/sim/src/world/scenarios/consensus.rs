@@ -181,6 +181,10 @@ impl World {
             self.message(leader, response.clone());
             self.peer_event(leader, PeerEvent::Unreachable(id));
             self.run_for(20 * MS);
+            // The leader may be applying a long entry.
+            self.cue("the acknowledgement", |world| {
+                world.progress(leader, follower).is_some_and(|peer| peer.matched >= index)
+            })?;
         }
         self.late_messages.take();
         match self.progress(leader, follower) {
