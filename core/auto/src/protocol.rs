@@ -19,8 +19,6 @@ pub const REPORT_PATH: &str = "/quorate/assembly";
 /// The path on the peer port for asking whether a member is safe to stop. Takes a [`StopQuery`] and returns the leader's
 /// [`Verdict`].
 pub const STOPPABLE_PATH: &str = stoppable::PATH;
-/// A second path for the same request as [`STOPPABLE_PATH`]. Members that run Quorate 0.5.0 use it during a rolling upgrade.
-pub const RESERVATION_PATH: &str = "/quorate/reservation";
 
 /// A host without data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -132,10 +130,6 @@ pub struct Position {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct MemberReport {
     pub cluster_id: u64,
-    /// The IDs of the clusters from which this one was restored, as also given in `lineage`. Only an empty host that runs
-    /// Quorate 0.5.0 reads this field, during a rolling upgrade.
-    #[serde(default)]
-    pub former_cluster_ids: Vec<u64>,
     pub lineage: Lineage,
     /// The IDs of the clusters with which this member reports a split brain that needs an operator.
     pub disputes: Vec<u64>,

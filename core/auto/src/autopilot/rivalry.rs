@@ -127,7 +127,6 @@ pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) ->
     MemberReport {
         cluster_id: member.settings().cluster_id,
         member_id: member.settings().member_id,
-        former_cluster_ids: rivalry.lineage.ancestors.keys().copied().collect(),
         lineage: rivalry.lineage.clone(),
         disputes: rivalry.disputes(),
         position: position(member),

@@ -35,7 +35,7 @@ fn reports() {
             "listed":[], "plan":{"ballot":2, "hosts":[], "size":3}}}"#,
     );
     pin::<Report>(
-        r#"{"member":{"cluster_id":1, "former_cluster_ids":[2],
+        r#"{"member":{"cluster_id":1,
             "lineage":{"ancestors":{}, "rivals":[3], "defeated":{}}, "disputes":[4],
             "position":{"last":{"term":5,"index":7}, "committed":{"term":5,"index":6}, "revision":8},
             "cluster_version":"3.6", "member_id":9, "size":3, "is_starting":true, "is_stopping":true,

@@ -42,7 +42,6 @@ pub static ROUTES: &[Route] = &[
     route("POST", upkeep::repair::PATH, PEER, Role::Anyone, peer::repair).also_under_repair(),
     route("POST", protocol::REPORT_PATH, PEER, Role::Anyone, peer::report),
     route("POST", protocol::STOPPABLE_PATH, PEER, Role::Anyone, peer::stoppable),
-    route("POST", protocol::RESERVATION_PATH, PEER, Role::Anyone, peer::stoppable),
 ];
 
 /// The kind of listener on which a request arrived.
