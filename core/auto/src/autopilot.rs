@@ -22,6 +22,7 @@ mod step;
 mod stop_guard;
 mod stopping;
 
+pub use host_poller::StartCheck;
 pub use rejoin::Rejoin;
 pub use rivalry::KeepRefusal;
 pub use step::{Step, StepKind};
@@ -136,18 +137,20 @@ pub struct Autopilot {
 }
 
 impl Autopilot {
-    /// Creates the autopilot. Call this before the member first runs, because it may postpone the member's first election.
-    pub fn new(mut config: Config, member: &mut Member, now: Time) -> Autopilot {
-        if config.auto.is_some() {
-            HostPoller::postpone_elections(member);
-        }
-
-        let host_poller = HostPoller::new(take(&mut config.lineage));
+    /// Creates the autopilot. Call this before the member first runs.
+    pub fn new(mut config: Config, member: &Member, now: Time) -> Autopilot {
+        let host_poller = HostPoller::new(take(&mut config.lineage), config.auto.is_some(), member);
         Autopilot { config, host_poller, started_at: now, ..Autopilot::default() }
     }
 
     pub fn is_auto(&self) -> bool {
         self.config.auto.is_some()
+    }
+
+    /// Returns whether the member may take part in elections. Call this in every turn, so that it notices the first leader.
+    #[inline]
+    pub fn start_check(&mut self, member: &Member) -> StartCheck {
+        self.host_poller.start_check(member)
     }
 
     /// Call this once per heartbeat interval. Returns a reason if the member must move its data aside and rejoin as an
@@ -169,14 +172,15 @@ impl Autopilot {
             leader.tick(&mut cx);
         }
 
-        let auto = self.config.auto.as_ref()?;
-        // Refresh the list of hosts that may join only after the leader's tick. The next tick then drops the waiting
-        // hosts that are not on the new list, before the leader decides which host to admit.
-        if let Some(leader) = &mut self.leader {
-            leader.screening.tick(auto, &mut cx);
+        if let Some(auto) = &self.config.auto {
+            // Refresh the list of hosts that may join only after the leader's tick. The next tick then drops the waiting
+            // hosts that are not on the new list, before the leader decides which host to admit.
+            if let Some(leader) = &mut self.leader {
+                leader.screening.tick(auto, &mut cx);
+            }
+            self.relocation.tick(auto, &mut cx);
         }
-        self.relocation.tick(auto, &mut cx);
-        self.host_poller.tick(auto, &mut cx)
+        self.host_poller.tick(&mut cx)
     }
 
     /// Creates or drops `self.leader` to match the raft state. This also runs when a request for permission to stop
@@ -361,7 +365,7 @@ impl Autopilot {
         let losers = self.host_poller.rivalry.keep(&own)?;
 
         let ids: Vec<String> = losers.iter().map(|id| notation::hex(*id)).collect();
-        log::warn!("rival-cluster-ids":serde = ids; "an operator has kept this cluster; its rivals will set their data aside");
+        log::warn!("rival-cluster-ids":serde = ids; "an operator has kept this cluster; its rivals must give up their data");
         self.out.events.push(Event::Record {
             cluster_id: own.cluster_id,
             lineage: self.host_poller.rivalry.lineage().clone(),
@@ -393,12 +397,14 @@ impl Autopilot {
         let has_token = auto.is_some_and(|auto| auto.cluster_token == query.token);
 
         // The query carries the sender's record of restores and split brains. Any host can send a query, so do not trust
-        // that record. If it shows something new, verify it by polling the hosts on the configured host list.
-        if has_token
-            && query.applicant.is_none()
-            && self.host_poller.rivalry.is_news(&query, settings.cluster_id)
-        {
-            self.host_poller.search();
+        // that record. If it shows something new, verify it by polling the hosts.
+        if query.applicant.is_none() && self.host_poller.rivalry.is_news(&query, settings.cluster_id) {
+            match auto {
+                Some(_) if has_token => self.host_poller.search(),
+                Some(_) => {}
+                None if is_own_cluster => self.host_poller.search(),
+                None => self.host_poller.on_foreign_query(&query),
+            }
         }
 
         // If the sender claims to be a member, but has an unregistered address and another cluster token, it runs on a

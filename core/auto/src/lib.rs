@@ -17,7 +17,7 @@ mod newcomer;
 pub mod protocol;
 mod round;
 
-pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, Step, StepKind};
+pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, StartCheck, Step, StepKind};
 pub use data_dir::{DataDir, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};

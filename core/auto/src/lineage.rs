@@ -48,7 +48,8 @@ impl Lineage {
             || other.ancestors.keys().any(|id| self.ancestors.contains_key(id))
     }
 
-    fn names(&self, id: u64) -> bool {
+    /// True if this record links its cluster to cluster `id`.
+    pub(crate) fn names(&self, id: u64) -> bool {
         self.ancestors.contains_key(&id) || self.rivals.contains(&id) || self.defeated.contains_key(&id)
     }
 

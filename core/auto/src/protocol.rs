@@ -85,6 +85,10 @@ pub struct Query {
     pub applicant: Option<Host>,
     /// The sender's advertised peer URLs, if it is a member that is starting. They may differ from its registered ones.
     pub peer_urls: Option<Urls>,
+    /// The peer URLs at which the sender's cluster has registered it. A restored cluster without a list of hosts polls
+    /// them, to find the cluster from which it was restored.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub registered_urls: Urls,
     /// The sender's `--initial-cluster-token`.
     pub token: String,
     /// The `--quota-backend-bytes` of a sender that asks to join, if it has a quota.

@@ -369,7 +369,10 @@ impl Member {
         self.apply(out)?;
         self.maybe_snapshot(out);
 
-        if self.queue.campaigns_once_applied && self.queue.applied_index >= self.consensus.status().commit {
+        if self.queue.campaigns_once_applied
+            && self.queue.applied_index >= self.consensus.status().commit
+            && !self.consensus.node().postpones_elections()
+        {
             self.queue.campaigns_once_applied = false;
             self.consensus.node_mut().campaign();
             let turn = self.consensus.turn(now);

@@ -97,7 +97,7 @@ impl Server {
         if config.autopilot.auto.is_some() {
             member.publish_as_auto();
         }
-        let autopilot = Autopilot::new(config.autopilot, &mut member, now);
+        let autopilot = Autopilot::new(config.autopilot, &member, now);
 
         let mut server = Server {
             member,

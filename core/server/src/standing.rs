@@ -6,6 +6,7 @@
 //! A member whose data is wrong or stale refuses clients, but does not exit. The operator needs its data, and a
 //! supervisor would only start it again.
 
+use auto::StartCheck;
 use messages::refusal::ClientRefusal;
 
 /// The state of a running member.
@@ -19,6 +20,10 @@ pub enum Standing {
     Repairing {
         is_outvoted: bool,
     },
+    /// The member has seen no leader since its start, and is asking its peers whether the cluster was restored.
+    Asking,
+    /// The member has seen no leader since its start, and a restored cluster answers at the address of one of its peers.
+    Superseded,
     /// The member's data differs from that of a majority.
     Outvoted,
     /// The member has no leader, and has learned that another cluster continues its data.
@@ -37,6 +42,7 @@ pub enum Standing {
 pub(crate) struct Facts {
     pub is_suspect: bool,
     pub is_repairing: bool,
+    pub start_check: StartCheck,
     pub is_outvoted: bool,
     pub is_stale: bool,
     pub is_verified: bool,
@@ -82,6 +88,8 @@ impl Standing {
         match facts {
             Facts { is_suspect: true, is_repairing, .. } => Standing::Suspect { is_repairing },
             Facts { is_repairing: true, is_outvoted, .. } => Standing::Repairing { is_outvoted },
+            Facts { start_check: StartCheck::Asking, .. } => Standing::Asking,
+            Facts { start_check: StartCheck::Superseded, .. } => Standing::Superseded,
             Facts { is_outvoted: true, .. } => Standing::Outvoted,
             Facts { is_stale: true, .. } => Standing::Stale,
             Facts { is_verified: false, .. } => Standing::Verifying,
@@ -100,6 +108,8 @@ impl Standing {
             //                             raft   votes  trusts has data       takes  sends
             Suspect { is_repairing }   => (false, false, false, !is_repairing, false, false,        Waiting,                  Some("another process may be this member")),
             Repairing { is_outvoted }  => (true,  true,  false, false,         true,  !is_outvoted, Waiting,                  Some("this member is being repaired")),
+            Asking                     => (true,  false, false, true,          false, false,        Waiting,                  Some("this member has seen no leader yet")),
+            Superseded                 => (true,  false, false, true,          false, false,        Refused(Why::Superseded), Some("a restored cluster continues this member's data")),
             Outvoted                   => (true,  true,  false, true,          false, false,        Refused(Why::Outvoted),   Some("this member's data differs from a majority's")),
             Stale                      => (true,  true,  false, true,          true,  true,         Refused(Why::Superseded), Some("a restored cluster continues this member's data")),
             Verifying                  => (true,  true,  false, true,          true,  true,         Waiting,                  Some("this member's data is not verified yet")),
@@ -121,7 +131,7 @@ mod tests {
     use super::*;
 
     fn all_facts() -> impl Iterator<Item = Facts> {
-        (0..1 << 7).map(|bits: u32| {
+        (0..3 << 7).map(|bits: u32| {
             let bit = |at: u32| bits >> at & 1 == 1;
             Facts {
                 is_suspect: bit(0),
@@ -131,6 +141,8 @@ mod tests {
                 is_published: bit(4),
                 awaits_root: bit(5),
                 is_stale: bit(6),
+                start_check: [StartCheck::Asking, StartCheck::Superseded, StartCheck::Passed]
+                    [bits as usize >> 7],
             }
         })
     }
@@ -139,11 +151,14 @@ mod tests {
     fn no_row_lifts_the_restrictions_of_a_condition_that_it_hides() {
         for facts in all_facts() {
             let rights = Standing::of(facts).rights();
-            let is_sound = !(facts.is_suspect || facts.is_repairing || facts.is_outvoted || facts.is_stale);
+            // A member under repair cannot ask its peers. It campaigns only after a leader has sent it entries.
+            let is_held = facts.start_check != StartCheck::Passed && !facts.is_repairing;
+            let is_sound =
+                !(is_held || facts.is_suspect || facts.is_repairing || facts.is_outvoted || facts.is_stale);
             let serves = is_sound && facts.is_verified && facts.is_published && !facts.awaits_root;
 
             assert_eq!(rights.runs_raft, !facts.is_suspect, "{facts:?}");
-            assert_eq!(rights.votes, rights.runs_raft, "{facts:?}");
+            assert_eq!(rights.votes, rights.runs_raft && !is_held, "{facts:?}");
             assert_eq!(rights.has_data, !facts.is_repairing, "{facts:?}");
             assert_eq!(rights.trusts_peers, is_sound && facts.is_verified, "{facts:?}");
             assert_eq!(rights.sends_snapshots, rights.votes && !facts.is_outvoted, "{facts:?}");

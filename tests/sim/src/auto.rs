@@ -16,6 +16,7 @@ mod peers;
 mod plan;
 mod plant;
 mod recovery;
+mod region;
 mod reservations;
 mod resizing;
 mod restore;

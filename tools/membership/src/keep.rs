@@ -84,7 +84,8 @@ fn joined(list: &[String]) -> String {
 fn kept(winner: u64, answer: &Kept) -> String {
     let losers: Vec<String> = answer.defeated.iter().copied().map(hex).collect();
     format!(
-        "Cluster {winner:x} is kept. The members of {} move their data to the directory aside and join it, now or when they return.\n\
+        "Cluster {winner:x} is kept. Under auto, the members of {} move their data to the directory aside and join it, once they reach it and it has a leader.\n\
+         Stop any of them that run without auto, and move their data away yourself (docs/split-brain.md).\n\
          Restart the clients that have used them and cache keys.",
         losers.join(" and ")
     )
@@ -123,18 +124,14 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
 
         // The first side is the cluster of the member that has answered.
         let is_stranger = side.is_stranger || sides[1..].iter().all(|rival| rival.is_stranger);
+        let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();
+        let command = shell.line(&format!("quorate cluster keep {id}"), &endpoints, &[]);
         lines.push(match side.has_leader {
             _ if is_stranger => "  No restore has recorded that the clusters share their data. To keep this one, stop each member of the other \
                                  cluster, and run\n  `quorate restore --join` there, which compares the keys (docs/restore.md)."
                 .to_owned(),
-            true => {
-                let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();
-                format!(
-                    "  To keep it: {}",
-                    shell.line(&format!("quorate cluster keep {id}"), &endpoints, &[])
-                )
-            }
-            false => "  To keep it, first start a majority of its members, or recover it.".to_owned(),
+            true => format!("  To keep it: {command}"),
+            false => format!("  To keep it, start a majority of its members, and run: {command}"),
         });
     }
     lines.join("\n")

@@ -1,14 +1,17 @@
-//! Polls the other hosts, to find out whether this member still belongs to the cluster that runs on them. Only members
-//! with `--initial-cluster-state=auto` do this.
+//! Polls the other hosts, to find out whether this member still belongs to the cluster that runs on them.
 //!
-//! A member without a leader polls its peers. They may all be gone, so it also looks up the current host list, and
-//! polls those hosts.
+//! A member without a leader polls its peers. They may all be gone, so under `auto` it also looks up the current host list,
+//! and polls those hosts.
 //!
-//! An operator may have restored a new cluster from any voter's data. So a member with a leader also polls while a
-//! voter is unreachable, and a starting member polls before it takes part in an election. A restored cluster
-//! periodically looks for the old one, since each may have replaced the other's members. A cluster that lacks voters
-//! polls too, because the missing hosts may run clusters of their own. [`Rivalry`] evaluates the answers.
-//! `tests/models/founding.pml` checks these rules.
+//! An operator may have restored a new cluster from any member's data. So a member with a leader also polls while a
+//! member is unreachable, and a starting member polls before it takes part in an election ([`StartCheck`]). Under `auto`, a
+//! restored cluster periodically looks for the old one, since each may have replaced the other's members. A cluster that
+//! lacks voters polls too, because the missing hosts may run clusters of their own. [`Rivalry`] evaluates the answers.
+//!
+//! A member without `auto` has no host list, and never gives up its data. After a restore, it polls the members of the old
+//! cluster that have polled it. Any host can pose as one, so their answers can only raise an alert.
+//!
+//! `tests/models/founding.pml` checks the rules for a failed bootstrap.
 
 use super::{
     Context, Event, Rejoin, is_unused,
@@ -39,6 +42,29 @@ const EAGER_SEARCH_TIMEOUTS: u64 = 5;
 /// The interval between two error logs that say that the configured hosts run several separate clusters.
 const SPLIT_REMINDER_MS: u64 = 60_000;
 
+/// Maximum number of hosts of other clusters that one search of a member without `auto` polls, and of the URLs of each.
+/// Any host can claim to be one. A real one that is left out calls again within an election timeout.
+const CALLERS_MAX: usize = 8;
+
+/// The result of a starting member's check whether its cluster was restored while it was down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartCheck {
+    /// The first poll of the hosts is not complete.
+    Asking,
+    /// A cluster that was restored from this one answers at the registered peer URLs of a member.
+    Superseded,
+    /// No such cluster answers, or the member has seen a leader since its start.
+    Passed,
+}
+
+/// The state of a member that has seen no leader since its start.
+#[derive(Debug)]
+struct Starting {
+    /// The ticks for which the member still waits for its first poll of the hosts.
+    asking_ticks: usize,
+    is_superseded: bool,
+}
+
 /// The progress of a search for other clusters. A search polls all hosts on the configured host list, even if this member
 /// has a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,8 +84,11 @@ enum Search {
 #[derive(Debug, Default)]
 pub(super) struct HostPoller {
     pub rivalry: Rivalry,
+    starting: Option<Starting>,
     search: Search,
     addresses: Vec<Urls>,
+    /// Without `auto`: the peer URLs that members of an earlier cluster have claimed since the last search began.
+    callers: BTreeSet<Urls>,
     is_looking_up: bool,
     next_lookup_at: Time,
     round: Option<Round>,
@@ -71,22 +100,44 @@ pub(super) struct HostPoller {
 }
 
 impl HostPoller {
-    /// Keeps a starting member out of elections until it has polled the other hosts, which may run a restored cluster.
-    /// Call this before the member's first tick.
-    pub fn postpone_elections(member: &mut Member) {
+    pub fn new(lineage: Lineage, is_auto: bool, member: &Member) -> HostPoller {
         let node = member.consensus().node();
-        let voters = member.state().members().voters().count();
-        // Only a member with peers has to poll them before it takes part in elections. If the database lists no voters,
-        // peers may still be recorded in the log, so poll then too, unless the log has only the bootstrap entries (term
-        // 1).
-        if voters > 1 || voters == 0 && node.term_of(node.last_index()) > Some(Term(1)) {
-            let ticks = START_TIMEOUTS_MAX * node.election_ticks();
-            member.node_mut().postpone_elections(ticks);
+        let members = member.state().members();
+        // Only a member with peers has to poll them before it takes part in elections. If the database lists no members,
+        // peers may still be recorded in the log, so poll then too, unless the log has only the bootstrap entries (term 1).
+        let has_peers = peer_urls(member).next().is_some()
+            || members.is_empty() && node.term_of(node.last_index()) > Some(Term(1));
+        let asking_ticks = if has_peers { START_TIMEOUTS_MAX * node.election_ticks() } else { 0 };
+
+        HostPoller {
+            rivalry: if is_auto { Rivalry::new(lineage) } else { Rivalry::never_yielding(lineage) },
+            starting: Some(Starting { asking_ticks, is_superseded: false }),
+            ..HostPoller::default()
         }
     }
 
-    pub fn new(lineage: Lineage) -> HostPoller {
-        HostPoller { rivalry: Rivalry::new(lineage), ..HostPoller::default() }
+    #[inline]
+    pub fn start_check(&mut self, member: &Member) -> StartCheck {
+        self.starting.take_if(|_| member.consensus().status().leader != MemberId::NONE);
+        match self.starting {
+            Some(Starting { is_superseded: true, .. }) => StartCheck::Superseded,
+            Some(Starting { asking_ticks: 1.., .. }) => StartCheck::Asking,
+            Some(_) | None => StartCheck::Passed,
+        }
+    }
+
+    /// Without `auto`: takes a query from a member of another cluster, and polls that member in turn if the local record of
+    /// restores names its cluster.
+    pub fn on_foreign_query(&mut self, query: &Query) {
+        let urls = &query.registered_urls;
+        if self.rivalry.lineage().names(query.cluster_id)
+            && self.callers.len() < CALLERS_MAX
+            && (1..=CALLERS_MAX).contains(&urls.len())
+            && state::member::peer_urls(urls).as_ref() == Ok(urls)
+            && self.rivalry.urls().all(|known| known != urls)
+        {
+            self.callers.insert(urls.clone());
+        }
     }
 
     /// Schedules a poll of all configured hosts, to look for other clusters, unless such a search is under way.
@@ -115,13 +166,32 @@ impl HostPoller {
 
     /// Polls the other hosts when that is due, and evaluates their answers. Returns a reason if this member must move its
     /// data aside and rejoin as an empty host.
-    pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
+    pub fn tick(&mut self, cx: &mut Context<'_>) -> Option<Rejoin> {
+        let reason = self.poll(cx);
+        if let (Some(starting), None) = (&mut self.starting, reason) {
+            let members = cx.member.state().members();
+            let is_registered = |urls: &Urls| members.iter().any(|member| member.peer_urls == *urls);
+            starting.is_superseded =
+                self.rivalry.has_successor_at(cx.member.settings().cluster_id, is_registered);
+
+            let is_alone = !members.is_empty() && peer_urls(cx.member).next().is_none();
+            starting.asking_ticks = if is_alone { 0 } else { starting.asking_ticks.saturating_sub(1) };
+        }
+        reason
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Option<Rejoin> {
+        let auto = cx.config.auto.as_ref();
         let now = cx.now;
         let election_ms = cx.election_ms();
         let has_leader = has_usable_leader(cx);
 
         self.rivalry.log(cx.member.settings().cluster_id, now);
-        self.plan_search(auto, cx);
+        match auto {
+            Some(auto) => self.plan_search(auto, cx),
+            None if cx.member.state().members().is_empty() => return None,
+            None => self.list_callers(),
+        }
         let is_searching = !matches!(self.search, Search::Done { .. });
         if has_leader && !is_searching {
             // Forget the hosts' addresses, which will be stale by the time this member loses its leader. Allow the next
@@ -130,13 +200,14 @@ impl HostPoller {
             self.next_lookup_at = now + election_ms;
         }
 
-        let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
-        let is_healthy = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
+        let misses_member = cx.member.state().members().iter().any(|member| cx.seen.silent_ms(member.id) > 0);
+        let is_healthy =
+            has_leader && !misses_member && !is_searching && self.rivalry.urls().next().is_none();
         if self.round.is_none() && (now < self.next_round_at || is_healthy) {
             return None;
         }
 
-        if !self.is_looking_up && now >= self.next_lookup_at {
+        if auto.is_some() && !self.is_looking_up && now >= self.next_lookup_at {
             self.is_looking_up = true;
             self.next_lookup_at = now + LOOKUP_TIMEOUTS * election_ms;
             cx.out.events.push(Event::LookUp);
@@ -148,20 +219,26 @@ impl HostPoller {
         // A search for other clusters must poll all configured hosts. If the poll in flight already covers them, do not
         // start a second one: a silent host makes each poll last an election timeout, and a starting member waits for the
         // result.
-        let has_asked_all = |round: &Round| {
-            let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
-            known.chain(&self.addresses).all(|urls| round.includes(urls))
-        };
+        let has_asked_all =
+            |round: &Round| peer_urls(cx.member).chain(&self.addresses).all(|urls| round.includes(urls));
         if self.search == Search::Listed && !has_leader && self.round.as_ref().is_some_and(has_asked_all) {
             self.search = Search::Asking;
         }
 
-        let round = self.round.take_if(|round| round.is_complete())?;
-        if !has_leader {
-            self.follow_moved_peers(&round, cx);
-        }
-        self.report_split(auto, &round, cx);
-        let reason = self.evaluate(&round, cx);
+        let mut round = self.round.take_if(|round| round.is_complete())?;
+        let reason = match auto {
+            Some(auto) => {
+                if !has_leader {
+                    self.follow_moved_peers(&round, cx);
+                }
+                self.report_split(auto, &round, cx);
+                self.evaluate(&round, cx)
+            }
+            None => {
+                self.ignore_strangers(&mut round, cx.member);
+                self.check_rivals(&round, cx)
+            }
+        };
         if reason.is_none() {
             self.end_search(&round, cx);
         }
@@ -177,12 +254,39 @@ impl HostPoller {
         }
     }
 
-    fn start_round(&mut self, auto: &Auto, cx: &mut Context<'_>) {
-        let peer_urls = (!cx.member.is_published()).then(|| auto.peer_urls.clone());
-        let lineage = self.rivalry.lineage().clone();
-        let query = Query { peer_urls, token: auto.cluster_token.clone(), lineage, ..cx.query() };
-        let known = cx.member.state().members().iter().map(|member| &member.peer_urls);
+    /// Without `auto`, the callers from other clusters take the place of the host list.
+    fn list_callers(&mut self) {
+        if !self.callers.is_empty() {
+            self.search();
+        }
+        if self.search == Search::Wanted {
+            self.addresses = std::mem::take(&mut self.callers).into_iter().collect();
+            self.search = Search::Listed;
+        }
+    }
 
+    /// Drops the answers from addresses that no member has registered, unless they come from another cluster that the local
+    /// record of restores names.
+    fn ignore_strangers(&self, round: &mut Round, member: &Member) {
+        let is_named = |id: u64| id != member.settings().cluster_id && self.rivalry.lineage().names(id);
+        round.answers.retain(|urls, answer| {
+            peer_urls(member).any(|registered| registered == urls)
+                || matches!(answer, Answer::Member(report) if is_named(report.cluster_id))
+        });
+    }
+
+    fn start_round(&mut self, auto: Option<&Auto>, cx: &mut Context<'_>) {
+        let own = cx.member.state().members().get(cx.member.settings().member_id).map(|own| &own.peer_urls);
+        let query = Query {
+            peer_urls: auto.filter(|_| !cx.member.is_published()).map(|auto| auto.peer_urls.clone()),
+            registered_urls: own.cloned().unwrap_or_default(),
+            token: auto.map(|auto| auto.cluster_token.clone()).unwrap_or_default(),
+            lineage: self.rivalry.lineage().clone(),
+            ..cx.query()
+        };
+
+        // Under `auto`, another host may have taken this member's registered address.
+        let known = peer_urls(cx.member).chain(own.filter(|_| auto.is_some()));
         let hosts = known.chain(&self.addresses).chain(self.rivalry.urls()).collect();
         self.round = Some(cx.out.requests.start_round(hosts, &query, cx.election_ms()));
         self.next_round_at = cx.now + cx.election_ms();
@@ -192,16 +296,24 @@ impl HostPoller {
     }
 
     /// Ends a starting member's abstention from elections once it has polled all configured hosts for a restored cluster.
-    /// The abstention ends sooner if all voters answer with their known IDs, since none of them has then been restored
+    /// The abstention ends sooner if all members answer with their known IDs, since none of them has then been restored
     /// into a new cluster.
-    fn end_search(&mut self, round: &Round, cx: &mut Context<'_>) {
+    fn end_search(&mut self, round: &Round, cx: &Context<'_>) {
+        // The log may have added a member since the poll began.
+        if !peer_urls(cx.member).all(|urls| urls.is_empty() || round.includes(urls)) {
+            self.next_round_at = Time::ZERO;
+            return;
+        }
+
         let cluster_id = cx.member.settings().cluster_id;
         let members = cx.member.state().members();
         let have_all_answered =
-            !members.is_empty() && members.voters().all(|voter| round.member(cluster_id, voter.id).is_some());
+            !members.is_empty() && members.iter().all(|member| round.member(cluster_id, member.id).is_some());
 
-        if self.search == Search::Asking || have_all_answered {
-            cx.member.node_mut().postpone_elections(0);
+        if let Some(starting) = &mut self.starting
+            && (self.search == Search::Asking || have_all_answered || cx.config.auto.is_none())
+        {
+            starting.asking_ticks = 0;
         }
         if self.search == Search::Asking {
             self.search = Search::Done { at: cx.now };
@@ -327,6 +439,12 @@ impl HostPoller {
         self.failed_founding_rounds = if has_failed { self.failed_founding_rounds + 1 } else { 0 };
         (self.failed_founding_rounds >= FAILED_FOUNDING_ROUNDS).then_some(Rejoin::FoundingFailed)
     }
+}
+
+/// The registered peer URLs of each other member, learners included.
+fn peer_urls(member: &Member) -> impl Iterator<Item = &Urls> {
+    let own_id = member.settings().member_id;
+    member.state().members().iter().filter(move |peer| peer.id != own_id).map(|peer| &peer.peer_urls)
 }
 
 fn has_usable_leader(cx: &Context<'_>) -> bool {

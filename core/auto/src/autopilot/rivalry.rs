@@ -6,6 +6,8 @@
 //! report a split brain (a *dispute*), until an operator chooses one. The chosen cluster records that decision in its
 //! [`Lineage`], and each member of the other cluster yields when it next polls a member of the chosen one.
 //!
+//! A member without `auto` never yields. It reports a split brain for as long as the other cluster answers.
+//!
 //! The record of a recovery may not say where the old log ended. The member then only checks that it has no leader. Its
 //! data is still kept in `aside/N`.
 //!
@@ -32,15 +34,11 @@ use notation::hex;
 use std::collections::{BTreeMap, BTreeSet};
 use units::{MemberId, Time, quorum};
 
-/// Why `quorate cluster keep` cannot resolve a split brain in favor of the local cluster. Each variant has that cluster's ID.
+/// Why `quorate cluster keep` cannot resolve a split brain in favor of the local cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeepRefusal {
     #[error("cluster {0:x} has detected no split brain")]
     NoRival(u64),
-    #[error(
-        "cluster {0:x} has no leader; start a majority of its members first, or recover it (docs/restore.md)"
-    )]
-    NoLeader(u64),
 }
 
 /// Election timeouts from the first answer of another cluster that competes for this one's data or hosts, until a split
@@ -116,6 +114,8 @@ struct Rival {
 #[derive(Debug, Default)]
 pub(super) struct Rivalry {
     lineage: Lineage,
+    /// True without `auto`: only an operator moves the member's data aside.
+    never_yields: bool,
     reachable: BTreeMap<u64, Rival>,
     /// The IDs of the clusters that the last log line about a split brain named.
     logged_disputes: Vec<u64>,
@@ -154,6 +154,10 @@ impl Rivalry {
         Rivalry { lineage, ..Rivalry::default() }
     }
 
+    pub fn never_yielding(lineage: Lineage) -> Rivalry {
+        Rivalry { never_yields: true, ..Rivalry::new(lineage) }
+    }
+
     pub fn lineage(&self) -> &Lineage {
         &self.lineage
     }
@@ -169,6 +173,17 @@ impl Rivalry {
     /// The peer URLs at which members of other clusters, which may form a split brain with this one, have answered recently.
     pub fn urls(&self) -> impl Iterator<Item = &Urls> {
         self.reachable.values().flat_map(|rival| rival.reports.keys())
+    }
+
+    /// True if a cluster that was restored from cluster `own_id` has recently answered at one of the `registered` peer URLs,
+    /// unless an operator has chosen cluster `own_id` since.
+    pub fn has_successor_at(&self, own_id: u64, registered: impl Fn(&Urls) -> bool) -> bool {
+        self.reachable.iter().any(|(id, rival)| {
+            let our_decision = self.lineage.decision_against(*id);
+            let is_kept = our_decision > 0 && our_decision >= self.decision_of(*id, own_id);
+            let succeeds = |report: &MemberReport| report.lineage.ancestors.contains_key(&own_id);
+            !is_kept && rival.reports.iter().any(|(urls, report)| registered(urls) && succeeds(report))
+        })
     }
 
     /// True if the query may reveal a split brain. It does if it comes from another cluster that is related to this one
@@ -216,13 +231,24 @@ impl Rivalry {
     ) -> Option<Rejoin> {
         assert!(round.is_complete(), "an answer that is still to come may forbid giving up the data");
         let others = self.merge_and_group_reports(own, round);
-        self.reachable.retain(|_, rival| now < rival.last_at + FORGET_TIMEOUTS * election_ms);
+        let has_joined = |urls: &Urls| matches!(round.answers.get(urls), Some(Answer::Member(report)) if report.cluster_id == own.cluster_id);
+        self.reachable.retain(|_, rival| {
+            now < rival.last_at + FORGET_TIMEOUTS * election_ms && !rival.reports.keys().all(has_joined)
+        });
 
         let mut may_yield = false;
         for (id, reports) in others {
             let finding = match judge(&self.lineage, own, round, id) {
                 Judgement::Irrelevant => continue,
+                Judgement::Defeated if self.never_yields => RivalFinding {
+                    relation: Relation::Related,
+                    risk: LossRisk::Certain,
+                    reports_dispute: false,
+                },
                 Judgement::Defeated => return Some(Rejoin::Defeated),
+                Judgement::Rival(finding) if self.never_yields && finding.relation == Relation::Successor => {
+                    RivalFinding { risk: finding.risk.max(LossRisk::Possible), ..finding }
+                }
                 Judgement::Rival(finding) => finding,
             };
             may_yield |= finding.relation == Relation::Successor && finding.risk == LossRisk::None;
@@ -280,6 +306,13 @@ impl Rivalry {
                 true => {
                     "this cluster was kept, but the other has not given up; stop its members and move their data aside"
                 }
+                false
+                    if disputes
+                        .iter()
+                        .any(|id| self.decision_of(*id, cluster_id) > self.lineage.decision_against(*id)) =>
+                {
+                    "the other cluster was kept; stop this cluster's members and move their data aside"
+                }
                 false => "run `quorate cluster keep` to compare the clusters and to choose one",
             };
             log::error!(
@@ -320,15 +353,14 @@ impl Rivalry {
 
     /// Records that an operator has chosen to keep the local cluster. The losers are the clusters from which it was
     /// restored, and the related clusters that form a split brain with it. Returns their IDs, or the reason for refusing.
+    ///
+    /// The local cluster needs no leader. The losers give up their data only once it has one.
     pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, KeepRefusal> {
         let Lineage { ancestors, rivals, .. } = &self.lineage;
         let seen = self.reachable.iter().filter(|(_, rival)| !rival.is_unrelated).map(|(id, _)| id);
         let losers: BTreeSet<u64> = ancestors.keys().chain(rivals).chain(seen).copied().collect();
         if losers.is_empty() {
             return Err(KeepRefusal::NoRival(own.cluster_id));
-        }
-        if own.leader == MemberId::NONE {
-            return Err(KeepRefusal::NoLeader(own.cluster_id));
         }
 
         for id in &losers {

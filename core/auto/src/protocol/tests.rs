@@ -23,7 +23,7 @@ fn ticket() {
 fn query() {
     pin::<Query>(
         r#"{"cluster_id":1, "member_id":2, "applicant":{"peer_urls":["u"], "name":"a", "nonce":3},
-            "peer_urls":["u"], "token":"t", "quota_bytes":4,
+            "peer_urls":["u"], "registered_urls":["r"], "token":"t", "quota_bytes":4,
             "lineage":{"ancestors":{"5":null}, "rivals":[6], "defeated":{"7":8}}}"#,
     );
 }

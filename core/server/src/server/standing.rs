@@ -15,6 +15,7 @@ impl Server {
         let standing = Standing::of(Facts {
             is_suspect: self.upkeep.is_suspended(&self.member),
             is_repairing: self.upkeep.repair().is_some(),
+            start_check: self.autopilot.start_check(&self.member),
             is_outvoted: self.upkeep.is_outvoted(),
             is_stale: self.is_stale,
             is_verified: self.upkeep.may_serve(),
@@ -30,6 +31,7 @@ impl Server {
     fn enter(&mut self, standing: Standing) {
         self.standing = standing;
         self.rights = standing.rights();
+        self.member.node_mut().postpone_elections(!self.rights.votes);
 
         let refusal = match self.rights.clients {
             Clients::Waiting => return,

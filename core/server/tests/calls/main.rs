@@ -17,6 +17,7 @@ mod memory;
 mod next_leader;
 mod notes;
 mod overload;
+mod region;
 mod repair_files;
 mod repairs;
 mod repeats;

@@ -12,7 +12,7 @@ use auto::Rejoin;
 use disk::Disk;
 use member::restart::recover;
 use messages::refusal::ClientRefusal;
-use server::PeerEvent;
+use server::{PeerEvent, Standing};
 use std::sync::Arc;
 
 /// The faults that strike both clusters while they are rivals. None of them destroys data.
@@ -44,8 +44,9 @@ impl AutoWorld {
         let clusters = [split.survivor.cluster_id, split.recovered.cluster_id];
         self.disturb();
         for cluster in clusters {
-            self.cue("both leaders to report the dispute", |world| {
-                world.leader_of(cluster).is_some_and(|slot| world.has_dispute(slot))
+            self.cue("both clusters to report the dispute", |world| {
+                let slot = world.leader_of(cluster).or_else(|| world.superseded_member(cluster));
+                slot.is_some_and(|slot| world.has_dispute(slot))
             })?;
         }
         self.isolate_old_member(clusters[0])?;
@@ -57,21 +58,30 @@ impl AutoWorld {
                 self.restart(slot, 20 * ELECTION);
             }
         }
-        self.until(20 * ELECTION, |world| ensure(world.keep(winner), || "the command is refused".into()))?;
+        self.keep_soon(winner)?;
         self.disturb();
         self.until(90 * ELECTION, |world| {
             ensure(world.hosts_of(loser).is_empty(), || "a loser keeps its data".into())
         })?;
-        // The recovery has raised the revision above all of the old cluster's.
-        self.clients.acknowledged.retain(|(_, revision)| match winner == clusters[0] {
-            true => *revision < REVISION_BUMP,
-            false => *revision <= split.survivor.revision || *revision > REVISION_BUMP,
-        });
+        self.forget_losing_writes(winner, &split);
         self.cue("the alerts to end", |world| !world.present().any(|slot| world.has_dispute(slot)))
     }
 
+    /// Expects no longer the acknowledged writes that only the cluster has that was not kept.
+    pub(super) fn forget_losing_writes(&mut self, winner: u64, split: &Split) {
+        // The recovery has raised the revision above all of the old cluster's.
+        self.clients.acknowledged.retain(|(_, revision)| match winner == split.survivor.cluster_id {
+            true => *revision < REVISION_BUMP,
+            false => *revision <= split.survivor.revision || *revision > REVISION_BUMP,
+        });
+    }
+
+    pub(super) fn keep_soon(&mut self, winner: u64) -> Result<(), String> {
+        self.until(20 * ELECTION, |world| ensure(world.keep(winner), || "the command is refused".into()))
+    }
+
     /// Recovers the cluster from a voter that is cut off, and returns once the majority has acknowledged another write.
-    fn split_off(&mut self, survivor: usize, voters: &[usize]) -> Result<Split, String> {
+    pub(super) fn split_off(&mut self, survivor: usize, voters: &[usize]) -> Result<Split, String> {
         // A host on the survivor's side of the partition can join the recovered cluster.
         let is_near = |slot: &usize| *slot == survivor || !voters.contains(slot) && self.env.draw.percent(50);
         let (near, far): (Vec<_>, Vec<_>) = (0..self.hosts.len()).partition(is_near);
@@ -119,17 +129,26 @@ impl AutoWorld {
         }
     }
 
-    fn hosts_of(&self, cluster: u64) -> Vec<usize> {
+    pub(super) fn hosts_of(&self, cluster: u64) -> Vec<usize> {
         self.present().filter(|slot| self.hosts[*slot].identity.cluster == cluster).collect()
     }
 
-    fn leader_of(&self, cluster: u64) -> Option<usize> {
+    pub(super) fn leader_of(&self, cluster: u64) -> Option<usize> {
         let leads =
             |slot: &usize| self.env.member(*slot).is_some_and(|member| member.consensus().is_leader());
         self.hosts_of(cluster).into_iter().find(leads)
     }
 
-    fn has_dispute(&self, slot: usize) -> bool {
+    /// A member of `cluster` that stays out of elections, because it has heard of the recovery.
+    fn superseded_member(&self, cluster: u64) -> Option<usize> {
+        self.hosts_of(cluster).into_iter().find(|slot| self.is_superseded(*slot))
+    }
+
+    pub(super) fn is_superseded(&self, slot: usize) -> bool {
+        self.env.process(slot).is_some_and(|process| process.server.standing() == Standing::Superseded)
+    }
+
+    pub(super) fn has_dispute(&self, slot: usize) -> bool {
         self.env.process(slot).is_some_and(|process| process.server.autopilot().dispute_count() > 0)
     }
 
@@ -141,9 +160,8 @@ impl AutoWorld {
 
     /// Runs `quorate cluster keep`, and returns whether it has succeeded.
     fn keep(&mut self, winner: u64) -> bool {
-        let Some(slot) =
-            self.leader_of(winner).filter(|slot| self.env.machines[*slot].paused_until <= self.env.now)
-        else {
+        let slot = self.leader_of(winner).or_else(|| self.superseded_member(winner));
+        let Some(slot) = slot.filter(|slot| self.env.machines[*slot].paused_until <= self.env.now) else {
             return false;
         };
         if !matches!(self.with_process(slot, |process, _| process.server.keep_cluster()), Some(Ok(_))) {

@@ -38,6 +38,10 @@ listed! {
         LostMembersReturn,
         /// The majority goes on beside a member that was recovered by mistake, until the operator keeps one side.
         RecoveryByMistake,
+        /// The majority is down during a recovery, boots again with writes of its own, and must elect no leader.
+        RegionReturns,
+        /// Like `RegionReturns`, but no member has `auto`.
+        StaticRegionReturns,
         /// A host starts from a copy of a running host's disk.
         ClonedDisk,
         /// A static cluster is converted, and then loses each of its hosts.
@@ -92,6 +96,8 @@ impl AutoWorld {
             Scenario::SlowDisks => self.slow_disks(),
             Scenario::LostMembersReturn => self.lost_members_return(),
             Scenario::RecoveryByMistake => self.recovery_by_mistake(),
+            Scenario::RegionReturns => self.region_returns(false),
+            Scenario::StaticRegionReturns => self.region_returns(true),
             Scenario::ClonedDisk => self.cloned_disk(),
             Scenario::Conversion => self.convert_static_cluster(),
             Scenario::Restore => self.restore_on_one_host(),

@@ -4,6 +4,7 @@
 //! a leader.
 
 use client::metrics::Sample;
+use messages::refusal::ClientRefusal;
 use notation::hex;
 use terminal::{argument, name};
 
@@ -15,6 +16,10 @@ use crate::{
 
 /// A member has this many seconds after its start to connect to its peers.
 const START_SECONDS: f64 = 5.0;
+
+/// The advice about a process of another cluster during a split brain, in which that process may be the one to keep.
+const MAY_BE_RESTORED: &str = "It may belong to the cluster that continues this one's data. Leave it running until you have \
+                               chosen the cluster to keep with `quorate cluster keep` (docs/split-brain.md).";
 
 /// The errors with which Quorate members fail to dial `member`.
 pub fn dial_faults<'a>(
@@ -73,7 +78,12 @@ pub fn causes(survey: &Survey, shell: &Shell, report: &mut Report) {
             .any(|it| it.foreign_cluster == Some(*id) && report.names(&["other-cluster"], it));
         if !is_reported {
             let message = format!("{endpoint} belongs to the cluster {}, not to this one", hex(*id));
-            let advice = "Take it out of the clients' endpoints. If it should be a member, stop it, and run `quorate restore --join` on its host (docs/restore.md).";
+            let advice = match has_rival(survey) {
+                true => MAY_BE_RESTORED,
+                false => {
+                    "Take it out of the clients' endpoints. If it should be a member, stop it, and run `quorate restore --join` on its host (docs/restore.md)."
+                }
+            };
             report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
         }
     }
@@ -89,15 +99,28 @@ pub fn is_out_of_date(finding: &Finding) -> bool {
     }
 }
 
+fn has_rival(survey: &Survey) -> bool {
+    survey.answering().any(|(member, answer)| {
+        member.refusal() == Some(ClientRefusal::Superseded)
+            || answer.last.metric("quorate_rival_clusters") > Some(0.0)
+    })
+}
+
 fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {
     let dialled = dial_faults(survey, member).find(|(_, fault)| fault.label("cause") == "other-cluster");
     let at_client_url = if member.answer.is_none() { member.foreign_cluster } else { None };
     let id = dialled.and_then(|(_, fault)| fault.id("detail")).or(at_client_url)?;
 
     let message = format!("a member of the cluster {} runs at the address of {}", hex(id), member.label());
-    let advice = "That process was started empty or on other data, and clients may have written to it. Stop \
-                  it, and keep its data. Then start this cluster's member on its own data, or replace it \
-                  (docs/members.md).";
+    let advice = match has_rival(survey) {
+        true => MAY_BE_RESTORED,
+        false => {
+            "If you have restored the cluster there, leave that process running, and stop this cluster instead \
+             (docs/split-brain.md). Otherwise it was started empty or on other data, and clients may have written to \
+             it. Stop it, and keep its data. Then start this cluster's member on its own data, or replace it \
+             (docs/members.md)."
+        }
+    };
     Some(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]))
 }
 

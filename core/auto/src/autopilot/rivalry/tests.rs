@@ -171,7 +171,6 @@ fn if_both_sides_were_kept_a_third_command_decides() {
     let mut second = Rivalry::new(theirs.lineage.clone());
     assert!(first.keep(&ours).unwrap_err().to_string().contains("no split brain"));
     meet(&mut first, &ours, &[&theirs], 0);
-    assert!(first.keep(&old(2, 12, 12)).unwrap_err().to_string().contains("no leader"));
     assert_eq!((first.keep(&ours), second.keep(&theirs)), (Ok(vec![NEW]), Ok(vec![OLD])));
     assert!(first.disputes().is_empty());
 
@@ -241,4 +240,55 @@ fn an_isolated_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
         assert_eq!(serving.sides(&restored).iter().any(|side| side.is_stranger), disputes);
         assert_eq!(serving.keep(&restored), Err(KeepRefusal::NoRival(NEW)));
     }
+}
+
+#[test]
+fn a_static_member_reports_a_split_brain_where_another_would_yield() {
+    let mut winner = recovered();
+    winner.lineage.defeated.insert(OLD, 1);
+    for other in [recovered(), winner] {
+        let mut rivalry = Rivalry::never_yielding(Lineage::default());
+        assert!(meet(&mut Rivalry::default(), &old(2, 10, 10), &[&other], 0).is_some());
+        assert_eq!(
+            [0, LATER_MS].map(|now_ms| meet(&mut rivalry, &old(2, 10, 10), &[&other], now_ms)),
+            [None; 2]
+        );
+        assert_eq!(rivalry.disputes(), [NEW]);
+    }
+}
+
+#[test]
+fn a_successor_counts_at_a_registered_url_while_it_answers_and_has_not_lost() {
+    let own = old(2, 11, 11);
+    let holds = |rivalry: &Rivalry| rivalry.has_successor_at(OLD, |at| *at == urls(1));
+    let mut rivalry = Rivalry::never_yielding(Lineage::default());
+    meet(&mut rivalry, &own, &[&MemberReport { member_id: MemberId(9), ..recovered() }], 0);
+    assert!(!holds(&rivalry));
+
+    meet(&mut rivalry, &own, &[&recovered()], 0);
+    meet(&mut rivalry, &own, &[], ELECTION_MS);
+    assert!(holds(&rivalry), "one lost response ends nothing");
+    meet(&mut rivalry, &own, &[], FORGET_TIMEOUTS * ELECTION_MS);
+    assert!(!holds(&rivalry));
+
+    let mut other = recovered();
+    for their_decision in [0, 2] {
+        other.lineage.defeated.insert(OLD, their_decision);
+        meet(&mut rivalry, &own, &[&other], FORGET_TIMEOUTS * ELECTION_MS);
+        assert!(holds(&rivalry));
+        assert_eq!(rivalry.keep(&own), Ok(vec![NEW]));
+        assert!(!holds(&rivalry));
+    }
+}
+
+#[test]
+fn a_rival_whose_hosts_have_all_joined_is_forgotten_at_once() {
+    let mut new = Rivalry::never_yielding(recovered().lineage);
+    let disputing = MemberReport { disputes: vec![NEW], ..old(2, 10, 10) };
+    for now_ms in [0, LATER_MS] {
+        meet(&mut new, &recovered(), &[&disputing], now_ms);
+    }
+    assert_eq!(new.disputes(), [OLD]);
+    meet(&mut new, &recovered(), &[&MemberReport { member_id: MemberId(2), ..recovered() }], LATER_MS);
+    assert!(new.disputes().is_empty());
 }

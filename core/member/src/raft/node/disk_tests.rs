@@ -263,15 +263,16 @@ fn a_reluctant_voter_wins_only_if_no_other_can() {
 }
 
 #[test]
-fn a_node_that_postpones_elections_neither_campaigns_nor_votes_until_its_time_is_up() {
+fn a_node_that_postpones_elections_neither_campaigns_nor_votes() {
     let mut group = Group::new(3, 0);
     group.host(1).is_down = true;
     group.pass(TIMEOUT - 1);
     group.node(2).peer_died(MemberId(1));
     group.settle();
-    group.node(2).postpone_elections(5 * TIMEOUT as usize);
+    group.node(2).postpone_elections(true);
     group.pass(5 * TIMEOUT - 1);
     assert_eq!([2, 3].map(|id| group.node(id).status().term), [Term(1), Term(1)]);
+    group.node(2).postpone_elections(false);
     group.pass(5 * TIMEOUT);
     assert!(group.leader().is_some_and(|(_, term)| term > 1));
 }

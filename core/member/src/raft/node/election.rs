@@ -61,8 +61,8 @@ pub struct Election {
     /// Counts down from the moment at which this node learned of its leader's death. While it is above 0, this node
     /// withdraws its candidacy in favor of a pre-candidate with a higher [`Rank`].
     succession_ticks: usize,
-    /// The ticks for which the node neither campaigns nor votes. See [`Node::postpone_elections`].
-    postponed_ticks: usize,
+    /// True while the node neither campaigns nor votes. See [`Node::postpone_elections`].
+    is_postponed: bool,
     /// The configured election timeout, or 0 if it is unknown. It is in milliseconds because peers compare it with their
     /// own, and the length of a tick may differ between members.
     timeout_ms: u64,
@@ -78,7 +78,7 @@ impl Election {
             jitter_for: None,
             recent_requests: BTreeMap::new(),
             succession_ticks: 0,
-            postponed_ticks: 0,
+            is_postponed: false,
             timeout_ms: 0,
             reluctance: Reluctance::None,
             reluctance_of_peers: BTreeMap::new(),
@@ -87,7 +87,6 @@ impl Election {
 
     pub fn tick(&mut self) {
         self.succession_ticks = self.succession_ticks.saturating_sub(1);
-        self.postponed_ticks = self.postponed_ticks.saturating_sub(1);
 
         self.recent_requests.retain(|_, recent| !recent.is_from_last_tick);
         for recent in self.recent_requests.values_mut() {
@@ -107,10 +106,14 @@ impl Node {
         self.election.ticks
     }
 
-    /// Keeps the node from campaigning and voting for this many ticks. Passing 0 ends the delay, and so does learning
-    /// of a leader. The election timer keeps running, so a short delay does not slow the election.
-    pub fn postpone_elections(&mut self, ticks: usize) {
-        self.election.postponed_ticks = ticks;
+    /// Keeps the node from campaigning and voting, or ends that delay. The election timer keeps running, so a short delay
+    /// does not slow the election.
+    pub fn postpone_elections(&mut self, is_postponed: bool) {
+        self.election.is_postponed = is_postponed;
+    }
+
+    pub fn postpones_elections(&self) -> bool {
+        self.election.is_postponed
     }
 
     /// Sets the election timeout that this node announces in pre-vote requests. After a leader's death, the shorter
@@ -195,10 +198,6 @@ impl Node {
     /// than this node.
     pub(super) fn passes_election(&mut self, message: &Message) -> bool {
         let raft = &self.raw.raft;
-        if raft.leader_id != INVALID_ID {
-            self.election.postponed_ticks = 0;
-        }
-
         let sender = MemberId(message.from);
         let is_member = || self.progress_of(sender).is_some();
         match message.msg_type {
@@ -212,9 +211,7 @@ impl Node {
                 let recent = RecentRequest { request, is_from_last_tick: false };
                 self.election.recent_requests.insert(sender, recent);
             }
-            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
-                if self.election.postponed_ticks > 0 =>
-            {
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote if self.election.is_postponed => {
                 return false;
             }
             MessageType::MsgRequestPreVote if self.is_rival(message) => return self.gives_way_to(message),
@@ -277,7 +274,7 @@ impl Node {
         // Raft's tick would campaign at raft's own, shorter timeout, so call it only once the extended timeout is over.
         if raft.election_elapsed + 1 < timeout {
             raft.election_elapsed += 1;
-        } else if self.election.postponed_ticks == 0 {
+        } else if !self.election.is_postponed {
             raft.tick();
         }
     }

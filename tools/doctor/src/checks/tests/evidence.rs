@@ -110,6 +110,19 @@ fn a_peer_tells_why_it_cannot_connect() {
 }
 
 #[test]
+fn the_old_side_of_a_split_brain_does_not_advise_stopping_the_restored_member() {
+    let fault = "quorate_peer_dial_fault{cause=\"other-cluster\",detail=\"abc\",member_id=\"3\"} 1";
+    let mut survey = cluster(3);
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1, 2], &format!("{LACKS_3}\n{fault}\nquorate_rival_clusters 1"));
+    let text = expect(
+        &survey,
+        &[("rival-cluster", Critical), ("other-cluster", Critical), ("member-down", Critical)],
+    );
+    assert!(text.contains("Leave it running") && !text.contains("Stop it"), "{text}");
+}
+
+#[test]
 fn a_members_own_check_of_its_files_is_reported_while_all_links_work() {
     let refused = "quorate_peer_certificate_refused{detail=\"as a client: abc\"} 1";
     let mut survey = cluster(3);
