@@ -17,7 +17,7 @@ mod old_data;
 pub mod protocol;
 mod round;
 
-pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, Step, StepKind};
+pub use autopilot::{Autopilot, Event, KeepRefusal, Rejoin, StartCheck, Step, StepKind};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
 pub use old_data::set_aside;

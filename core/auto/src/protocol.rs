@@ -19,8 +19,6 @@ pub const REPORT_PATH: &str = "/quorate/assembly";
 /// The path on the peer port for asking whether a member is safe to stop. Takes a [`StopQuery`] and returns the leader's
 /// [`Verdict`].
 pub const STOPPABLE_PATH: &str = stoppable::PATH;
-/// A second path for the same request as [`STOPPABLE_PATH`]. Members that run Quorate 0.5.0 use it during a rolling upgrade.
-pub const RESERVATION_PATH: &str = "/quorate/reservation";
 
 /// A host without data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -96,6 +94,10 @@ pub struct Query {
     pub applicant: Option<Host>,
     /// The sender's advertised peer URLs, if it is a member that is starting. They may differ from its registered ones.
     pub peer_urls: Option<Urls>,
+    /// The peer URLs at which the sender's cluster has registered it. A restored cluster without a list of hosts polls
+    /// them, to find the cluster from which it was restored.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub registered_urls: Urls,
     /// The sender's `--initial-cluster-token`.
     pub token: String,
     /// The `--quota-backend-bytes` of a sender that asks to join, if it has a quota.
@@ -141,10 +143,6 @@ pub struct Position {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct MemberReport {
     pub cluster_id: u64,
-    /// The IDs of the clusters from which this one was restored, as also given in `lineage`. Only an empty host that runs
-    /// Quorate 0.5.0 reads this field, during a rolling upgrade.
-    #[serde(default)]
-    pub former_cluster_ids: Vec<u64>,
     pub lineage: Lineage,
     /// The IDs of the clusters with which this member reports a split brain that needs an operator.
     pub disputes: Vec<u64>,
