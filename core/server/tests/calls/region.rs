@@ -2,6 +2,7 @@
 
 use crate::hosts::{Host, Hosts, layout, like_go, new_cluster, url};
 use auto::Lineage;
+use data_dir::DataDir;
 use disk::{Disk, sim::SimDisk};
 use member::restart::{self, Bootstrap};
 use messages::refusal::ClientRefusal;
@@ -39,10 +40,14 @@ impl Region {
         let first = self.hosts.all.len();
         for (at, name) in self.names.chars().enumerate() {
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-            let new = || Ok(Bootstrap::NewCluster(new_cluster(self.names, name)));
-            let mut opened =
-                restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), new)
-                    .unwrap();
+            let new = Some(Bootstrap::NewCluster(new_cluster(self.names, name)));
+            let mut opened = restart::open(
+                &DataDir::new(&disk, &layout()),
+                bolt::Options::default(),
+                state::Options::default(),
+                new,
+            )
+            .unwrap();
 
             if let Some(earlier) = self.voters.clone().nth(at) {
                 self.hosts.kill(earlier);
