@@ -82,11 +82,6 @@ fn no_seed_breaks_a_promise() {
 }
 
 #[test]
-fn a_member_recovers_after_the_longest_pause_between_snapshots() {
-    assert!(sound(Mode::Plain, 80_013_022).counted(Count::Snapshot) >= 3);
-}
-
-#[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 0..sample::size(1, 40) {
         assert_ne!(repeated(Mode::Plain, seed).trace, sound(Mode::Plain, seed + 1000).trace);

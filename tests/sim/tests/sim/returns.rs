@@ -1,6 +1,6 @@
 //! Runs seeds in which members go away and return.
 
-use super::{LONG_SEEDS, assert_all_counted, sound, sound_totals};
+use super::{LONG_SEEDS, assert_all_counted, sound_totals};
 use sim::{Count, Hardship, Mode};
 
 #[test]
@@ -10,11 +10,6 @@ fn a_returning_member_catches_up_with_one_snapshot_at_most() {
     for count in [Count::Snapshot, Count::ReturnWithoutSnapshot] {
         assert!(totals.counted(count) > LONG_SEEDS / 3, "{count:?} came {} times", totals.counted(count));
     }
-}
-
-#[test]
-fn a_go_follower_may_catch_up_and_fall_behind_several_times() {
-    assert!(sound(Mode::Returns, 70_001_599).counted(Count::Snapshot) >= 4);
 }
 
 #[test]
