@@ -43,20 +43,21 @@ pub fn consistent_index(read_tx: &ReadTx) -> backend::Result<Index> {
     Ok(row.and_then(|row| row[..].try_into().ok()).map(u64::from_be_bytes).map_or(Index::ZERO, Index))
 }
 
-/// True if the file is proven to be a database without a user or a role, which has never held a key.
-pub(crate) fn is_blank(disk: &dyn Disk, path: &Path) -> bool {
-    let check = || -> backend::Result<bool> {
-        let read_tx = bolt::Store::read(disk, path, PEEK_CACHE_BYTES)?;
-        for bucket in [Bucket::Key, Bucket::AuthUsers, Bucket::AuthRoles] {
-            let mut rows = read_tx.cursor(bucket.name())?;
-            rows.seek_last()?;
-            if rows.next()?.is_some() {
-                return Ok(false);
-            }
+/// True if the database has no user or role, and has never held a key.
+pub fn is_blank(read_tx: &ReadTx) -> backend::Result<bool> {
+    for bucket in [Bucket::Key, Bucket::AuthUsers, Bucket::AuthRoles] {
+        let mut rows = read_tx.cursor(bucket.name())?;
+        rows.seek_last()?;
+        if rows.next()?.is_some() {
+            return Ok(false);
         }
-        Ok(meta::compaction_mark(&read_tx, meta::SCHEDULED_COMPACT)?.is_none_or(|revision| revision <= 1))
-    };
-    check().unwrap_or(false)
+    }
+    Ok(meta::compaction_mark(read_tx, meta::SCHEDULED_COMPACT)?.is_none_or(|revision| revision <= 1))
+}
+
+/// True if the file can be read, and [is blank](is_blank).
+pub(crate) fn is_blank_file(disk: &dyn Disk, path: &Path) -> bool {
+    bolt::Store::read(disk, path, PEEK_CACHE_BYTES).and_then(|read_tx| is_blank(&read_tx)).unwrap_or(false)
 }
 
 impl DataDir {
@@ -71,7 +72,7 @@ impl DataDir {
 
     /// True if the database is proven to have no user or role, and never to have held a key. The WAL may have more.
     pub fn is_database_blank(&self) -> bool {
-        is_blank(&*self.disk, &self.layout.backend())
+        is_blank_file(&*self.disk, &self.layout.backend())
     }
 
     /// True while a process that is repairing this member runs on a temporary database. Such a process holds no lock on the

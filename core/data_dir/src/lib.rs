@@ -16,7 +16,7 @@ pub mod switch;
 mod temporary;
 
 pub use aside::{Old, kept};
-pub use database::{NewerData, consistent_index};
+pub use database::{NewerData, consistent_index, is_blank};
 pub use inspection::{Data, Found, Ids, Past, Unfinished};
 pub use layout::Layout;
 pub use marker::Marker;

@@ -4,7 +4,7 @@
 //! it is never deleted. The later ones hold what the member has followed since. The latest is `db.before-snapshot`, and the
 //! first gets a number when a second one arrives. A directory of release 0.6.0 may have any number of them, and blank ones.
 
-use crate::{Layout, database::is_blank, layout::KEPT_NAME};
+use crate::{Layout, database::is_blank_file, layout::KEPT_NAME};
 use disk::{Disk, small_file};
 use std::{
     io,
@@ -28,7 +28,7 @@ pub fn list(disk: &dyn Disk, snap_dir: &Path) -> io::Result<Vec<PathBuf>> {
 fn reduce_to_first(disk: &dyn Disk, snap_dir: &Path, reason: &str) -> io::Result<Option<PathBuf>> {
     let mut first = None;
     for path in list(disk, snap_dir)? {
-        let is_blank = is_blank(disk, &path);
+        let is_blank = is_blank_file(disk, &path);
         if first.is_none() && !is_blank {
             first = Some(path);
             continue;

@@ -8,7 +8,7 @@
 
 use super::{Error, PEEK_CACHE_BYTES, open_backend, recover};
 use crate::{
-    comparison::{self, Continuity, Indexed, Writes},
+    comparison::{Continuity, Indexed, Writes},
     raft,
 };
 use backend::{Bucket, Committer, meta};
@@ -113,9 +113,6 @@ pub fn check_received(
 /// Returns whether the database file `new` continues the history of the file `old`. Neither file may be in use.
 fn compare_files(disk: &dyn Disk, old: &Path, new: &Path) -> Result<Continuity, recover::Error> {
     let recover::Remains { state, writes, .. } = recover::read_file(disk, old)?;
-    if comparison::is_blank(&state) {
-        return Ok(Continuity::Contained);
-    }
 
     // Drop the old key index first, so that two are never in memory together.
     drop(state);
@@ -139,6 +136,8 @@ pub(super) fn take(dir: &DataDir, committer: Committer, index: Index, old: Old) 
         return Err(Error::NoSnapshotDatabase);
     }
     committer.check_file().map_err(std::io::Error::from)?;
+    // Ask before the file is closed: it cannot be opened again while a reader of this member holds its lock.
+    let is_blank = data_dir::is_blank(&committer.reader()).unwrap_or(false);
     drop(committer);
 
     let applied = consistent_index(&bolt::Store::read(&**disk, received, PEEK_CACHE_BYTES)?)?;
@@ -152,6 +151,7 @@ pub(super) fn take(dir: &DataDir, committer: Committer, index: Index, old: Old) 
 
     let continuity = match old {
         Old::Damaged => dir.set_aside(data_dir::Old::DamagedDatabase).map(|_| None)?,
+        Old::Compared(_) | Old::Uncompared if is_blank => Some(Continuity::Contained),
         Old::Compared(continuity) => Some(continuity),
         Old::Uncompared => {
             Some(compare_files(&**disk, &layout.backend(), received).unwrap_or(Continuity::Unknown))
