@@ -4,20 +4,13 @@
 //! missing file that makes it matter.
 
 use crate::{
-    Damage, DamageMarker, DataDir, EarlierCluster, FailedRead, Marker, NewerData, Part, Ticket,
+    Damage, DamageMarker, DataDir, EarlierCluster, FailedRead, Ids, Marker, NewerData, Part, Ticket,
     consistent_index, switch,
 };
 use backend::ReadTx;
 use state::{Auth, Membership, member::Member};
 use std::io;
-use units::{Index, MemberId};
-
-/// The IDs of a member and of its cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ids {
-    pub member_id: MemberId,
-    pub cluster_id: u64,
-}
+use units::Index;
 
 /// Which of a member's files exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,8 +20,9 @@ pub enum Data {
     Missing,
     /// There is no WAL, but a database that has applied entries, or a `.snap` file.
     DatabaseOnly,
-    /// The snapshot directory is empty, although the WAL is in a directory of its own and has a snapshot.
-    LogOnly,
+    /// The snapshot directory is empty, and the WAL is in a directory of its own. A WAL without a snapshot `is_whole`: it can
+    /// rebuild the database.
+    LogOnly { is_whole: bool },
     /// The first start of a host under `auto` was interrupted: its ticket is still there, and its WAL has no term.
     Unused,
     /// There is a WAL. The files may be corrupt, which only opening them shows.
@@ -39,7 +33,7 @@ impl Data {
     pub fn has_log(self) -> bool {
         match self {
             Data::Missing | Data::DatabaseOnly => false,
-            Data::LogOnly | Data::Unused | Data::Present => true,
+            Data::LogOnly { .. } | Data::Unused | Data::Present => true,
         }
     }
 }
@@ -157,8 +151,10 @@ impl DataDir {
         Ok(match self.has_log()? {
             false if has_applied => Data::DatabaseOnly,
             false => Data::Missing,
-            true if self.layout.is_split() && names.is_empty() && self.needs_database() => Data::LogOnly,
             true if has_ticket && self.is_log_unused() => Data::Unused,
+            true if self.layout.is_split() && names.is_empty() => {
+                Data::LogOnly { is_whole: !self.needs_database() }
+            }
             true => Data::Present,
         })
     }

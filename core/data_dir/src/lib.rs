@@ -17,11 +17,11 @@ mod temporary;
 
 pub use aside::{Old, kept};
 pub use database::{NewerData, consistent_index, is_blank};
-pub use inspection::{Data, Found, Ids, Past, Unfinished};
+pub use inspection::{Data, Found, Past, Unfinished};
 pub use layout::Layout;
 pub use marker::Marker;
 pub use notes::{EarlierCluster, Ticket};
-pub use repair::{Admission, Damage, DamageMarker, FailedRead, Part, Progress, Stage};
+pub use repair::{Admission, Damage, DamageMarker, FailedRead, Ids, Part, Progress, Stage};
 
 use disk::Disk;
 use std::sync::Arc;

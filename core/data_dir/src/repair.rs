@@ -7,7 +7,7 @@
 //!
 //! A failed read gets no marker, because files that can be read again have lost nothing. Every start reads them anew.
 
-use crate::{DataDir, Ids, Layout, Marker};
+use crate::{DataDir, Layout, Marker};
 use call::peer;
 use disk::Lost;
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,13 @@ use units::{Index, MemberId, Term};
 
 /// The period within which repairs count toward `--quorate-repairs-per-hour`.
 const HISTORY_MS: u64 = 3_600_000;
+
+/// The IDs of a member and of its cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ids {
+    pub member_id: MemberId,
+    pub cluster_id: u64,
+}
 
 /// The two copies of the data that a member keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

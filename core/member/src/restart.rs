@@ -277,14 +277,15 @@ fn create(
     let InitialLog { member_id, cluster_id, hard_state, conf_state, entries } = first;
     let metadata = etcdserverpb::Metadata { node_id: Some(member_id.0), cluster_id: Some(cluster_id) };
 
-    let mut wal = Wal::create_sized(disk.clone(), &layout.wal_dir, &metadata, layout.segment_bytes)?;
-    for entry in &entries {
-        wal.append_entry(entry);
-    }
-    if !entries.is_empty() {
-        wal.append_state(&hard_state);
-    }
-    wal.sync()?;
+    // A founder whose log lacked its first entries would pass for a member that joins.
+    let wal = Wal::create_with(
+        disk.clone(),
+        &layout.wal_dir,
+        &metadata,
+        layout.segment_bytes,
+        &entries,
+        hard_state,
+    )?;
     sync_directories(&**disk, layout)?;
 
     let state = State::open(committer.reader(), options)?;

@@ -1,6 +1,6 @@
 //! Opens the data directory in the way that was decided, and changes its markers to match.
 //!
-//! `tests/models/barrier.pml` checks the term and vote with which a new log begins.
+//! `tests/models/barrier.pml` checks the term and vote with which a new log begins, and `tests/models/founding.pml` the end of a ticket.
 
 use crate::{Flags, InitialState, Opening};
 use call::peer;

@@ -36,7 +36,7 @@ pub enum Refusal {
     Cloned { data_dir: PathBuf, marker: PathBuf },
     /// `spent_force` is the marker that keeps `--force-new-cluster` from acting, if there is one.
     #[error(
-        "this member began empty, and founded a cluster of its own, but a member of an earlier cluster with the same ID \
+        "this member began empty, and founded a cluster of its own, but a member of its earlier cluster \
          still runs. To rejoin that cluster, move {} (and any --wal-dir) aside, and start with \
          --initial-cluster-state=existing and all members in --initial-cluster; to keep the new cluster on purpose, stop the \
          other members for good, {}and start once with --force-new-cluster",
@@ -70,7 +70,8 @@ pub enum Refusal {
     OtherDataDir { given: PathBuf, meant: PathBuf },
     #[error(
         "no data directory is set, but that of Bitnami's image is present; nothing was changed. To use it, start as the \
-         user 1001 with ETCD_DATA_DIR={0}. To bootstrap a new, empty cluster on purpose, set another ETCD_DATA_DIR"
+         user 1001 with ETCD_DATA_DIR={0}, or with that data-dir in a configuration file. To bootstrap a new, empty cluster \
+         on purpose, set another data directory"
     )]
     BitnamiData(&'static str),
     /// `cluster` lists this member as one that has run.

@@ -2,6 +2,8 @@
 //!
 //! The rows are tried from top to bottom, as in the table of `ARCHITECTURE.md`. Inside this module, `Err` holds the decision of
 //! a row that has ended the search, so `?` reads as "unless that row applies".
+//!
+//! `tests/models/founding.pml` checks the rows of `auto`.
 
 mod empty;
 mod repair;
@@ -61,7 +63,9 @@ impl Case<'_> {
         match found.data {
             Data::Present | Data::Unused if is_forced => Ok(Opening::Force),
             Data::Present | Data::Unused => Ok(Opening::Resume),
-            Data::LogOnly => Err(Refusal::VolumeMissing { empty: database, other: log }.into()),
+            // The record of an earlier `--force-new-cluster` is on the missing volume too.
+            Data::LogOnly { is_whole: true } if !is_forced => Ok(Opening::Resume),
+            Data::LogOnly { .. } => Err(Refusal::VolumeMissing { empty: database, other: log }.into()),
             Data::DatabaseOnly if flags.layout.is_split() => {
                 Err(Refusal::VolumeMissing { empty: log, other: database }.into())
             }
@@ -111,7 +115,7 @@ impl Case<'_> {
                 self.remember(|| "a peer has reported that this member had run before".to_owned())?;
                 Err(Decision::Take(Step::UndoBootstrap))
             }
-            Some(Past::Empty) if !is_forced => {
+            Some(Past::Empty) if !(is_forced && self.found.data.has_log()) => {
                 let spent_force = self.found.was_force_set.then(|| layout.marker(Marker::ForceUsed));
                 Err(Refusal::Stray { data_dir, spent_force }.into())
             }
@@ -145,7 +149,7 @@ impl Case<'_> {
         match self.found.data {
             Data::Unused => Err(Decision::Take(Step::SetAside)),
             Data::Missing | Data::DatabaseOnly => self.assemble().map(Some),
-            Data::LogOnly | Data::Present => Ok(None),
+            Data::LogOnly { .. } | Data::Present => Ok(None),
         }
     }
 

@@ -259,7 +259,9 @@ impl Upkeep {
     /// corrupt files, or has just bootstrapped or been restored from a backup.
     #[inline]
     pub fn passes(&mut self, message: &Message, member: &Member, now: Time) -> bool {
-        if let Some(check) = self.prior_run.as_mut().filter(|check| !check.accepts_from(message.sender())) {
+        if let Some(check) = &mut self.prior_run
+            && !check.accepts(message, member)
+        {
             check.report_wait(message.sender(), member, now);
             return false;
         }

@@ -10,6 +10,7 @@ use disk::Lost;
 use logging::fault;
 use member::log_writer::LogWriter;
 use notation::hex;
+use rustix::fs::{AtFlags, StatxFlags, statx};
 use server::{Fault, Server};
 use start::Refusal;
 use std::{fs::File, os::unix::fs::MetadataExt, sync::Mutex};
@@ -32,6 +33,29 @@ fn lock() -> std::sync::MutexGuard<'static, Run> {
     RUN.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
+/// Like [`lock`], for a caller that is about to write a marker. A marker describes this run's files, and must never reach the data of
+/// a volume that was mounted late. The member starts again on that volume instead.
+fn lock_to_mark() -> std::sync::MutexGuard<'static, Run> {
+    let run = lock();
+    let mount = |dir: &File| {
+        let found = statx(dir, "", AtFlags::EMPTY_PATH, StatxFlags::MNT_ID).ok()?;
+        Some((found.stx_dev_major, found.stx_dev_minor, found.stx_mnt_id))
+    };
+
+    if let Run { dir: Some(dir), handle: Some(own), .. } = &*run
+        && File::open(dir.layout.data_dir()).is_ok_and(|now| mount(&now) != mount(own))
+        && dir.has_snapshot_files().unwrap_or(false)
+    {
+        let message = "a volume with data was mounted at the data directory of this running member";
+        if run.is_stopping {
+            fault::die(&message);
+        }
+        log::warn!("{message}; starting again on that volume");
+        restart::start_over();
+    }
+    run
+}
+
 /// From now on, a fault is recorded in `dir`.
 pub fn watch(dir: DataDir, state: &ClusterState) {
     let mut run = lock();
@@ -48,7 +72,7 @@ pub fn set_stopping() {
 /// Ends this run of the member. After damage, the next one follows at once.
 pub fn stop(error: impl Into<Fault>) -> ! {
     let error = error.into();
-    let run = lock();
+    let run = lock_to_mark();
     let Run { dir: Some(dir), is_stopping, .. } = &*run else { fault::die(&error) };
     let Some(damage) = error.damage(&dir.layout) else { fault::die(&error) };
 
@@ -71,7 +95,7 @@ pub fn stop(error: impl Into<Fault>) -> ! {
 
 /// Ends this run, because the open WAL segment or the database is lost. [`lost_files`] says what follows.
 pub fn stop_after_loss(lost: &Lost, log: &LogWriter) -> ! {
-    let run = lock();
+    let run = lock_to_mark();
     let Some(dir) = &run.dir else { fault::die(lost) };
     // If the directory is empty or was restored from a backup, the next start notices that by itself.
     if let Err(segment) = log.check_file()
@@ -95,14 +119,18 @@ pub fn stop_after_loss(lost: &Lost, log: &LogWriter) -> ! {
 }
 
 /// Ends the process, because another one runs as this member.
-pub fn stop_as_clone(dir: &DataDir) -> ! {
+pub fn stop_as_clone() -> ! {
+    let run = lock_to_mark();
+    let dir = run.dir.as_ref().expect("a running member has a data directory");
     dir.set(Marker::Cloned, true).unwrap_or_else(|error| fault::die(&error));
     let data_dir = dir.layout.data_dir().to_owned();
     fault::die(&Refusal::Cloned { data_dir, marker: dir.layout.marker(Marker::Cloned) })
 }
 
 /// Ends this run, because the member has bootstrapped although its earlier cluster still runs.
-pub fn stop_as_stray(dir: &DataDir) -> ! {
+pub fn stop_as_stray() -> ! {
+    let run = lock_to_mark();
+    let dir = run.dir.as_ref().expect("a running member has a data directory");
     let past =
         dir.set(Marker::Stray, true).and_then(|()| dir.past()).unwrap_or_else(|error| fault::die(&error));
     if past != Past::Restored {
@@ -129,14 +157,14 @@ pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
     if matches!(progress, Progress::Repaired(_)) {
         metrics.last_repair.with([]).set((unix_ms / 1000) as i64);
     }
-    if let Some(dir) = &lock().dir {
+    if let Some(dir) = &lock_to_mark().dir {
         dir.advance(progress, unix_ms).unwrap_or_else(|error| fault::die(&error));
     }
 }
 
 /// Changes one of the notes beside the data. The member can do without any of them.
 pub fn note(what: &str, change: impl FnOnce(&DataDir) -> std::io::Result<()>) {
-    if let Some(Err(error)) = lock().dir.as_ref().map(change) {
+    if let Some(Err(error)) = lock_to_mark().dir.as_ref().map(change) {
         log::warn!(error:%; "failed to update the note of {what}");
     }
 }

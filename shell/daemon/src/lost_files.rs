@@ -14,6 +14,7 @@ use disk::{Lost, RealDisk};
 use logging::fault;
 use std::{
     env,
+    os::unix::fs::MetadataExt,
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -23,7 +24,7 @@ use std::{
 const LOST: &str = "QUORATE_LOST_FILE";
 const MOVED: &str = "QUORATE_MOVED_FILE";
 
-/// The time in which a deletion of all files ends. Files that are left by then need no wait, since a start judges them.
+/// The time in which a deletion of all files ends, and the pause between two looks at the directory.
 const SETTLE: Duration = Duration::from_secs(1);
 /// The time in which a teardown stops the member.
 const STOP_WITHIN: Duration = Duration::from_secs(60);
@@ -54,10 +55,14 @@ pub fn wait(config: &Config) {
         }
     };
 
+    // Files that are left, or have come back, need no wait, since a start judges them.
+    let exit_if_files = || {
+        if dir.has_log().unwrap_or(false) || dir.has_snapshot_files().unwrap_or(false) {
+            exit_if_safe();
+        }
+    };
     thread::sleep(SETTLE);
-    if dir.has_log().unwrap_or(false) || dir.has_snapshot_files().unwrap_or(false) {
-        exit_if_safe();
-    }
+    exit_if_files();
 
     log::error!(
         error = lost, see = "docs/errors.md",
@@ -67,17 +72,24 @@ pub fn wait(config: &Config) {
     );
     Init::from_environment().status(REASON);
 
-    let mut pages = WaitingPages::after_loss(config);
-    let mut serve = |timeout| match &mut pages {
-        Some(pages) => pages.serve(timeout, None, REASON).unwrap_or_else(|_| thread::sleep(timeout)),
-        None => thread::sleep(timeout),
-    };
-    while let Some(left) = STOP_WITHIN.checked_sub(began.elapsed()) {
-        serve(left);
+    // A container's mount may lead to a deleted directory. Only a new container can see data at that path again.
+    let is_dead_mount = dir.layout.data_dir().metadata().is_ok_and(|it| it.nlink() == 0);
+    let mut pages = if is_dead_mount { None } else { WaitingPages::after_loss(config) };
+
+    // `kubeadm reset` may take longer than a minute, but it has stopped the kubelet and its probes before.
+    let mut is_watched = pages.is_none() || config.listen.metrics_urls.is_empty();
+    while !is_watched || began.elapsed() < STOP_WITHIN {
+        match pages.as_mut().map(|pages| pages.serve(SETTLE, None, REASON)) {
+            Some(Ok(has_requests)) => is_watched |= has_requests,
+            Some(Err(_)) | None => thread::sleep(SETTLE),
+        }
+        exit_if_files();
     }
 
     exit_if_safe();
+    // Liveness probes now fail, so that the wait has an end.
+    drop(pages);
     loop {
-        serve(STOP_WITHIN);
+        thread::park();
     }
 }

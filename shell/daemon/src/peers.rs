@@ -85,7 +85,7 @@ pub fn transport_config(
         dial_timeout: Duration::from_secs(1) + config.timing.election_timeout(),
         snap_dir: config.member.layout().snap_dir,
         sync_snap_dir: crate::failpoints::sync_snap_dir,
-        make_room: |snap_dir| data_dir::kept::make_room(&RealDisk, snap_dir),
+        make_room: |snap_dir| data_dir::kept::make_room(&RealDisk, snap_dir, 0),
         seed_urls: introducers(config),
         queued_bytes_max: startup::memory::Sizes::of(config).catchup,
         non_member_connections_max: descriptors::for_non_members(),

@@ -1,12 +1,12 @@
 //! Serves `/metrics` and the health endpoints of a host that has no member: it waits for a cluster, or has lost its files.
 //!
-//! Only the listeners of `--listen-metrics-urls` are open. On the client port, an accepted connection would keep clients and
-//! load balancers from trying another endpoint.
+//! A host that waits for a cluster opens only the listeners of `--listen-metrics-urls`. On the client port, an accepted connection
+//! would keep clients and load balancers from trying another endpoint. After a loss, a failed liveness probe would do more harm.
 
 use crate::web;
 use auto::WaitKind;
 use call::{
-    Budget, Event, HttpRequest, HttpResponse, Outbox,
+    Budget, Event, HttpRequest, HttpResponse, Outbox, ResponsePart,
     http::{declared_text, json_text, method_not_allowed, not_found, plain, text_error},
 };
 use config::Config;
@@ -51,11 +51,7 @@ impl WaitingPages {
 
         let open = || {
             let mut pages = WaitingPages::open(config)?;
-            // A member that lists no peers would bootstrap alone after a failed probe, and its clients have nowhere else to go.
-            let is_alone = config.cluster.initial_members().is_ok_and(|members| members.0.len() == 1);
-            if is_alone && config.listen.metrics_urls.is_empty() {
-                pages.listen_for_probes(config)?;
-            }
+            pages.listen_for_probes(config)?;
             Ok(pages)
         };
         open().inspect_err(|error: &startup::Error| log::warn!(error:%; "failed to listen for probes")).ok()
@@ -80,21 +76,30 @@ impl WaitingPages {
         self.server.waker()
     }
 
-    /// Waits for requests for at most `timeout`, and answers them.
-    pub fn serve(&mut self, timeout: Duration, kind: Option<WaitKind>, reason: &str) -> io::Result<()> {
+    /// Waits for requests for at most `timeout`, and answers them. `kind` is `None` after a loss. Returns true if there was a request.
+    pub fn serve(&mut self, timeout: Duration, kind: Option<WaitKind>, reason: &str) -> io::Result<bool> {
         let mut events = Vec::new();
         self.server.poll(Some(timeout), &mut events)?;
 
         let mut outbox = Outbox::new(1);
+        let mut has_requests = false;
         for event in events {
             if let Event::Http { id, request, .. } = event {
-                outbox.http(id, self.respond(&request, kind, reason));
+                has_requests = true;
+                match self.respond(&request, kind, reason) {
+                    // Clients of the JSON gateway, such as Patroni, try another member only after a broken connection.
+                    response if kind.is_none() && response.status == 404 => {
+                        outbox.push(id, ResponsePart::HttpOpen(Box::new(text_error(503, reason))));
+                        outbox.push(id, ResponsePart::HttpAbort);
+                    }
+                    response => outbox.http(id, response),
+                }
             }
         }
 
         self.server.deliver(&mut outbox);
         self.server.flush();
-        Ok(())
+        Ok(has_requests)
     }
 
     fn respond(&self, request: &HttpRequest, kind: Option<WaitKind>, reason: &str) -> HttpResponse {
@@ -113,7 +118,6 @@ impl WaitingPages {
             "/health" => {
                 text_error(503, &json_text(&serde_json::json!({ "health": "false", "reason": reason })))
             }
-            _ if kind.is_none() => text_error(503, reason),
             _ => not_found(),
         }
     }

@@ -77,7 +77,7 @@ pub fn save(disk: &dyn Disk, layout: &Layout, message: &raftpb::Message, image: 
     let file = disk.open(&building, OpenMode::Truncate)?;
     file.write_at(image, 0)?;
     file.sync_data()?;
-    kept::make_room(disk, &layout.snap_dir);
+    kept::make_room(disk, &layout.snap_dir, 0);
     disk.rename(&building, &saved_path(layout, message))?;
     disk.sync_dir(&layout.snap_dir)
 }

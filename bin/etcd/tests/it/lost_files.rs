@@ -39,6 +39,7 @@ fn a_member_whose_directory_is_moved_waits_for_a_signal() {
         ["/livez", "/health?serializable=true", "/readyz"].map(|path| status(client, path)),
         [200, 200, 503]
     );
+    assert!(kit::http::Endpoint::loopback(client).request("POST /v3/kv/range").is_err());
     assert!(!call.dir.join("d").exists());
 
     member.signal(Signal::SIGTERM);

@@ -41,10 +41,14 @@ fn reduce_to_first(disk: &dyn Disk, snap_dir: &Path, reason: &str) -> io::Result
     Ok(first)
 }
 
-/// Deletes the latest kept database if the disk is nearly full. Call this while a snapshot is being received.
-pub fn make_room(disk: &dyn Disk, snap_dir: &Path) {
-    let is_short = disk.space(snap_dir).is_some_and(|space| space.free_bytes < space.margin_bytes());
-    if is_short && let Err(error) = reduce_to_first(disk, snap_dir, "a snapshot needs the room") {
+/// Deletes the latest kept database if the disk is nearly full, or would be with `needed_bytes` more. Call this while a snapshot
+/// is being received, and before a defragmentation.
+pub fn make_room(disk: &dyn Disk, snap_dir: &Path, needed_bytes: u64) {
+    let is_short =
+        disk.space(snap_dir).is_some_and(|space| space.free_bytes < space.margin_bytes() + needed_bytes);
+    if is_short
+        && let Err(error) = reduce_to_first(disk, snap_dir, "a snapshot or a defragmentation needs the room")
+    {
         log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
     }
 }
@@ -111,17 +115,27 @@ mod tests {
     }
 
     #[test]
+    fn a_copy_that_would_not_fit_costs_the_latest() {
+        let (disk, layout) = directory();
+        keep_with(&disk, &layout, "first");
+        keep_with(&disk, &layout, "latest");
+        disk.set_capacity(Some(1 << 20));
+        make_room(&disk, &layout.snap_dir, 1 << 20);
+        assert_eq!(contents(&disk, &layout), ["first"]);
+    }
+
+    #[test]
     fn a_full_disk_costs_the_latest_and_never_the_first() {
         let (disk, layout) = directory();
         keep_with(&disk, &layout, "first");
         keep_with(&disk, &layout, "latest");
         disk.set_capacity(Some(1 << 20));
-        make_room(&disk, &layout.snap_dir);
+        make_room(&disk, &layout.snap_dir, 0);
         assert_eq!(contents(&disk, &layout), ["first", "latest"]);
 
         disk.open("filler".as_ref(), OpenMode::Create).unwrap().allocate(1_000_000).unwrap();
         for _ in 0..2 {
-            make_room(&disk, &layout.snap_dir);
+            make_room(&disk, &layout.snap_dir, 0);
             assert_eq!(contents(&disk, &layout), ["first"]);
         }
     }

@@ -89,7 +89,7 @@ impl Case<'_> {
 
         match answer(&answers.fit, || Question::Fit(others(cluster, own_id)))? {
             Fit::Incompatible => return Err(Refusal::Incompatible.into()),
-            Fit::Quota(error) => return Err(Refusal::Quota(error.clone()).into()),
+            Fit::Quota(error) => return Err(Refusal::Quota(*error).into()),
             Fit::Fits => self.check_learners(cluster.members.iter().filter(|it| it.is_learner).count())?,
         }
 

@@ -121,3 +121,15 @@ fn a_contradicted_bootstrap_is_undone_whenever_the_power_fails() {
         assert_eq!(dir(&left).inspect(0).unwrap().data, Data::Missing);
     }
 }
+
+#[test]
+fn a_founder_knows_that_it_has_just_bootstrapped_whenever_its_first_start_has_crashed() {
+    let disk = SimDisk::new();
+    disk.record_crash_points(200);
+    alone(&disk, new()).unwrap();
+
+    for (seed, (changes, left)) in (0..).zip(disk.take_crash_points()) {
+        left.crash(Crash::Torn { seed });
+        assert!(alone(&left, new()).unwrap().findings.has_just_bootstrapped, "after {changes} changes");
+    }
+}

@@ -48,7 +48,8 @@ const DIMENSIONS: &[&[Variant]] = &[
         |_| {},
         |it| it.found.data = Data::Present,
         |it| it.found.data = Data::Unused,
-        |it| it.found.data = Data::LogOnly,
+        |it| it.found.data = Data::LogOnly { is_whole: false },
+        |it| it.found.data = Data::LogOnly { is_whole: true },
         |it| it.found.data = Data::DatabaseOnly,
         |it| (it.found.data, it.flags.layout.wal_dir) = (Data::DatabaseOnly, "ssd".into()),
     ],
@@ -175,7 +176,7 @@ fn check(input: &Input, decision: &Decision) {
         Opening::Resume => found.data.has_log() && found.repair.is_none() && learned.damage.is_none(),
         Opening::Force => {
             let is_meant = !found.was_force_set || learned.answers.partner == Some(true);
-            flags.forces_new_cluster && found.data.has_log() && is_meant
+            flags.forces_new_cluster && matches!(found.data, Data::Present | Data::Unused) && is_meant
         }
         Opening::FetchDatabase { .. } => {
             flags.repairs_max > found.recent_repairs

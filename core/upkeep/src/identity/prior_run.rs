@@ -3,20 +3,23 @@
 //! The flags give such a member the IDs that it had before, but it has forgotten its votes and the entries that it acknowledged.
 //! It publishes its client URLs only after it has logged an entry of a leader. So until then, a peer whose member list has client
 //! URLs for it belongs to the cluster of an earlier run. The member accepts raft messages only from peers whose list, which Go etcd
-//! serves too, has none. An earlier run that never published its URLs passes this check; [`crate::Upkeep::check_log`] detects that.
+//! serves too, has none, or whose vote or campaign shows that they have no entry of a leader either.
+//! An earlier run that never published its URLs passes this check; [`crate::Upkeep::check_log`] detects that.
 //!
 //! Each start checks the peers again, for as long as the log has no entry of a leader.
 
 use crate::{Context, Outputs, Response, members, poll::Poll, status};
 use call::peer;
 use member::Member;
-use std::collections::BTreeSet;
+use messages::log::EntryId;
+use proto::raftpb::{Message, MessageType};
+use std::collections::{BTreeMap, BTreeSet};
 use units::{MemberId, Time};
 
 /// Milliseconds between two requests to a peer that has not answered. The first election of a cluster waits for these answers.
 const RETRY_MS: u64 = 50;
 /// Maximum number of members that are remembered from the peers' lists. No cluster has so many.
-const ADDED_MAX: usize = 64;
+const LISTED_MAX: usize = 64;
 const REPORT_INTERVAL_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
@@ -28,16 +31,31 @@ pub struct PriorRunCheck {
     next_report_at: Option<Time>,
     /// The peers that list this member without client URLs.
     trusted: BTreeSet<MemberId>,
-    /// The members on those peers' lists that were added after the bootstrap, and that this member therefore cannot ask.
-    added: BTreeSet<MemberId>,
+    /// The peer URLs on those peers' lists. Members may have been added or moved since the bootstrap.
+    listed: BTreeMap<MemberId, Vec<String>>,
+    /// The peers that have been seen with no more than the entries of a bootstrap or a restore. A new cluster can then form
+    /// although a firewall lets connections pass in only one direction, as with Go etcd.
+    fresh: BTreeSet<MemberId>,
     /// The peers that list this member with client URLs.
     knowing: BTreeSet<MemberId>,
 }
 
 impl PriorRunCheck {
-    /// True if this member may receive raft messages from peer `id`.
-    pub fn accepts_from(&self, id: MemberId) -> bool {
-        self.knowing.is_empty() && (self.trusted.contains(&id) || self.added.contains(&id))
+    /// True if this member may receive the raft message.
+    pub fn accepts(&mut self, message: &Message, member: &Member) -> bool {
+        let sender = message.sender();
+        let is_campaign = matches!(message.r#type(), MessageType::MsgVote | MessageType::MsgPreVote);
+        let is_vote = matches!(message.r#type(), MessageType::MsgVoteResp | MessageType::MsgPreVoteResp);
+
+        // A voter's log is no longer than the candidate's.
+        let is_fresh =
+            is_campaign && message.log_term() == EntryId::FIRST.term.0 || is_vote && !message.reject();
+        if is_fresh && member.state().members().get(sender).is_some() {
+            self.fresh.insert(sender);
+        } else if is_campaign {
+            self.fresh.remove(&sender);
+        }
+        self.knowing.is_empty() && (self.trusted.contains(&sender) || self.fresh.contains(&sender))
     }
 
     /// The names of the peers that know this member from an earlier run, if there are any.
@@ -57,10 +75,11 @@ impl PriorRunCheck {
             self.next_refresh_at = cx.now + election_ms;
         }
 
-        for peer in members::peers(cx.member).filter(|peer| refreshes || !self.trusted.contains(&peer.id)) {
-            if self.asked.awaited().all(|id| *id != peer.id) {
-                let token = status::get(&peer.peer_urls, members::MEMBERS_PATH, request_timeout_ms, cx, out);
-                self.asked.add(peer.id, token);
+        let founders = members::peers(cx.member).map(|peer| (&peer.id, &peer.peer_urls));
+        let peers: BTreeMap<_, _> = founders.chain(&self.listed).collect();
+        for (peer, urls) in peers.into_iter().filter(|(peer, _)| refreshes || !self.trusted.contains(peer)) {
+            if self.asked.awaited().all(|id| id != peer) {
+                self.asked.add(*peer, status::get(urls, members::MEMBERS_PATH, request_timeout_ms, cx, out));
             }
         }
     }
@@ -85,9 +104,14 @@ impl PriorRunCheck {
         if own.client_urls.is_empty() {
             self.trusted.insert(peer);
             let listed: Vec<peer::Member> = status::parse(response).unwrap_or_default();
-            let added =
-                listed.iter().map(|it| it.id).filter(|id| member.state().members().get(*id).is_none());
-            self.added.extend(added.take(ADDED_MAX.saturating_sub(self.added.len())));
+            for other in listed.into_iter().filter(|it| it.id != member_id) {
+                // A peer that has just bootstrapped too lists only the URLs of the flags.
+                let is_news =
+                    member.state().members().get(other.id).is_none_or(|own| own.peer_urls != other.peer_urls);
+                if is_news && self.listed.len() < LISTED_MAX {
+                    self.listed.insert(other.id, other.peer_urls);
+                }
+            }
         } else {
             self.knowing.insert(peer);
         }

@@ -46,6 +46,21 @@ impl Wal {
         metadata: &etcdserverpb::Metadata,
         segment_bytes: u64,
     ) -> Result<Wal> {
+        Wal::create_with(disk, dir, metadata, segment_bytes, &[], raftpb::HardState::default())
+    }
+
+    /// [`Wal::create_sized`] with the first entries and their hard state. A crash leaves all of them, or no log.
+    ///
+    /// # Errors
+    /// As [`Wal::create`].
+    pub fn create_with(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        metadata: &etcdserverpb::Metadata,
+        segment_bytes: u64,
+        entries: &[raftpb::Entry],
+        state: raftpb::HardState,
+    ) -> Result<Wal> {
         refuse_existing(&*disk, dir)?;
 
         let metadata = Bytes::from(metadata.encode_to_vec());
@@ -54,6 +69,12 @@ impl Wal {
         encoder.bytes(Kind::Metadata, &metadata);
         let nothing = walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None };
         encoder.message(Kind::Snapshot, &nothing);
+        for entry in entries {
+            encoder.message(Kind::Entry, entry);
+        }
+        if !state.is_empty() {
+            encoder.message(Kind::State, &state);
+        }
 
         let first = write_first(&*disk, dir, encoder.pending(), segment_bytes)?;
         let offset = encoder.pending().len() as u64;
@@ -64,8 +85,8 @@ impl Wal {
             dir: dir.to_path_buf(),
             segment_bytes,
             metadata,
-            state: raftpb::HardState::default(),
-            last_index: Index::ZERO,
+            state,
+            last_index: entries.last().map_or(Index::ZERO, raftpb::Entry::raft_index),
             encoder,
             zeroing: Zeroing::new(&*first.file, offset)?,
             unnoted_bytes: Some(first.file.len()?),

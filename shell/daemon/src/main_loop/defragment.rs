@@ -22,6 +22,7 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
         return Ok(());
     }
 
+    data_dir::kept::make_room(&disk::RealDisk, &config.member.layout().snap_dir, in_use);
     notices::defragment_started(config, opened.state.read_tx());
     let started = Instant::now();
     let read_tx = match opened.committer.defragment() {

@@ -162,10 +162,10 @@ impl Shell {
         }
 
         if exit == Exit::Cloned {
-            damage::stop_as_clone(&auto::data_dir(&self.config));
+            damage::stop_as_clone();
         }
         if exit == Exit::Stray {
-            damage::stop_as_stray(&auto::data_dir(&self.config));
+            damage::stop_as_stray();
         }
         if exit == Exit::Removed {
             damage::set_stopping();

@@ -8,7 +8,7 @@ use self::pace::{PAUSE_MAX, Pace};
 use super::{CommitTiming, Done, ResultSender};
 use crate::{damage, failpoints::pass};
 use backend::{Batch, Committer};
-use data_dir::Layout;
+use data_dir::{Layout, kept};
 use disk::Disk;
 use member::{InstallJob, restart};
 use std::{
@@ -68,6 +68,11 @@ pub(super) fn run(
             Ok(Work::Defragment { requested, bytes_max }) => {
                 is_automatic = !requested;
                 copy_bytes_max = bytes_max;
+                kept::make_room(
+                    &*backend.disk,
+                    &backend.layout.snap_dir,
+                    backend.committer.reader().size_in_use(),
+                );
                 backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
                 pace = Some(Pace::new(is_automatic, requests.load(Relaxed)));
                 due = Some(Instant::now());
