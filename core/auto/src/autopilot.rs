@@ -358,14 +358,19 @@ impl Autopilot {
         self.host_poller.rivalry.sides(&rivalry::report(&self.host_poller.rivalry, member, &self.seen))
     }
 
-    /// Resolves a split brain in favor of the local cluster, so that the other clusters move their data aside. Returns
+    /// Resolves a split brain in favor of cluster `winner`, so that the other clusters move their data aside. Returns
     /// their IDs, or the reason for refusing.
-    pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, KeepRefusal> {
+    pub fn keep_cluster(&mut self, winner: u64, member: &Member) -> Result<Vec<u64>, KeepRefusal> {
         let own = rivalry::report(&self.host_poller.rivalry, member, &self.seen);
-        let losers = self.host_poller.rivalry.keep(&own)?;
+        let rivalry = &mut self.host_poller.rivalry;
+        let losers =
+            if winner == own.cluster_id { rivalry.keep(&own) } else { rivalry.concede(&own, winner) }?;
 
         let ids: Vec<String> = losers.iter().map(|id| notation::hex(*id)).collect();
-        log::warn!("rival-cluster-ids":serde = ids; "an operator has kept this cluster; its rivals must give up their data");
+        log::warn!(
+            "kept-cluster-id":% = notation::hex(winner), "rival-cluster-ids":serde = ids;
+            "an operator has kept a cluster; its rivals must give up their data"
+        );
         self.out.events.push(Event::Record {
             cluster_id: own.cluster_id,
             lineage: self.host_poller.rivalry.lineage().clone(),

@@ -28,6 +28,17 @@ pub struct Lineage {
     /// The clusters that must discard their data because an operator has chosen this one, each with the sequence number
     /// of that decision. If two clusters were each chosen over the other, the higher number wins.
     pub defeated: BTreeMap<u64, u64>,
+    /// The latest decision for one of the `ancestors` that an operator has left with this cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conceded: Option<Concession>,
+}
+
+/// An operator's decision against the cluster that records it. The winner copies it into [`Lineage::defeated`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Concession {
+    /// The sequence number of the decision.
+    pub number: u64,
+    pub winner: u64,
 }
 
 impl Lineage {
@@ -38,6 +49,11 @@ impl Lineage {
     /// The sequence number of the operator's decision that cluster `cluster_id` must discard its data; 0 if there is none.
     pub(crate) fn decision_against(&self, cluster_id: u64) -> u64 {
         self.defeated.get(&cluster_id).copied().unwrap_or(0)
+    }
+
+    /// The sequence number of the operator's decision for cluster `winner` that this cluster has recorded; 0 if there is none.
+    pub(crate) fn concession_to(&self, winner: u64) -> u64 {
+        self.conceded.filter(|it| it.winner == winner).map_or(0, |it| it.number)
     }
 
     /// True if restores link this cluster (`own_id`) to cluster `other_id`, whose record is `other`: either record names
@@ -78,6 +94,7 @@ impl Lineage {
                 self.defeated.insert(*id, self.decision_against(*id).max(*number));
             }
         }
+        self.conceded = self.conceded.max(other.conceded);
     }
 }
 
@@ -94,6 +111,7 @@ mod tests {
             ancestors: ids().map(|id| (id, Some(point.clone()))).collect(),
             rivals: ids().collect(),
             defeated: ids().zip(ids()).collect(),
+            conceded: Some(Concession { number: u64::MAX, winner: u64::MAX }),
         };
 
         let mut own = Lineage::default();

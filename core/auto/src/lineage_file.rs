@@ -76,8 +76,12 @@ mod tests {
         let old = 0xa;
         disk.create_dir_all(Path::new("d/member")).unwrap();
         let dir = DataDir { disk: Arc::new(disk), layout: Layout::new("d".as_ref(), None) };
-        let written =
-            Lineage { ancestors: [(1, None)].into(), rivals: [2].into(), defeated: [(3, 1)].into() };
+        let written = Lineage {
+            ancestors: [(1, None)].into(),
+            rivals: [2].into(),
+            defeated: [(3, 1)].into(),
+            conceded: None,
+        };
         written.clone().write(&dir, old).unwrap();
         assert_eq!(Lineage::read(&dir, old).unwrap(), written);
         assert!(Lineage::read(&dir, 0xb).unwrap().is_empty());

@@ -224,10 +224,10 @@ impl Server {
         notes
     }
 
-    /// Resolves a split brain in favor of the local cluster, and returns the IDs of the clusters that must discard their data;
+    /// Resolves a split brain in favor of cluster `winner`, and returns the IDs of the clusters that must discard their data;
     /// see [`Autopilot::keep_cluster`]. The decision is on disk before the responses of this main loop iteration are sent.
-    pub fn keep_cluster(&mut self) -> Result<Vec<u64>, KeepRefusal> {
-        self.autopilot.keep_cluster(&self.member)
+    pub fn keep_cluster(&mut self, winner: u64) -> Result<Vec<u64>, KeepRefusal> {
+        self.autopilot.keep_cluster(winner, &self.member)
     }
 
     pub fn autopilot(&self) -> &Autopilot {

@@ -57,10 +57,21 @@ pub(crate) enum Clients {
     Waiting,
     /// The client port opens as soon as the setup of the root password is complete.
     AfterRoot,
-    /// The client port is open, but only for an operator's requests. The member may never catch up with its cluster, and
-    /// the operator must still be able to reach its data.
+    /// The member answers only an operator's requests.
     Refused(ClientRefusal),
     Served,
+}
+
+impl Clients {
+    /// True if a client port that is still closed must open.
+    pub(crate) fn opens_port(self) -> bool {
+        match self {
+            // Clients skip a closed port, but do not retry a refused write at the restored cluster.
+            Clients::Waiting | Clients::Refused(ClientRefusal::Superseded) => false,
+            // An outvoted member may never catch up with its cluster, and the operator must still reach its data.
+            Clients::AfterRoot | Clients::Refused(ClientRefusal::Outvoted) | Clients::Served => true,
+        }
+    }
 }
 
 /// A row of the table in [`Standing::rights`].

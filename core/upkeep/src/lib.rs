@@ -393,7 +393,7 @@ impl Upkeep {
             hashes.on_response(token, response);
         }
         if let Some(check) = &mut self.prior_run {
-            check.on_response(token, response, cx.member);
+            check.on_response(token, response, cx.member, cx.now);
         }
         if let Some(restored) = &mut self.restored {
             restored.on_response(token, response, cx);

@@ -124,7 +124,10 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
 
         // The first side is the cluster of the member that has answered.
         let is_stranger = side.is_stranger || sides[1..].iter().all(|rival| rival.is_stranger);
-        let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();
+        // An old cluster without a leader may have no open client port, so the restored one passes the decision on.
+        let is_relayed = sides[0].is_recovered && !side.has_leader && side.cluster_id != sides[0].cluster_id;
+        let relays = sides[0].client_urls.iter().filter(|_| is_relayed);
+        let endpoints: Vec<&str> = relays.chain(&side.client_urls).map(String::as_str).collect();
         let command = shell.line(&format!("quorate cluster keep {id}"), &endpoints, &[]);
         lines.push(match side.has_leader {
             _ if is_stranger => "  No restore has recorded that the clusters share their data. To keep this one, stop each member of the other \

@@ -87,7 +87,7 @@ pub static CLUSTER: Command = Command {
         long: "Resolves a split brain, in which the \"lost\" members have come back after a restore.\n\
                    Without an ID, it compares the two clusters and changes nothing. With an ID, it keeps that cluster. The members\n\
                    of the other cluster then move their data to the directory aside and join it, even if they start later.\n\
-                   One endpoint must belong to the cluster that is kept, which needs no leader. A member without\n\
+                   One endpoint must belong to the cluster that is kept, or to one that was restored from it. A member without\n\
                    --initial-cluster-state=auto does not move its data: stop it, and do that yourself.\n",
         example: "  quorate cluster keep\n  quorate cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
         ..Command::leaf("keep [clusterID]", "Chooses the cluster to keep in a split brain", &[], Action::Keep)

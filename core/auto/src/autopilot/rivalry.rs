@@ -4,7 +4,8 @@
 //! A member of the old cluster moves its data aside and joins the recovered cluster by itself (it *yields*) only if
 //! that loses no acknowledged write, and no peer that it reaches has a leader. Otherwise both clusters keep running and
 //! report a split brain (a *dispute*), until an operator chooses one. The chosen cluster records that decision in its
-//! [`Lineage`], and each member of the other cluster yields when it next polls a member of the chosen one.
+//! [`Lineage`], and each member of the other cluster yields when it next polls a member of the chosen one. An old cluster
+//! without a leader may have no open client port, so the recovered cluster also takes the decision for it, and passes it on.
 //!
 //! A member without `auto` never yields. It reports a split brain for as long as the other cluster answers.
 //!
@@ -22,6 +23,7 @@ mod tests;
 use super::{Rejoin, is_unused, list_members, observations::Observations};
 use crate::{
     Lineage, Urls,
+    lineage::Concession,
     protocol::{MemberReport, Position, Query},
     round::{Answer, Round},
 };
@@ -34,11 +36,14 @@ use notation::hex;
 use std::collections::{BTreeMap, BTreeSet};
 use units::{MemberId, Time, quorum};
 
-/// Why `quorate cluster keep` cannot resolve a split brain in favor of the local cluster.
+/// Why `quorate cluster keep` cannot resolve a split brain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeepRefusal {
     #[error("cluster {0:x} has detected no split brain")]
     NoRival(u64),
+    /// The chosen cluster is neither the local one, nor one from which it was restored and that still answers.
+    #[error("this member belongs to cluster {0:x}")]
+    OtherCluster(u64),
 }
 
 /// Election timeouts from the first answer of another cluster that competes for this one's data or hosts, until a split
@@ -238,6 +243,11 @@ impl Rivalry {
 
         let mut may_yield = false;
         for (id, reports) in others {
+            let conceded = lineage_of(reports.values()).concession_to(own.cluster_id);
+            if conceded > self.lineage.decision_against(id) {
+                self.lineage.merge(&Lineage { defeated: [(id, conceded)].into(), ..Lineage::default() });
+            }
+
             let finding = match judge(&self.lineage, own, round, id) {
                 Judgement::Irrelevant => continue,
                 Judgement::Defeated if self.never_yields => RivalFinding {
@@ -330,7 +340,8 @@ impl Rivalry {
     /// number of that decision. Returns 0 if no such decision is known.
     fn decision_of(&self, rival_id: u64, own_id: u64) -> u64 {
         let reports = self.reachable.get(&rival_id).into_iter().flat_map(|rival| rival.reports.values());
-        reports.map(|report| report.lineage.decision_against(own_id)).max().unwrap_or(0)
+        let recorded = reports.map(|report| report.lineage.decision_against(own_id));
+        recorded.fold(self.lineage.concession_to(rival_id), u64::max)
     }
 
     fn is_defeated(&self, rival_id: u64, own_id: u64) -> bool {
@@ -349,6 +360,19 @@ impl Rivalry {
             ..side(*id, seen(*id).collect(), Some((own.cluster_id, &self.lineage)))
         });
         [local].into_iter().chain(rivals).collect()
+    }
+
+    /// Records that an operator has chosen cluster `winner`, from which the local cluster was restored. Returns the ID of the
+    /// loser, or the reason for refusing.
+    pub fn concede(&mut self, own: &MemberReport, winner: u64) -> Result<Vec<u64>, KeepRefusal> {
+        if !(self.lineage.ancestors.contains_key(&winner) && self.reachable.contains_key(&winner)) {
+            return Err(KeepRefusal::OtherCluster(own.cluster_id));
+        }
+
+        let earlier = self.lineage.conceded.map_or(0, |it| it.number);
+        let number = self.lineage.decision_against(winner).max(earlier).saturating_add(1);
+        self.lineage.conceded = Some(Concession { number, winner });
+        Ok(vec![own.cluster_id])
     }
 
     /// Records that an operator has chosen to keep the local cluster. The losers are the clusters from which it was

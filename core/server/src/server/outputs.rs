@@ -4,7 +4,7 @@ use super::{
     Departure, Server,
     driver::{Driver, dispatch_raft},
 };
-use crate::{io::Output, standing::Clients};
+use crate::io::Output;
 use auto::Rejoin;
 use member::Notice;
 use std::{collections::BTreeMap, mem::take};
@@ -58,7 +58,7 @@ impl Server {
         }
 
         if !self.is_serving
-            && self.rights.clients != Clients::Waiting
+            && self.rights.clients.opens_port()
             && self.root_setup.as_ref().is_none_or(|setup| setup.conclude(&self.member))
         {
             self.root_setup = None;

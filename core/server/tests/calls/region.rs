@@ -98,9 +98,9 @@ fn superseded(names: &'static str) -> (Region, usize) {
 
     assert!(region.all(|host| host.server.standing() == Standing::Superseded && host.end.is_none()));
     assert!(
-        region.all(
-            |host| host.accepts_clients && host.server.api().refusal() == Some(ClientRefusal::Superseded)
-        )
+        region
+            .all(|host| !host.accepts_clients
+                && host.server.api().refusal() == Some(ClientRefusal::Superseded))
     );
     assert!(region.all(|host| host.messages_sent == 0 && reports_rival(host)));
     assert!(serves(&region.hosts.all[restored]) && reports_rival(&region.hosts.all[restored]));
@@ -117,11 +117,24 @@ fn a_sole_voter_waits_as_long_as_the_restored_cluster_answers() {
 #[test]
 fn one_command_revives_all_voters_and_the_loser_keeps_its_data() {
     let (mut region, restored) = superseded("abc");
-    region.hosts.all[region.voters.start].server.keep_cluster().unwrap();
+    let old = region.hosts.all[0].member().settings().cluster_id;
+    assert!(region.hosts.all[restored].server.keep_cluster(old + 1).is_err());
+    region.hosts.all[restored].server.keep_cluster(old).unwrap();
     region.await_serving();
 
     region.hosts.pass_seconds(8);
     assert!(region.hosts.all[restored].end.is_none() && reports_rival(&region.hosts.all[restored]));
+}
+
+#[test]
+fn a_later_decision_for_the_restored_cluster_wins() {
+    let (mut region, restored) = superseded("abc");
+    for kept in [0, restored] {
+        let id = region.hosts.all[kept].member().settings().cluster_id;
+        region.hosts.all[restored].server.keep_cluster(id).unwrap();
+    }
+    region.hosts.pass_seconds(15);
+    assert!(region.all(|host| host.server.standing() == Standing::Superseded && host.messages_sent == 0));
 }
 
 #[test]

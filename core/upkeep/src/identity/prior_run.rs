@@ -29,7 +29,10 @@ pub struct PriorRunCheck {
     /// When the peers that have answered are asked again. A peer may learn of the earlier run as it catches up.
     next_refresh_at: Time,
     next_report_at: Option<Time>,
-    /// The peers that list this member without client URLs.
+    /// When each peer first listed this member without client URLs. Go etcd 3.4 and 3.5 do so for a moment while they replay
+    /// their WAL, so one answer is not enough.
+    first_answers: BTreeMap<MemberId, Time>,
+    /// The peers that have done so again, at least [`RETRY_MS`] later.
     trusted: BTreeSet<MemberId>,
     /// The peer URLs on those peers' lists. Members may have been added or moved since the bootstrap.
     listed: BTreeMap<MemberId, Vec<String>>,
@@ -96,12 +99,15 @@ impl PriorRunCheck {
         }
     }
 
-    pub fn on_response(&mut self, token: u64, response: &Response, member: &Member) {
+    pub fn on_response(&mut self, token: u64, response: &Response, member: &Member, now: Time) {
         let Some(peer) = self.asked.take(token) else { return };
         let member::Settings { cluster_id, member_id, .. } = *member.settings();
         let Some(own) = members::listed(response, cluster_id, member_id) else { return };
 
         if own.client_urls.is_empty() {
+            if now < *self.first_answers.entry(peer).or_insert(now) + RETRY_MS {
+                return;
+            }
             self.trusted.insert(peer);
             let listed: Vec<peer::Member> = status::parse(response).unwrap_or_default();
             for other in listed.into_iter().filter(|it| it.id != member_id) {

@@ -160,11 +160,15 @@ impl AutoWorld {
 
     /// Runs `quorate cluster keep`, and returns whether it has succeeded.
     fn keep(&mut self, winner: u64) -> bool {
-        let slot = self.leader_of(winner).or_else(|| self.superseded_member(winner));
+        let slot = self.leader_of(winner).or_else(|| {
+            // The client port of a superseded member is closed.
+            self.superseded_member(winner)
+                .and_then(|_| self.leader_of(self.split.as_ref()?.recovered.cluster_id))
+        });
         let Some(slot) = slot.filter(|slot| self.env.machines[*slot].paused_until <= self.env.now) else {
             return false;
         };
-        if !matches!(self.with_process(slot, |process, _| process.server.keep_cluster()), Some(Ok(_))) {
+        if !matches!(self.with_process(slot, |process, _| process.server.keep_cluster(winner)), Some(Ok(_))) {
             return false;
         }
         self.env.tell(format_args!("The operator keeps cluster {winner:x}."));

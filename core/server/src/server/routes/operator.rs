@@ -57,18 +57,17 @@ pub(super) fn rivals(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(json(&server.autopilot.sides(&server.member)))
 }
 
-/// Resolves a split brain in favor of the local cluster. The query must name that cluster's ID, because a load balancer
+/// Resolves a split brain in favor of the cluster that the query names. There is no default, because a load balancer
 /// may have sent the request to either cluster.
 pub(super) fn keep(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
-    let own = server.member.settings().cluster_id;
     let named = request.http.query.strip_prefix("cluster=").and_then(|id| u64::from_str_radix(id, 16).ok());
 
     RouteReply::Now(match named {
         None => text_error(400, "the only parameter is cluster=ID, in hexadecimal"),
-        Some(id) if id != own => text_error(409, &format!("this member belongs to cluster {own:x}")),
-        Some(_) => match server.keep_cluster() {
+        Some(id) => match server.keep_cluster(id) {
             Ok(defeated) => json(&Kept { defeated }),
-            Err(reason) => text_error(412, &reason.to_string()),
+            Err(reason @ auto::KeepRefusal::OtherCluster(_)) => text_error(409, &reason.to_string()),
+            Err(reason @ auto::KeepRefusal::NoRival(_)) => text_error(412, &reason.to_string()),
         },
     })
 }
