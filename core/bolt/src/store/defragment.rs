@@ -170,16 +170,21 @@ impl Defragmentation {
     /// `bytes_max`, the defragmentation ends with [`Progress::Outgrown`].
     pub fn begin_beside_writers(store: &Store, reserve_space: bool, bytes_max: u64) -> Defragmentation {
         let copy_bytes = store.reader().size_in_use();
-        let spare_bytes = copy_bytes.min(SPARE_BYTES_MAX);
-        let room = check_room(&*store.disk, &store.path, copy_bytes + spare_bytes);
+        let needed_bytes = Defragmentation::bytes_needed(copy_bytes);
+        let room = check_room(&*store.disk, &store.path, needed_bytes);
 
         let mut defragmentation = Defragmentation::begin(store, reserve_space && room.is_ok());
-        defragmentation.free_bytes_min = spare_bytes / 2;
+        defragmentation.free_bytes_min = (needed_bytes - copy_bytes) / 2;
         defragmentation.bytes_max = bytes_max;
         if let Err(error) = room {
             defragmentation.copy = Err(error);
         }
         defragmentation
+    }
+
+    /// The free space that [`Defragmentation::begin_beside_writers`] needs for a store that uses `size_in_use` bytes.
+    pub fn bytes_needed(size_in_use: u64) -> u64 {
+        size_in_use + size_in_use.min(SPARE_BYTES_MAX)
     }
 
     /// If the disk is running out of space, abandons the defragmentation and deletes its new file at once.

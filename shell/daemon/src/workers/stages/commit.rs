@@ -68,11 +68,8 @@ pub(super) fn run(
             Ok(Work::Defragment { requested, bytes_max }) => {
                 is_automatic = !requested;
                 copy_bytes_max = bytes_max;
-                kept::make_room(
-                    &*backend.disk,
-                    &backend.layout.snap_dir,
-                    backend.committer.reader().size_in_use(),
-                );
+                let needed = bolt::Defragmentation::bytes_needed(backend.committer.reader().size_in_use());
+                kept::make_room(&*backend.disk, &backend.layout.snap_dir, needed);
                 backend.committer.begin_defragmentation(is_automatic, copy_bytes_max);
                 pace = Some(Pace::new(is_automatic, requests.load(Relaxed)));
                 due = Some(Instant::now());
