@@ -43,6 +43,8 @@ pub enum Question {
     Listing,
     /// Can this member hold the data of these members?
     Fit(Vec<peer::Member>),
+    /// Which members does each of these members list?
+    Lists(Vec<peer::Member>),
     /// Which member do the peers at these URLs list at the advertised peer URLs?
     Identity(Vec<String>),
 }

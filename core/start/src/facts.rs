@@ -58,6 +58,7 @@ pub struct Answers {
     pub founders: Option<NewCluster>,
     pub listing: Option<Listing>,
     pub fit: Option<Fit>,
+    pub lists: Option<Vec<Cluster>>,
     pub identity: Option<Identity>,
 }
 

@@ -41,6 +41,7 @@ pub fn answer(
         Question::Founders => answers.founders = Some(founders(config)?),
         Question::Listing => answers.listing = Some(joining::listing(config, dialer)?),
         Question::Fit(others) => answers.fit = Some(joining::fit(&others, config, dialer)),
+        Question::Lists(others) => answers.lists = Some(lists(&others, dialer)),
         Question::Identity(urls) => answers.identity = Some(identity(&urls, config, dialer)),
     }
     Ok(())
@@ -86,15 +87,24 @@ fn peers(needs_leader: bool, config: &Config, dialer: &Dialer) -> Result<Peers, 
         Some((has_leader, bootstrap::members(slice::from_ref(url), dialer, TIMEOUT, false).ok()?))
     };
     let urls = members.urls_without(&config.member.name);
-    let lists: Vec<(bool, Cluster)> = thread::scope(|scope| {
-        let requests: Vec<_> = urls.iter().map(|url| scope.spawn(|| ask(url))).collect();
-        requests.into_iter().filter_map(|request| request.join().ok()?).collect()
-    });
+    let lists = at_once(&urls, ask);
 
     Ok(Peers {
         own_id: listed_cluster(config)?.1,
         led: lists.iter().find(|(has_leader, _)| *has_leader).map(|(_, cluster)| cluster.clone()),
         clusters: lists.into_iter().map(|(_, cluster)| cluster).collect(),
+    })
+}
+
+fn lists(members: &[Member], dialer: &Dialer) -> Vec<Cluster> {
+    at_once(members, |member| bootstrap::members(&member.peer_urls, dialer, TIMEOUT, false).ok())
+}
+
+/// Asks each peer on a thread of its own, and returns the answers that have come.
+fn at_once<P: Sync, A: Send>(peers: &[P], ask: impl Fn(&P) -> Option<A> + Sync) -> Vec<A> {
+    thread::scope(|scope| {
+        let requests: Vec<_> = peers.iter().map(|peer| scope.spawn(|| ask(peer))).collect();
+        requests.into_iter().filter_map(|request| request.join().ok()?).collect()
     })
 }
 

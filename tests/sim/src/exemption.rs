@@ -5,6 +5,8 @@
 pub enum Exemption {
     /// A whole volume went back, and the member votes before it meets anyone who knows better.
     OlderVolume,
+    /// A member has lost its data, and no member that it reaches has seen it run. It joins as a new member, and votes.
+    UnseenRun,
     /// The log's last write is damaged within a file of the same length, which looks like a torn end, and the member votes.
     LastWrite,
     /// A page in use is stale, but has a valid checksum.

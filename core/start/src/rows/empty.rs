@@ -93,7 +93,13 @@ impl Case<'_> {
             Fit::Fits => self.check_learners(cluster.members.iter().filter(|it| it.is_learner).count())?,
         }
 
-        if !cluster.members.iter().any(|it| it.id == own_id && has_run(it)) {
+        // The peer that has answered first may be behind.
+        let knows = |list: &Cluster| {
+            list.id == cluster.id && list.members.iter().any(|it| it.id == own_id && has_run(it))
+        };
+        if !knows(cluster)
+            && !answer(&answers.lists, || Question::Lists(others(cluster, own_id)))?.iter().any(knows)
+        {
             return Ok(join(cluster, own_id));
         }
         self.remember_run(own_id)?;

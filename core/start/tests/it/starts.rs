@@ -23,6 +23,7 @@ fn answers(started: Option<&str>, has_leader: bool) -> Answers {
         founders: Some(founders()),
         listing: Some(cluster.map_or(Listing::Silent(String::new()), listed)),
         fit: Some(Fit::Fits),
+        lists: Some(Vec::new()),
         ..Answers::default()
     }
 }
@@ -103,6 +104,16 @@ fn a_forgotten_force_flag_does_not_stop_a_resync() {
     let disk = SimDisk::new();
     let started = start(&disk, forcing(InitialState::Existing), answers(Some("abc"), true)).unwrap();
     assert!(started.findings.repair.is_some() && dir(&disk).has(Marker::ForceUsed).unwrap());
+}
+
+#[test]
+fn an_emptied_member_resyncs_if_any_peer_has_seen_it_run() {
+    for (others, resyncs) in [("bc", false), ("abc", true)] {
+        let answers =
+            Answers { lists: Some(vec![cluster("bc"), cluster(others)]), ..answers(Some("bc"), false) };
+        let started = start(&SimDisk::new(), flags(InitialState::Existing), answers).unwrap();
+        assert_eq!(started.findings.repair.is_some(), resyncs, "{others}");
+    }
 }
 
 #[test]

@@ -143,6 +143,9 @@ fn answers_to(question: &Question) -> &'static [fn(&mut Answers)] {
             |it| it.fit = Some(Fit::Incompatible),
             |it| it.fit = Some(Fit::Quota(state::space::QuotaTooLow { quota: 1, database_bytes: 2 })),
         ],
+        Question::Lists(_) => {
+            &[|it| it.lists = Some(Vec::new()), |it| it.lists = Some(vec![cluster("bc"), cluster("abc")])]
+        }
         Question::Identity(_) => &[
             |it| it.identity = Some(Identity::Silent),
             |it| it.identity = Some(Identity::Unlisted { cluster_id: 7 }),

@@ -182,8 +182,8 @@ impl World {
         match (&mut host.debt, is_marked, excuse) {
             (Some(debt), true, _) => debt.exemption = None,
             // The mark has gone with the newer volume.
-            (Some(debt), _, Some((Exemption::OlderVolume, _))) => {
-                debt.exemption = Some(Exemption::OlderVolume)
+            (Some(debt), _, Some((gone @ (Exemption::OlderVolume | Exemption::UnseenRun), _))) => {
+                debt.exemption = Some(gone)
             }
             _ => {}
         }

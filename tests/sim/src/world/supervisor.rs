@@ -2,12 +2,14 @@
 
 use super::World;
 use crate::{
+    boot,
+    exemption::Exemption,
     schedule::{MS, SECOND},
     simulation::Simulation,
     starting::StartError,
 };
 use call::peer::Cluster;
-use data_dir::Ids;
+use data_dir::{DataDir, Ids};
 use disk::sim::Crash;
 use member::restart::{InitialMember, NewCluster};
 use start::{Answers, Fit, Identity, InitialState, Listing, Obstacle, Peers, Question, Refusal};
@@ -72,8 +74,14 @@ impl World {
             led: lists.iter().find(|(_, is_current)| *is_current).map(|(cluster, _)| cluster.clone()),
             clusters: lists.into_iter().map(|(cluster, _)| cluster).collect(),
         };
+        let own_members = peers.clusters.iter().flat_map(|it| &it.members);
+        let is_known = own_members
+            .filter(|it| it.peer_urls.contains(&host.peer_url))
+            .any(|it| !it.client_urls.is_empty());
+        let joins_unknown = !bootstraps && !is_known && matches!(listing, Listing::Listed { .. });
         let answers = Answers {
             partner: Some(!others.iter().any(|peer| self.is_up(*peer))),
+            lists: Some(peers.clusters.clone()),
             peers: Some(peers),
             founders: Some(founders),
             listing: Some(listing),
@@ -85,6 +93,11 @@ impl World {
         let seeds = others.iter().map(|peer| vec![self.hosts[*peer].peer_url.clone()]).collect();
         let boot = &mut self.hosts[slot].boot;
         (boot.answers, boot.seeds) = (answers, seeds);
+
+        let dir = DataDir { disk: self.env.machines[slot].seen_disk(), layout: boot::layout() };
+        if joins_unknown && self.hosts[slot].was_damaged && !dir.has_log().unwrap_or(true) {
+            self.hosts[slot].excuse = Some((Exemption::UnseenRun, None));
+        }
     }
 
     pub(super) fn did_not_start(&mut self, slot: usize, error: &StartError) {
@@ -95,6 +108,13 @@ impl World {
                     if self.ledger.is_some() =>
                 {
                     return self.refused_to_bootstrap(slot, refusal);
+                }
+                // The disk has lost both the WAL and the database, so the operator resyncs the member.
+                Refusal::Bootstrapped { .. } | Refusal::EarlierCluster { .. }
+                    if self.hosts[slot].was_damaged =>
+                {
+                    self.hosts[slot].boot.state = InitialState::Existing;
+                    true
                 }
                 Refusal::NoAnswer(_)
                 | Refusal::Unlisted(_)
