@@ -86,8 +86,11 @@ async fn recover_by_mistake(group: &mut Group, winner: usize) -> Result<(), Fail
     group.wait("all hosts log the dispute", have_logged).await?;
 
     // A member that restarts must keep its data too. It then misses the command, if its side loses.
+    // Its client port stays closed if the restart has cost its cluster the leader.
+    let before_restart = errors(group)[2];
     group.member(3).crash()?;
-    await_rivals(group, 1).await?;
+    let has_logged = async || (errors(group)[2] > before_restart).then_some(());
+    group.wait("the restarted host logs the dispute", has_logged).await?;
     let id = group.wait("the winner answers", async || cluster_id(winner).await).await?;
     let loser = if winner == SURVIVOR { 3 } else { SURVIVOR };
     group.stop_member(loser).await?;
