@@ -110,7 +110,9 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
         let comparison = site.until(&format!("cluster keep {ROOT} @{winner}"), 0, "(original)");
         assert!(comparison.contains("any later cluster with the same ID"), "{comparison}");
         let id = comparison.split("Cluster ").nth(1).and_then(|rest| rest.split(' ').next()).expect("an ID");
-        site.until(&format!("cluster keep {id} {ROOT} @{}", losers[0]), 1, "belongs to cluster");
+        // Only the restored cluster takes a decision for the other side.
+        let refused = if winner == 1 { id } else { "abc" };
+        site.until(&format!("cluster keep {refused} {ROOT} @{}", losers[0]), 1, "belongs to cluster");
         site.until(&format!("cluster keep {id} --user guest:secret @{winner}"), 1, "needs the role root");
 
         // The losers are down at the time, and the winner restarts before they return.
