@@ -35,7 +35,7 @@ use state::{
     Bounds, ChunkedResponse, Failure, Fetched, KvReply, KvResponse, RangeFetch, RangeStart, RangeStep,
     RangeTask,
     auth::Refusal,
-    kv::{Invalid, RangeStream, StreamStep, check},
+    kv::{Invalid, MessageSizes, RangeStream, StreamStep, check},
 };
 
 /// Once a turn of the main loop has produced this many bytes of responses, further reads wait for the next turn. This keeps
@@ -44,6 +44,10 @@ pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 
 /// The size in bytes of the largest message that Go's gRPC sends.
 pub const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
+
+/// Maximum bytes of the KeyValues in a `RangeStream` message that has several. By default, Go etcd aims for at most this
+/// size. It is also below the 4 MiB that most gRPC clients accept by default.
+const STREAM_MESSAGE_BYTES_MAX: usize = 3 << 20;
 
 /// Maximum number of steps that long range reads take in one turn of the main loop. Each step walks a bounded number of keys
 /// in the key index.
@@ -70,8 +74,8 @@ pub struct Ranges {
     /// The reads that have not begun, because memory is short and their connection is congested with earlier responses.
     postponed: CallQueue<PostponedRead>,
     scans: Scans,
-    /// The RangeStream calls that are between two messages.
-    streams: StreamQueue<Box<RangeStream>>,
+    /// The RangeStream calls that are between two messages, each with the charge for the rows that it keeps.
+    streams: StreamQueue<(Box<RangeStream>, Charge)>,
     fetches: Fetches,
     chunked: ChunkedResponses,
     pub long_txns: LongTxns,
@@ -200,15 +204,27 @@ impl Ranges {
     ) -> Result<(), Refusal> {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
 
-        let message_bytes = env.config.request_bytes_max;
-        match env.member.state_mut().begin_stream(request, message_bytes) {
+        let max = STREAM_MESSAGE_BYTES_MAX.min(env.budget.limit() / 4);
+        let sizes = MessageSizes { target: env.config.request_bytes_max, max };
+        match env.member.state_mut().begin_stream(request, sizes) {
             Ok(stream) => {
                 env.backlogs.open(id);
-                self.streams.push(id, Box::new(stream), env.backlogs);
+                self.queue_stream(id, Box::new(stream), env);
             }
             Err(failure) => self.fail(id, failure, env),
         }
         Ok(())
+    }
+
+    /// Queues a stream for its next message. The rows that sorted streams keep meanwhile may take half of the budget.
+    fn queue_stream(&mut self, id: CallId, stream: Box<RangeStream>, env: &mut Env<'_>) {
+        let charge = env.budget.charge_for(Purpose::Windows, stream.sorted_bytes());
+        let (bytes, bytes_max) = (env.budget.used_for(Purpose::Windows), env.budget.limit() / 2);
+        if charge.bytes() > 0 && bytes > bytes_max {
+            env.fail(id, &status::response_exceeds_memory(bytes, bytes_max, true));
+            return;
+        }
+        self.streams.push(id, (stream, charge), env.backlogs);
     }
 
     fn respond_or_scan(
@@ -250,7 +266,7 @@ impl Ranges {
 
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         self.chunked.advance(env);
-        if let Some((id, stream)) = self.streams.ready.pop_with_memory(env) {
+        if let Some((id, (stream, _))) = self.streams.ready.pop_with_memory(env) {
             let charge = env.budget.charge_for(Purpose::Scans, 0);
             self.queue_scan(
                 id,
@@ -375,7 +391,7 @@ impl Ranges {
 
         stream.sent_bytes(len);
         env.backlogs.add(id, sent);
-        self.streams.push(id, stream, env.backlogs);
+        self.queue_stream(id, stream, env);
     }
 
     /// Hands a response to a reader thread, which reads its values from the database and encodes it. The job for a small
@@ -424,6 +440,10 @@ impl Ranges {
             (Fetched::Reply(reply), FetchStep::StreamMessage { stream, is_last }) => {
                 self.send_stream_message(id, stream, reply, is_last, env);
             }
+            (Fetched::Partial { reply, unsent }, FetchStep::StreamMessage { mut stream, .. }) => {
+                stream.put_back(unsent);
+                self.send_stream_message(id, stream, reply, false, env);
+            }
             (Fetched::Unfinished(fetch), step) => self.fetch(id, step, fetch, env),
             (Fetched::TooLarge { bytes }, step) => {
                 let in_stream = matches!(step, FetchStep::StreamMessage { .. });
@@ -465,7 +485,7 @@ impl Ranges {
         if let Some(scan) = self.scans.remove(id) {
             scan.task.end(state);
         }
-        if let Some(mut stream) = self.streams.remove(id) {
+        if let Some((mut stream, _)) = self.streams.remove(id) {
             state.end_stream(&mut stream);
         }
 
@@ -569,9 +589,11 @@ mod tests {
         let mut backlogs = Backlogs::new(1000, KeyedHash::default());
         assert!(!ranges.has_long_responses());
         let id = CallId { connection: 1, stream: 1 };
-        let stream = state.begin_stream(pb::RangeRequest::default(), 1024).expect("a stream");
+        let sizes = MessageSizes { target: 1024, max: 4096 };
+        let stream = state.begin_stream(pb::RangeRequest::default(), sizes).expect("a stream");
+        let charge = Budget::new(1 << 20).charge(0);
         backlogs.open(id);
-        ranges.streams.push(id, Box::new(stream), &backlogs);
+        ranges.streams.push(id, (Box::new(stream), charge), &backlogs);
         assert!(ranges.has_long_responses(), "nothing else would wake the loop for the next message");
         let (_, stream) = ranges.streams.ready.pop().expect("it has room");
         backlogs.add(id, 500);

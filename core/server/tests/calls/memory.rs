@@ -200,6 +200,20 @@ fn lists_that_arrive_together_are_queued() {
 }
 
 #[test]
+fn a_stream_of_large_values_after_small_ones_may_exceed_the_budget() {
+    let mut links = start(1 << 20);
+    fill(&mut links, "k/a", 700, 10);
+    fill(&mut links, "k/b", 300, 10_000);
+    let by_mod = pb::range_request::SortTarget::Mod as i32;
+    for (limit, sort_target, keys) in [(0, 0, 1000), (-1, 0, 1000), (900, 0, 900), (900, by_mod, 900)] {
+        let connection = links.connect(FAST);
+        let request = pb::RangeRequest { limit, sort_target, ..list("k") };
+        let call = links.call(connection, Rpc::RangeStream, &request);
+        assert_eq!(listed(&mut links, Rpc::RangeStream, call, 5000), keys);
+    }
+}
+
+#[test]
 fn a_list_that_can_never_fit_fails_at_once_and_names_the_flag() {
     let mut links = start(256 << 10);
     fill(&mut links, "k", 4000, 100);

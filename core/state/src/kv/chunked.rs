@@ -28,6 +28,24 @@ const HEAD_BYTES_MAX: usize = 64;
 pub struct Chunk(Vec<u8>);
 
 impl Chunk {
+    /// An empty chunk with room for `bytes` of rows, and for the fields that follow them.
+    pub(super) fn with_capacity(bytes: usize) -> Chunk {
+        let mut buffer = Vec::with_capacity(HEAD_BYTES_MAX + bytes + TAIL_BYTES);
+        buffer.resize(HEAD_BYTES_MAX, 0);
+        Chunk(buffer)
+    }
+
+    /// The buffer, for appending to the chunk.
+    pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.0
+    }
+
+    /// Frees the spare capacity, which the budget does not count.
+    pub(super) fn trimmed(mut self) -> Chunk {
+        self.0.shrink_to_fit();
+        self
+    }
+
     /// Returns `head`, followed by the chunk.
     pub fn after(mut self, head: &[u8]) -> Bytes {
         let start = HEAD_BYTES_MAX - head.len();
@@ -141,8 +159,7 @@ impl ChunkedResponse {
         let mut reader = view.reader();
 
         let bytes = self.remaining.min(self.chunk_bytes.saturating_add(self.chunk_bytes / 4));
-        let mut chunk = Chunk(Vec::with_capacity(HEAD_BYTES_MAX + bytes + TAIL_BYTES));
-        chunk.0.resize(HEAD_BYTES_MAX, 0);
+        let mut chunk = Chunk::with_capacity(bytes);
         while self.takes_more(chunk.len()) && self.encode_next(&mut reader, &mut chunk.0)? {}
         self.remaining -= chunk.len();
         Ok(chunk)

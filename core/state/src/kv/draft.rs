@@ -77,7 +77,7 @@ impl Rows {
         Rows::stored(request, keys.iter().map(|info| info.modified).collect())
     }
 
-    fn stored(request: RangeRequest, rows: Vec<Revision>) -> Rows {
+    pub fn stored(request: RangeRequest, rows: Vec<Revision>) -> Rows {
         if request.keys_only || select::sorts_by_value(&request) {
             Rows::Decoded(Box::new(request), rows)
         } else {
@@ -86,9 +86,9 @@ impl Rows {
     }
 }
 
-/// Approximate memory use in bytes.
-fn keys_bytes(keys: &[KeyInfo]) -> usize {
-    keys.iter().map(|info| size_of::<KeyInfo>() + info.key.len()).sum()
+/// Approximate memory use in bytes. It exceeds the length of the key's KeyValue in a keys-only response.
+pub(super) fn key_bytes(info: &KeyInfo) -> usize {
+    size_of::<KeyInfo>() + info.key.len()
 }
 
 impl Draft {
@@ -133,7 +133,7 @@ impl Draft {
         let within = match &self.part {
             Part::Found(_, hits) => hits.bytes(),
             Part::Txn { responses, .. } => responses.iter().flatten().map(Draft::bytes).sum(),
-            Part::Range { rows: Rows::Keys(keys), .. } => keys_bytes(keys),
+            Part::Range { rows: Rows::Keys(keys), .. } => keys.iter().map(key_bytes).sum(),
             _ => self.len() * size_of::<Revision>(),
         };
         size_of::<Draft>() + within

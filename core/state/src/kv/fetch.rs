@@ -9,12 +9,12 @@ use super::{
     draft::Draft,
     forecast::SHORT_BYTES_MAX,
     measure::Measure,
-    missing_row,
+    message::{self, Unsent},
     reply::{EncodeError, KvReply},
+    response_view::copy_row,
     writer::{self, Bounds, Writer, Written},
 };
 use crate::Error;
-use backend::RowReader;
 use bytes::Bytes;
 use mvcc::Revision;
 use std::cell::{Cell, RefCell};
@@ -27,7 +27,7 @@ const LARGE_ROWS: usize = 64;
 pub(super) const SMALL_BYTES: usize = 64 << 10;
 /// A response that would take at most this many chunks is sent in one piece instead.
 const SHORT_CHUNKS: usize = 2;
-/// Maximum bytes of a response that is built in a single job if the caller cannot accept chunks. It covers the usual
+/// Maximum bytes of a response that is built in a single job if the caller cannot accept chunks. It covers a
 /// message of a RangeStream.
 const SHORT_UNCHUNKED_BYTES: usize = 4 << 20;
 /// A response with more rows than this has its length measured in several jobs first, with no attempt to build it in one
@@ -41,7 +41,8 @@ pub enum FetchStage {
     Short,
     /// Measures the encoded length of some more rows, because a large response's length must be known before it is sent.
     Measuring,
-    /// Builds a large response that needs all of its rows at once. This job can be long, and take much memory.
+    /// Builds a large response that needs all of its rows at once. This job can be long, and take much memory. For a
+    /// RangeStream, it builds one message from as many of the rows as fit.
     Whole,
 }
 
@@ -55,6 +56,8 @@ pub struct RangeFetch {
     starts_slowly: bool,
     stage: FetchStage,
     measure: Measure,
+    /// For a message of a RangeStream, the maximum bytes of its KeyValues.
+    message_bytes_max: Option<usize>,
 }
 
 /// The result of [`RangeFetch::run`].
@@ -65,6 +68,11 @@ pub enum Fetched {
     Chunked {
         first: KvReply,
         rest: Box<ChunkedResponse>,
+    },
+    /// A message of a RangeStream that has only the first keys of its batch, and so is not the stream's last message.
+    Partial {
+        reply: KvReply,
+        unsent: Box<Unsent>,
     },
     /// The response was not built, because it would have at least `bytes` bytes, which exceeds the caller's size limits
     /// ([`Bounds`]).
@@ -88,7 +96,19 @@ impl RangeFetch {
             starts_slowly: false,
             stage,
             measure: Measure::default(),
+            message_bytes_max: None,
         }
+    }
+
+    /// Makes the response a message of a RangeStream, which ends before its KeyValues exceed `bytes_max`.
+    pub(super) fn limit_message(&mut self, bytes_max: usize) {
+        self.message_bytes_max = Some(bytes_max);
+    }
+
+    /// Skips the attempts to build a message from all of its rows.
+    pub(super) fn expect_partial(&mut self) {
+        self.is_small = false;
+        self.stage = FetchStage::Whole;
     }
 
     pub fn stage(&self) -> FetchStage {
@@ -158,6 +178,7 @@ impl RangeFetch {
         let short_bytes = bounds.whole.min(bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| {
             bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes())
         }));
+        let short_bytes = short_bytes.min(self.message_bytes_max.unwrap_or(usize::MAX));
 
         if self.is_small {
             let bytes_max = short_bytes.min(SMALL_BYTES);
@@ -190,6 +211,11 @@ impl RangeFetch {
         if self.stage != FetchStage::Whole {
             let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut self.view.reader())?;
             let bytes = self.measure.total();
+            if self.message_bytes_max.is_some() && bytes > short_bytes {
+                self.measure = Measure::default();
+                self.expect_partial();
+                return Ok(None);
+            }
             if bytes > bounds.chunked.unwrap_or(bounds.whole) {
                 return Err(EncodeError::TooLarge(bytes));
             }
@@ -205,6 +231,12 @@ impl RangeFetch {
             }
         }
 
+        if let (FetchStage::Whole, Some(bytes_max)) = (self.stage, self.message_bytes_max) {
+            return Ok(Some(match message::encode(&self.draft, &self.view, bytes_max, bounds.whole)? {
+                (reply, Some(unsent)) => Fetched::Partial { reply, unsent },
+                (reply, None) => Fetched::Reply(reply),
+            }));
+        }
         self.encode_measured(bounds, short_bytes).map(Some)
     }
 
@@ -261,11 +293,4 @@ impl RangeFetch {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
-}
-
-/// Reads a row into its own allocation, so that it does not keep a whole database page in memory.
-fn copy_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
-    let mut row = Vec::new();
-    let exists = reader.append(at.into(), &mut row, |len, row| row.reserve_exact(len))?;
-    exists.then(|| row.into()).ok_or_else(|| missing_row(at))
 }

@@ -147,12 +147,23 @@ impl KvStore {
     /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread.
     /// `oldest_revision` is the lowest revision that the response reads: a compaction up to it removes none of the
     /// response's rows.
-    pub(super) fn respond(&mut self, mut draft: Draft, oldest_revision: i64) -> Result<KvResponse, Error> {
+    pub(super) fn respond(&mut self, draft: Draft, oldest_revision: i64) -> Result<KvResponse, Error> {
+        self.respond_within(draft, oldest_revision, SHORT_BYTES_MAX)
+    }
+
+    /// Like [`KvStore::respond`], but leaves a response of more than `inline_bytes_max` to a reader thread.
+    #[inline]
+    pub(super) fn respond_within(
+        &mut self,
+        mut draft: Draft,
+        oldest_revision: i64,
+        inline_bytes_max: usize,
+    ) -> Result<KvResponse, Error> {
         let is_long = draft.len() > INLINE_ROWS_MAX;
         if !is_long {
             draft.select();
             let bytes_max = if self.is_memory_short { SMALL_BYTES } else { SHORT_BYTES_MAX };
-            match self.encode_inline(&draft, bytes_max) {
+            match self.encode_inline(&draft, bytes_max.min(inline_bytes_max)) {
                 Ok(reply) => return Ok(KvResponse::Reply(reply)),
                 Err(EncodeError::Fault(fault)) => return Err(fault),
                 Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}

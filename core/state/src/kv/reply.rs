@@ -168,7 +168,7 @@ impl KvReply {
 }
 
 /// Appends a stored KeyValue to a range response.
-fn put_row(row: &[u8], out: &mut impl BufMut) {
+pub(super) fn put_row(row: &[u8], out: &mut impl BufMut) {
     put_field(KVS, row, out);
 }
 

@@ -50,3 +50,10 @@ impl ResponseView {
         self.view.row(at.into())?.ok_or_else(|| missing_row(at))
     }
 }
+
+/// Reads a row into its own allocation, so that it does not keep a whole database page in memory.
+pub(super) fn copy_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
+    let mut row = Vec::new();
+    let exists = reader.append(at.into(), &mut row, |len, row| row.reserve_exact(len))?;
+    exists.then(|| row.into()).ok_or_else(|| missing_row(at))
+}

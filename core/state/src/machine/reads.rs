@@ -3,7 +3,9 @@
 use super::State;
 use crate::{
     Failure,
-    kv::{CachedRow, DeferredRanges, RangeStart, RangeStep, RangeStream, RangeTask, StreamStep},
+    kv::{
+        CachedRow, DeferredRanges, MessageSizes, RangeStart, RangeStep, RangeStream, RangeTask, StreamStep,
+    },
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest};
 
@@ -47,14 +49,13 @@ impl State {
         self.store.renew_range(task)
     }
 
-    /// Starts a RangeStream for a request that passed [`crate::kv::check::range_stream`]. Its messages aim at
-    /// `target_bytes` each.
+    /// Starts a RangeStream for a request that passed [`crate::kv::check::range_stream`].
     pub fn begin_stream(
         &mut self,
         request: RangeRequest,
-        target_bytes: usize,
+        sizes: MessageSizes,
     ) -> Result<RangeStream, Failure> {
-        self.store.begin_stream(request, target_bytes)
+        self.store.begin_stream(request, sizes)
     }
 
     /// Advances a RangeStream by a bounded number of keys towards its next message. Do not call it after the last message.

@@ -239,7 +239,7 @@ impl Sending {
                     first.encode_body(&mut self.bytes);
                     self.rest = Some(rest);
                 }
-                Fetched::TooLarge { .. } => unreachable!("there is no limit"),
+                Fetched::TooLarge { .. } | Fetched::Partial { .. } => unreachable!("there is no limit"),
             }
         } else if let Some(rest) = &mut self.rest {
             rest.view_mut().renew(view, compacted);

@@ -11,11 +11,14 @@ use proto::{
 use state::{
     Bounds, ChunkedResponse, Failure, Fetched, KvReply, KvResponse, Options, RangeStart, RangeStep, Reject,
     Reply,
-    kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, StreamStep},
+    kv::{INLINE_ROWS_MAX, KEYS_PER_TURN_MAX, MessageSizes, StreamStep},
 };
 
 /// Enough keys for more than two turns, and too many for an inline response.
 const KEYS: usize = 2 * KEYS_PER_TURN_MAX + 300;
+
+/// A size limit that no message of these tests reaches.
+const SIZES: MessageSizes = MessageSizes { target: 1000, max: 3 << 20 };
 
 /// A state with `keys` keys, numbered from `k00000`. The first half is committed to the file.
 fn filled(keys: usize) -> World {
@@ -186,7 +189,7 @@ fn compaction_pauses_after_a_batch() {
 
 /// Collects all messages of a stream, reporting `bytes` as the encoded size of each.
 fn stream(world: &mut World, text: &str, bytes: usize) -> Result<Vec<pb::RangeResponse>, Failure> {
-    let mut stream = world.state.begin_stream(parse::range(text), 1000)?;
+    let mut stream = world.state.begin_stream(parse::range(text), SIZES)?;
     let mut messages = Vec::new();
     loop {
         let (reply, last) = match world.state.step_stream(&mut stream)? {
@@ -259,7 +262,7 @@ fn deleted_keys_do_not_hold_a_stream_up() {
     let mut world = filled(900);
     let delete_range = Some(parse::delete("k00010 k00890"));
     world.apply(pb::InternalRaftRequest { delete_range, ..Default::default() }).unwrap();
-    let mut stream = world.state.begin_stream(parse::range("k 0"), 1000).unwrap();
+    let mut stream = world.state.begin_stream(parse::range("k 0"), SIZES).unwrap();
     // Ten keys before the gap and ten after it: each chunk takes one step.
     assert!(matches!(world.state.step_stream(&mut stream), Ok(StreamStep::Chunk { last: false, .. })));
     assert!(matches!(world.state.step_stream(&mut stream), Ok(StreamStep::Chunk { last: true, .. })));
@@ -269,7 +272,7 @@ fn deleted_keys_do_not_hold_a_stream_up() {
 fn a_compaction_fails_a_stream() {
     let mut world = filled(100);
     let revision = world.state.revision();
-    let mut stream = world.state.begin_stream(parse::range("k 0"), 1000).unwrap();
+    let mut stream = world.state.begin_stream(parse::range("k 0"), SIZES).unwrap();
     assert!(matches!(world.state.step_stream(&mut stream), Ok(StreamStep::Chunk { last: false, .. })));
     put(&mut world, "k00099 new");
     let StreamStep::Chunk { reply, .. } = world.state.step_stream(&mut stream).unwrap() else {
@@ -280,7 +283,7 @@ fn a_compaction_fails_a_stream() {
     let refused = world.state.step_stream(&mut stream);
     assert!(matches!(refused, Err(Failure::Reject(Reject::Compacted))));
     world.state.end_stream(&mut stream);
-    let future = world.state.begin_stream(parse::range("k 0 rev=1000"), 1000);
+    let future = world.state.begin_stream(parse::range("k 0 rev=1000"), SIZES);
     assert!(matches!(future, Err(Failure::Reject(Reject::FutureRevision))));
 }
 

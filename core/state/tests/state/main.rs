@@ -16,4 +16,5 @@ mod properties;
 mod reads;
 mod scripts;
 mod status;
+mod stream_sizes;
 mod world;
