@@ -12,12 +12,13 @@ mod table;
 use crate::{
     auth::{credentials::Identity, tokens::Tokens},
     call_map::{CallMap, KeyedHash},
+    holders::Holders,
     status,
     watch::Watches,
 };
 use call::{Budget, CallId, Charge, Event, Metadata, Outbox, ResponsePart, Status, code};
 use member::Member;
-use messages::top::{ClientName, Counts, Holder, RefusedCompaction, Report, SlowEntry};
+use messages::top::{ClientName, Counts, Held, Holder, RefusedCompaction, Report, SlowEntry};
 use notation::quote;
 use proto::method::{Kind, Rpc};
 use rustc_hash::FxHashMap;
@@ -48,7 +49,7 @@ const LARGE_BYTES: usize = 4096;
 const LARGE_PART_BYTES: u64 = 64 << 10;
 /// Keys are truncated to this many bytes for the statistics.
 const KEY_BYTES_MAX: usize = 128;
-/// Maximum number of clients for which a `quorate top` report lists the numbers of watchers and connections.
+/// Maximum number of clients for which a `quorate top` report lists what they hold.
 const HOLDERS_MAX: usize = 100;
 
 /// A client as the statistics see it. The port is left out, so all connections of one user from one host count together.
@@ -260,30 +261,49 @@ impl Activity {
         }
     }
 
-    /// Returns the clients that have the most watchers and connections.
-    fn holders(&self, member: &Member, watches: &Watches, tokens: &Tokens) -> Vec<Holder> {
-        let mut held = BTreeMap::<Client, (usize, usize)>::new();
-        for (id, call) in self.calls.iter().filter(|(_, call)| call.rpc == Rpc::Watch) {
+    /// Returns the clients that hold the most.
+    fn holders(&self, member: &Member, watches: &Watches, holders: &Holders, tokens: &Tokens) -> Vec<Holder> {
+        let mut held = BTreeMap::<Client, Held>::new();
+        for (id, call) in self.calls.iter().filter(|(_, call)| subject::waits_by_design(call.rpc)) {
             let client = Client { user: call.identity.clone().name(tokens), address: call.address };
-            held.entry(client).or_default().0 += watches.watcher_count(*id, member);
+            let sum = held.entry(client).or_default();
+            sum.streams += 1;
+            sum.watchers += watches.watcher_count(*id, member);
         }
         for client in self.connections.values() {
-            held.entry(client.clone()).or_default().1 += 1;
+            held.entry(client.clone()).or_default().connections += 1;
+        }
+
+        // A user's leases and tokens belong to no address, so they join the user's first row.
+        let row_of = |user: Arc<str>, held: &BTreeMap<Client, Held>| {
+            let first = Client { user: Some(user), address: None };
+            let found = held.range(&first..).next().filter(|(client, _)| client.user == first.user);
+            found.map_or_else(|| first.clone(), |(client, _)| client.clone())
+        };
+        for (holder, leases) in holders.of_leases() {
+            let address = holder.address().map(|address| address.ip().to_canonical());
+            let client = holder.user().map_or(Client { user: None, address }, |user| row_of(user, &held));
+            held.entry(client).or_default().leases += leases;
+        }
+        for (user, count) in tokens.holders() {
+            let client = row_of(user.clone(), &held);
+            held.entry(client).or_default().tokens += count;
         }
 
         let mut held = Vec::from_iter(held);
-        held.sort_by_key(|(_, (watchers, connections))| {
-            Reverse(watchers + connections * Holder::WATCHERS_PER_CONNECTION)
-        });
-        let holder = |(client, (watchers, connections))| Holder {
-            client: client_name(&client),
-            watchers,
-            connections,
-        };
+        held.sort_by_key(|(_, held)| Reverse(held.weight()));
+        let holder = |(client, held)| Holder { client: client_name(&client), held };
         held.into_iter().take(HOLDERS_MAX).map(holder).collect()
     }
 
-    pub fn report(&self, member: &Member, watches: &Watches, tokens: &Tokens, now: Time) -> Report {
+    pub fn report(
+        &self,
+        member: &Member,
+        watches: &Watches,
+        holders: &Holders,
+        tokens: &Tokens,
+        now: Time,
+    ) -> Report {
         let Activity { previous_window: before, window: current, .. } = self;
         let aged =
             |(ended_at, entry): &(Time, SlowEntry)| SlowEntry { age_ms: now - *ended_at, ..entry.clone() };
@@ -301,7 +321,7 @@ impl Activity {
             watch_streams: member.hub().stream_count(),
             leases: member.state().leases().len(),
             slowest,
-            holders: self.holders(member, watches, tokens),
+            holders: self.holders(member, watches, holders, tokens),
             refused_compaction: self.refused_compaction(now),
         }
     }
@@ -384,10 +404,5 @@ impl Sampler {
 }
 
 fn client_name(Client { user, address }: &Client) -> ClientName {
-    /// User names are truncated to this length in a report, because a name may be 32 kB long.
-    const CHARACTERS_MAX: usize = 128;
-    ClientName {
-        user: user.as_ref().map(|name| name.chars().take(CHARACTERS_MAX).collect()),
-        address: *address,
-    }
+    ClientName::new(user.as_deref(), *address)
 }

@@ -2,7 +2,7 @@
 //! service that handles it.
 
 use crate::{
-    ClientCalls, Config, MemoryWaits, Probe, Promotions, ProposalCounts,
+    ClientCalls, Config, MemoryWaits, Probe, Promotions, ProposalCounts, Refusals,
     activity::Activity,
     auth::{
         access,
@@ -165,7 +165,7 @@ impl Api {
 
     /// Returns the statistics of recent calls, for `quorate top`.
     pub fn activity(&self, member: &Member, now: Time) -> Report {
-        self.activity.report(member, &self.services.watches, &self.shared.tokens, now)
+        self.activity.report(member, &self.services.watches, &self.shared.holders, &self.shared.tokens, now)
     }
 
     /// The milliseconds since a client's compaction was last refused for lack of a permission, if one was.
@@ -351,9 +351,8 @@ impl Api {
         self.services.cluster.promotions()
     }
 
-    /// Counts the watchers that were refused for lack of memory.
-    pub fn refused_watchers(&self) -> u64 {
-        self.services.watches.refused_count()
+    pub fn refusals(&self) -> Refusals {
+        self.shared.holders.refusals(self.shared.tokens.ended_count())
     }
 
     /// Counts the watch events that are queued for slow clients.

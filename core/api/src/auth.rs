@@ -27,6 +27,8 @@ use bytes::Bytes;
 use call::{CallId, Event, Metadata, Status};
 use member::proposal::Payload;
 use proto::{etcdserverpb as pb, method::Rpc};
+use rustc_hash::FxHashMap;
+use shares::{Hold, Share};
 use state::{
     auth::{Refusal, Request, Response},
     version::{V3_4, V3_5},
@@ -34,18 +36,31 @@ use state::{
 use std::mem;
 use units::Index;
 
-/// Maximum number of password and token jobs in flight. Calls beyond that are refused, because each job can take a
-/// tenth of a second of CPU time.
-const JOBS_MAX: usize = 1000;
+/// The share of password and token jobs in flight, of which one user can have 1,000. Each job can take a tenth of a second of
+/// CPU time.
+const JOBS_MAX: usize = 1334;
 /// bcrypt ignores the bytes of a password beyond this length.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Auth {
     deferred: DeferredCalls,
     new_jobs: Vec<SecretJob>,
-    /// Number of password and signing jobs without a result yet, including those still in `new_jobs`.
-    jobs_in_flight: usize,
+    /// The password and signing jobs without a result yet, including those still in `new_jobs`.
+    jobs_in_flight: FxHashMap<Ticket, Hold>,
+    /// The holder of a job is the user whose password or token it concerns.
+    jobs: Share<String>,
+}
+
+impl Default for Auth {
+    fn default() -> Auth {
+        Auth {
+            deferred: DeferredCalls::default(),
+            new_jobs: Vec::new(),
+            jobs_in_flight: FxHashMap::default(),
+            jobs: Share::new(JOBS_MAX),
+        }
+    }
 }
 
 impl Auth {
@@ -240,12 +255,15 @@ impl Auth {
         next: AuthStep,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        if self.jobs_in_flight == JOBS_MAX {
-            return Err(status::too_many_requests());
-        }
+        let user = match (&next, &secret) {
+            (AuthStep::Login(login), _) => &login.request.name,
+            (_, Secret::Sign { user, .. }) => user,
+            _ => "",
+        };
+        let hold = self.jobs.take(user, 1).ok_or_else(status::too_many_requests)?;
 
-        self.jobs_in_flight += 1;
         let ticket = env.wait(id, WaitFor::Secret, next, env.server_deadline());
+        self.jobs_in_flight.insert(ticket, hold);
         self.new_jobs.push(SecretJob { ticket, secret });
         Ok(())
     }
@@ -263,7 +281,7 @@ impl Auth {
             return;
         }
 
-        self.jobs_in_flight -= 1;
+        self.jobs_in_flight.remove(&ticket);
         let Some(Wait { requester, next: Continuation::Auth(step), timing, .. }) = env.waits.take(ticket)
         else {
             return;

@@ -14,6 +14,7 @@ use crate::{
     auth::{access, credentials::Credentials},
     continuation::Continuation,
     env::Env,
+    holders::Lasting,
     kv, lease, metadata,
     outage::Outage,
     range::Ranges,
@@ -33,6 +34,11 @@ use std::collections::BTreeMap;
 /// renews that lease.
 const LEASE_TTL_S: i64 = 60;
 
+/// The memory of a call that waits, beside its stream and its request: its state, and its watcher.
+const RUN_BYTES: usize = 2048;
+/// A call that waits keeps its name in its request, its key, its prefix and its watcher.
+const REQUEST_COPIES: usize = 4;
+
 /// The services that handle the range and watch requests which a lock or election call makes internally.
 pub struct KeySpace<'a> {
     pub ranges: &'a mut Ranges,
@@ -50,6 +56,7 @@ struct Run {
     /// Identifies this call's entry in the API's table of waiting calls. That entry only enforces the client's deadline.
     ticket: Ticket,
     credentials: Credentials,
+    lasting: Lasting,
     requires_leader: bool,
     /// True once this lock or election call has sent an internal request that may have written to the store. From then
     /// on, the call must not fail with a status that makes the client retry.
@@ -93,9 +100,17 @@ impl Concurrency {
         keys: &mut KeySpace<'_>,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
+        let bytes = RUN_BYTES + REQUEST_COPIES * call.body.len();
         let mut recipe = match rpc {
             Rpc::Lock | Rpc::Unlock => lock::recipe(rpc, &mut call)?,
             _ => election::recipe(rpc, &mut call)?,
+        };
+        // Only these methods wait for other clients.
+        let lasting = match rpc {
+            Rpc::Lock | Rpc::Campaign | Rpc::Observe => {
+                env.admit_lasting(call.id, metadata, &call.credentials, bytes)?
+            }
+            _ => Lasting::uncounted(env.holder(call.id, metadata, &call.credentials)),
         };
         if recipe.is_stream() {
             env.backlogs.open(call.id);
@@ -119,6 +134,7 @@ impl Concurrency {
             subcall: CallId { connection, stream: 0 },
             ticket: env.wait(call.id, WaitFor::Recipe, Continuation::Recipe, call.deadline.client_only()),
             credentials: call.credentials,
+            lasting,
             requires_leader: recipe.is_stream() && metadata::requires_leader(metadata),
             may_have_written: false,
             recipe,
@@ -309,12 +325,18 @@ impl Run {
             deadline: env.server_deadline(),
         };
         match rpc {
-            Rpc::LeaseGrant => lease::grant(call, env),
+            Rpc::LeaseGrant => lease::grant(call, &self.lasting.holder, env),
             Rpc::Range => keys.ranges.range(call, env),
             Rpc::DeleteRange => kv::delete_range(call, env),
             Rpc::Txn => kv::txn(call, keys.ranges, env),
             Rpc::Watch => {
-                keys.watches.open(call.id, call.credentials, false, env);
+                keys.watches.open(
+                    call.id,
+                    call.credentials,
+                    false,
+                    Lasting::uncounted(self.lasting.holder.clone()),
+                    env,
+                );
                 keys.watches.on_request(call.id, call.body, env);
                 Ok(())
             }

@@ -3,6 +3,7 @@
 
 use crate::{
     auth::credentials::{Credentials, Forwarded},
+    holders::Granting,
     peer::leases::Renewals,
 };
 use member::{Confirmation, reader::Interest};
@@ -16,6 +17,8 @@ use units::{MemberId, Time};
 pub enum Continuation {
     /// Send the result of a proposal as the response.
     Respond,
+    /// Like `Respond`, for a new lease, which gets its holder first.
+    Granted(Granting),
     Propose(Box<Postponed>),
     /// A write that is delayed because of the size limit of its key prefix. [`crate::room`] retries the write, so this
     /// entry only enforces the call's deadline.

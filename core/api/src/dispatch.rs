@@ -162,7 +162,10 @@ impl Services {
             Rpc::DeleteRange => kv::delete_range(call, env),
             Rpc::Txn => kv::txn(call, &mut self.ranges, env),
             Rpc::Compact => kv::compact(call, env),
-            Rpc::LeaseGrant => lease::grant(call, env),
+            Rpc::LeaseGrant => {
+                let holder = env.holder(call.id, metadata, &call.credentials);
+                lease::grant(call, &holder, env)
+            }
             Rpc::LeaseRevoke => lease::revoke(call, env),
             Rpc::LeaseTimeToLive => lease::time_to_live(call, env),
             Rpc::LeaseLeases => lease::list(call, env),
@@ -181,7 +184,10 @@ impl Services {
             Rpc::Downgrade => downgrade::start(call, env),
             Rpc::HealthCheck => self.health.check(call, env),
             Rpc::HealthList => self.health.list(call, env),
-            Rpc::HealthWatch => self.health.watch(call, env),
+            Rpc::HealthWatch => {
+                let lasting = env.admit_lasting(call.id, metadata, &call.credentials, 0)?;
+                self.health.watch(call, lasting, env)
+            }
             Rpc::Lock
             | Rpc::Unlock
             | Rpc::Campaign
@@ -221,15 +227,16 @@ impl Services {
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
         let credentials = self.admit(rpc, metadata, &[], env)?;
+        let lasting = env.admit_lasting(id, metadata, &credentials, 0)?;
         let requires_leader = metadata::requires_leader(metadata);
         start_deadline(id, rpc, metadata, env);
 
         match rpc {
             Rpc::Watch => {
                 env.backlogs.open(id);
-                self.watches.open(id, credentials, requires_leader, env);
+                self.watches.open(id, credentials, requires_leader, lasting, env);
             }
-            Rpc::LeaseKeepAlive => self.leases.open(id, credentials, requires_leader),
+            Rpc::LeaseKeepAlive => self.leases.open(id, credentials, requires_leader, lasting),
             _ => unreachable!("{rpc:?} is not client-streaming"),
         }
         Ok(())

@@ -11,6 +11,7 @@ use crate::{
     connected::Connected,
     continuation::Continuation,
     headers,
+    holders::{Holder, Holders, Lasting},
     request::Call,
     room::Room,
     slow::CallTimer,
@@ -19,7 +20,7 @@ use crate::{
     waits::{Deadline, Requester, Ticket, Wait, WaitFor, Waits},
 };
 use bytes::BytesMut;
-use call::{Budget, CallId, Outbox, Status};
+use call::{Budget, CallId, Metadata, Outbox, Status};
 use member::{Member, Outputs, proposal::Payload, reader::ReadJob};
 use prost::Message;
 use state::{
@@ -55,6 +56,7 @@ pub struct Shared {
     pub tokens: Tokens,
     pub timer: CallTimer,
     pub room: Room,
+    pub holders: Holders,
 }
 
 impl Shared {
@@ -67,14 +69,25 @@ impl Shared {
             tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms, &budget),
             timer: CallTimer::new(&config),
             room: Room::new(seed, &budget),
+            holders: Holders::new(&budget),
             config,
             budget,
         }
     }
 
     pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
-        let Shared { config, budget, connected, waits, backlogs, stream_deadlines, tokens, timer, room } =
-            self;
+        let Shared {
+            config,
+            budget,
+            connected,
+            waits,
+            backlogs,
+            stream_deadlines,
+            tokens,
+            timer,
+            room,
+            holders,
+        } = self;
         let Context { member, out, outbox, now } = cx;
         Env {
             member,
@@ -90,6 +103,7 @@ impl Shared {
             tokens,
             timer,
             room,
+            holders,
         }
     }
 }
@@ -109,6 +123,7 @@ pub struct Env<'a> {
     pub tokens: &'a mut Tokens,
     pub timer: &'a mut CallTimer,
     pub room: &'a mut Room,
+    pub holders: &'a mut Holders,
 }
 
 impl Env<'_> {
@@ -151,6 +166,27 @@ impl Env<'_> {
         credentials.identify(self.member.state().auth(), self.tokens, self.now)
     }
 
+    /// Returns the holder of whatever a call makes the member keep.
+    #[inline]
+    pub fn holder(&mut self, id: CallId, metadata: &Metadata, credentials: &Credentials) -> Holder {
+        if self.is_auth_enabled() {
+            return credentials.user(self.tokens).map_or(Holder::Strangers, Holder::User);
+        }
+        metadata.peer.map_or(Holder::Socket(id.connection), Holder::Address)
+    }
+
+    /// Admits a call that stays open; see [`Holders::admit_lasting`].
+    pub fn admit_lasting(
+        &mut self,
+        id: CallId,
+        metadata: &Metadata,
+        credentials: &Credentials,
+        bytes: usize,
+    ) -> Result<Lasting, Status> {
+        let holder = self.holder(id, metadata, credentials);
+        self.holders.admit_lasting(holder, id, metadata, bytes, self.now)
+    }
+
     pub fn is_leader(&self) -> bool {
         self.member.consensus().is_leader()
     }
@@ -184,6 +220,17 @@ impl Env<'_> {
 
     /// Proposes a request to raft on behalf of its caller. The result of applying it is sent as the call's response.
     pub fn propose(&mut self, call: &Call, payload: Payload<'_>) -> Result<(), Status> {
+        self.propose_then(call, payload, || Continuation::Respond)
+    }
+
+    /// Like [`Env::propose`], but the call continues with `next`, unless its proposal has to be postponed.
+    #[inline]
+    pub fn propose_then(
+        &mut self,
+        call: &Call,
+        payload: Payload<'_>,
+        next: impl FnOnce() -> Continuation,
+    ) -> Result<(), Status> {
         let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
         self.check_size(payload)?;
         if self.check_proposal(&caller, payload, None).is_err() {
@@ -192,7 +239,7 @@ impl Env<'_> {
         }
 
         let request_id = self.queue_proposal(&caller, payload)?;
-        self.wait_for_proposal(request_id, call.id, Continuation::Respond, call.deadline);
+        self.wait_for_proposal(request_id, call.id, next(), call.deadline);
         Ok(())
     }
 

@@ -4,13 +4,13 @@
 //! status is normally SERVING. If `serves_while_defragmenting` is off, the status is NOT_SERVING while a client's
 //! defragmentation runs.
 
-use crate::{continuation::Continuation, env::Env, request::Call, status};
+use crate::{continuation::Continuation, env::Env, holders::Lasting, request::Call, status};
 use call::{CallId, Status};
 use proto::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
     health_check_response::ServingStatus,
 };
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// The outcome of an HTTP health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,8 @@ pub struct Probe {
 #[derive(Debug, Default)]
 pub struct Health {
     is_unavailable: bool,
-    watchers: BTreeSet<CallId>,
+    /// The open streams, and whether each names the known service.
+    watchers: BTreeMap<CallId, (bool, Lasting)>,
     finished_probes: Vec<Probe>,
 }
 
@@ -45,10 +46,10 @@ impl Health {
     }
 
     /// Sends the current status and keeps the stream open for changes.
-    pub fn watch(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+    pub fn watch(&mut self, mut call: Call, lasting: Lasting, env: &mut Env<'_>) -> Result<(), Status> {
         let request: HealthCheckRequest = call.decode_for_stream()?;
+        self.watchers.insert(call.id, (request.service.is_empty(), lasting));
         let response = if request.service.is_empty() {
-            self.watchers.insert(call.id);
             self.response()
         } else {
             HealthCheckResponse { status: ServingStatus::ServiceUnknown as i32 }
@@ -64,7 +65,7 @@ impl Health {
     pub fn set_defragmenting(&mut self, is_defragmenting: bool, env: &mut Env<'_>) {
         if !env.config.serves_while_defragmenting {
             self.is_unavailable = is_defragmenting;
-            for id in &self.watchers {
+            for (id, _) in self.watchers.iter().filter(|(_, (is_known, _))| *is_known) {
                 env.outbox.send_message(*id, &self.response());
             }
         }

@@ -14,9 +14,10 @@ use self::keepalive::{Proof, Stream, StreamState};
 use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
-    continuation::LeaseStep,
+    continuation::{Continuation, LeaseStep},
     env::Env,
     headers,
+    holders::{Holder, Lasting},
     outage::Outage,
     peer::{
         self,
@@ -74,8 +75,8 @@ impl Leases {
         Leases { streams: CallMap::with_hasher(hash), ..Leases::default() }
     }
 
-    pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool) {
-        self.streams.insert(id, Stream::new(id, credentials, requires_leader));
+    pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool, lasting: Lasting) {
+        self.streams.insert(id, Stream::new(id, credentials, requires_leader, lasting));
     }
 
     pub fn close(&mut self, id: CallId) {
@@ -285,15 +286,16 @@ fn renew_further(renewals: &Renewals, ttl: i64, env: &mut Env<'_>) -> HttpRespon
     peer::protobuf(&Renewed { lease: renewals.lease, ttl, further: further.collect() })
 }
 
-pub fn grant(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+pub fn grant(mut call: Call, holder: &Holder, env: &mut Env<'_>) -> Result<(), Status> {
     let mut request: pb::LeaseGrantRequest = call.decode()?;
     env.check_quota(&call, state::lease_grant_cost())?;
+    let granting = env.holders.admit_lease(holder, env.budget, env.member, env.now)?;
 
     while request.id == 0 {
         // The mask keeps the ID from being negative.
         request.id = (env.member.next_id() & i64::MAX as u64) as i64;
     }
-    env.propose(&call, Payload::LeaseGrant(&request))
+    env.propose_then(&call, Payload::LeaseGrant(&request), || Continuation::Granted(granting))
 }
 
 pub fn revoke(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {

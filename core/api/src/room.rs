@@ -189,11 +189,10 @@ impl Room {
         }
     }
 
-    /// True if there is memory to queue another delayed write for `prefix`. The queued writes of one prefix may take
-    /// only as much memory as remains free for those of other prefixes.
-    pub fn may_hold(&self, prefix: PrefixId, budget: &Budget) -> bool {
+    /// True if there is memory to queue another delayed write of this size for `prefix`, which is its holder.
+    pub fn may_hold(&self, prefix: PrefixId, bytes: usize, budget: &Budget) -> bool {
         let own_bytes = self.held.get(&prefix).map_or(0, |queue| queue.bytes);
-        own_bytes + self.held_bytes < budget.waiting_request_bytes_max()
+        shares::admits(budget.waiting_request_bytes_max(), self.held_bytes + bytes, own_bytes + bytes)
     }
 
     /// Queues a write that the size limit of `prefix` delays. It goes to the back of that prefix's queue, or to the

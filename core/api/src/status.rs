@@ -46,6 +46,20 @@ pub fn too_many_requests() -> Status {
     of_refused(Refused::TooManyRequests)
 }
 
+/// The reason why a watcher is refused by the rule in [`shares`].
+pub fn too_many_watchers() -> Status {
+    let remedy = "cancel some, or raise the member's memory or --quorate-client-memory-bytes";
+    new(RESOURCE_EXHAUSTED, &format!("etcdserver: too many watchers for the member's memory; {remedy}"))
+}
+
+pub fn too_many_leases() -> Status {
+    let remedy = "revoke the leases that are not needed";
+    new(
+        RESOURCE_EXHAUSTED,
+        &format!("etcdserver: too many leases without keys for the member's memory or quota; {remedy}"),
+    )
+}
+
 /// The status that ends a watch stream whose client is too slow. `Unavailable` makes clients resume their watches.
 pub fn watch_stream_unread() -> Status {
     new(UNAVAILABLE, "etcdserver: the watch stream was not read in time")

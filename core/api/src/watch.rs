@@ -17,6 +17,7 @@ use crate::{
     call_map::{CallMap, KeyedHash},
     env::Env,
     headers,
+    holders::Lasting,
     outage::Outage,
     status,
 };
@@ -29,6 +30,7 @@ use mvcc::{
 use prost::Message;
 use proto::etcdserverpb::{self as pb, watch_create_request::FilterType, watch_request::RequestUnion};
 use rustc_hash::FxHashMap;
+use shares::Hold;
 use state::auth::Refusal;
 use std::collections::BTreeSet;
 use units::Time;
@@ -36,14 +38,13 @@ use units::Time;
 /// Responses are fragmented at the request size limit plus this many bytes, as in etcd.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// The warning that a watcher was refused for lack of memory is logged at most once in this many milliseconds, since a
-/// client may retry without pause.
-const REFUSAL_LOG_MS: u64 = 10_000;
-
 #[derive(Debug)]
 struct Stream {
     sender: Sender,
     credentials: Credentials,
+    lasting: Lasting,
+    /// Counts the bytes of the stream's watchers for its holder.
+    watchers: Hold,
     rights: Rights,
     requires_leader: bool,
     next_progress_at: Time,
@@ -81,9 +82,6 @@ pub struct Watches {
     encodings: Encodings,
     loading: Loading,
     sweep: Sweep,
-    /// The number of watchers that were refused for lack of memory.
-    refused_count: u64,
-    next_refusal_log_at: Time,
     /// The number of events that are queued for slow clients: the sum of `pending_events` over all watch streams.
     pending_events: usize,
     /// The random number generator that gives each stream a slightly different interval between progress notifications.
@@ -104,7 +102,14 @@ impl Watches {
         self.by_call.get(&id).map_or(0, |stream| member.hub().watcher_count_of(*stream))
     }
 
-    pub fn open(&mut self, id: CallId, credentials: Credentials, requires_leader: bool, env: &mut Env<'_>) {
+    pub fn open(
+        &mut self,
+        id: CallId,
+        credentials: Credentials,
+        requires_leader: bool,
+        lasting: Lasting,
+        env: &mut Env<'_>,
+    ) {
         self.next_stream += 1;
 
         // Lengthen this stream's interval between progress notifications by up to a tenth, so that streams that were
@@ -116,6 +121,8 @@ impl Watches {
         let stream = Stream {
             sender: Sender::new(id),
             credentials,
+            watchers: env.holders.open_watchers(&lasting.holder),
+            lasting,
             rights,
             requires_leader,
             next_progress_at: env.now + period_ms,
@@ -192,7 +199,10 @@ impl Watches {
         // `key` and `range_end` are copied below. In the request they are slices of a network read buffer, which a
         // long-lived watcher would keep in memory.
         let key = if request.key.is_empty() { &b"\0"[..] } else { &request.key };
-        let Some(Stream { credentials, rights, .. }) = self.streams.get_mut(&stream) else { return };
+        let Some(Stream { credentials, rights, lasting, watchers, .. }) = self.streams.get_mut(&stream)
+        else {
+            return;
+        };
         let checked = match access::check_read(credentials, key, &request.range_end, env) {
             Err(Refusal::OldRevision) => rights.check_as_user(key, &request.range_end, env),
             checked => checked,
@@ -222,9 +232,9 @@ impl Watches {
             filters,
         };
 
-        if env.member.hub().bytes() + create.bytes() > env.budget.watcher_bytes_max() {
-            self.count_refusal(env);
-            self.refuse(stream, revision, "etcdserver: too many requests", env);
+        let admitted = env.holders.admit_watcher(lasting, watchers, create.bytes(), env.member, env.now);
+        if let Err(status) = admitted {
+            self.refuse(stream, revision, &status.message, env);
             return;
         }
 
@@ -238,22 +248,6 @@ impl Watches {
         {
             self.progress_timers.insert((state.next_progress_at, stream));
         }
-    }
-
-    /// Counts a watcher that was refused for lack of memory, and logs the remedy at a limited rate. The response cannot
-    /// name the remedy, because clients match its exact text.
-    fn count_refusal(&mut self, env: &Env<'_>) {
-        self.refused_count += 1;
-        if env.now >= self.next_refusal_log_at {
-            self.next_refusal_log_at = env.now + REFUSAL_LOG_MS;
-            let watchers = env.member.hub().watcher_count();
-            let bytes = env.member.hub().bytes();
-            log::warn!(watchers, bytes; "refused a watcher for lack of memory; raise the member's memory or --quorate-client-memory-bytes");
-        }
-    }
-
-    pub fn refused_count(&self) -> u64 {
-        self.refused_count
     }
 
     /// Reports that a watcher was not created. The stream stays open.
@@ -333,9 +327,11 @@ impl Watches {
             }
         };
 
-        if let Some(stream) = self.streams.get_mut(&stream) {
+        if let Some(state) = self.streams.get_mut(&stream) {
+            // Each watcher begins and ends with such a response.
+            state.watchers.set(env.member.hub().bytes_of(stream));
             env.member.times_mut().watched(0);
-            stream.sender.send_response(&response, env);
+            state.sender.send_response(&response, env);
         }
     }
 

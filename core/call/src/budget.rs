@@ -22,12 +22,35 @@ const TOLERATED_BYTES_MIN: usize = 32 << 20;
 /// Queued requests may take this many bytes, however small the budget. That is enough for a few large requests.
 const WAITING_REQUEST_BYTES_MIN: usize = 8 << 20;
 
-/// Open streams may together take this many bytes of memory, however small the budget. That is enough for several thousand
-/// streams.
-const STREAM_BYTES_MIN: usize = 8 << 20;
+/// The streams of one connection may always take this many bytes: about a dozen calls.
+const CONNECTION_STREAM_BYTES_MIN: usize = 16 << 10;
 
-/// The streams of one client may always take this many bytes: about a dozen calls.
-const CLIENT_STREAM_BYTES_MIN: usize = 16 << 10;
+/// The bytes of memory for each kind of thing that clients keep. [`shares`] has the rule by which they divide them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shares {
+    pub connections: usize,
+    /// For the calls that stay open. They also count in the budget.
+    pub streams: usize,
+    pub watchers: usize,
+    /// For the leases without keys.
+    pub leases: usize,
+    pub tokens: usize,
+}
+
+impl Shares {
+    /// The shares of a member with this much `memory`. `clients` is the memory budget, and `watchers` the share of watchers.
+    pub fn new(memory: usize, clients: usize, watchers: usize) -> Shares {
+        // Even the smallest budget leaves room for several thousand streams and tokens.
+        let clients = clients.max(8 << 20);
+        Shares {
+            connections: memory / 2,
+            streams: clients,
+            watchers,
+            leases: memory / 16,
+            tokens: clients / 4,
+        }
+    }
+}
 
 /// What memory is used for. The budget keeps one counter for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,6 +136,7 @@ impl Work {
 #[derive(Debug)]
 struct Account {
     limit: usize,
+    shares: Shares,
     used: [AtomicUsize; Purpose::ALL.len()],
 }
 
@@ -121,8 +145,18 @@ struct Account {
 pub struct Budget(Arc<Account>);
 
 impl Budget {
+    /// A budget on a machine with unlimited memory.
     pub fn new(limit: usize) -> Budget {
-        Budget(Arc::new(Account { limit, used: Default::default() }))
+        Budget::with_shares(limit, Shares::new(usize::MAX, limit, limit))
+    }
+
+    pub fn with_shares(limit: usize, shares: Shares) -> Budget {
+        Budget(Arc::new(Account { limit, shares, used: Default::default() }))
+    }
+
+    #[inline]
+    pub fn shares(&self) -> &Shares {
+        &self.0.shares
     }
 
     #[inline]
@@ -199,26 +233,16 @@ impl Budget {
         (self.limit() / 2).max(WAITING_REQUEST_BYTES_MIN)
     }
 
-    /// True if a client may open another stream. `own_bytes` is the memory of all its streams, including the new one.
+    /// True if a connection may begin another call of any kind. `own_bytes` is the memory of its streams, and `bytes` that
+    /// of the new one.
     ///
-    /// All streams together may take as many bytes as the budget's limit. Once only a quarter of that is free, a client may
-    /// open a stream only if its streams take at most a sixteenth of the free bytes. So a client that leaks streams is
-    /// refused long before other clients are.
+    /// The network knows no users. Its share is a quarter larger than [`Shares::streams`], so that the API refuses a user
+    /// before the network refuses a connection that several users have in common.
     #[inline]
-    pub fn admits_stream(&self, own_bytes: usize) -> bool {
-        if own_bytes <= CLIENT_STREAM_BYTES_MIN {
-            return true;
-        }
-
-        let share = self.limit().max(STREAM_BYTES_MIN);
-        let free = share.saturating_sub(self.used_for(Purpose::Streams));
-        free > share / 4 || own_bytes <= free / 16
-    }
-
-    /// Limit on the total memory of watchers, in bytes. Watchers are long-lived, so they get a separate allowance as
-    /// large as the budget, plus whatever part of the budget is unused.
-    pub fn watcher_bytes_max(&self) -> usize {
-        self.limit().saturating_add(self.limit().saturating_sub(self.used()))
+    pub fn admits_stream(&self, own_bytes: usize, bytes: usize) -> bool {
+        let size = || self.shares().streams.saturating_add(self.shares().streams / 4);
+        own_bytes + bytes <= CONNECTION_STREAM_BYTES_MIN
+            || shares::admits(size(), self.used_for(Purpose::Streams) + bytes, own_bytes + bytes)
     }
 
     /// The hard limit on the total bytes of unsent responses. Long responses pause below it, so only those that never wait
@@ -346,20 +370,20 @@ mod tests {
         let budget = Budget::new(32 << 20);
         let leak = |_| {
             let mut charge = budget.charge_for(Purpose::Streams, 0);
-            while budget.admits_stream(charge.bytes() + 1024) {
+            while budget.admits_stream(charge.bytes(), 1024) {
                 charge.set(charge.bytes() + 1024);
             }
             charge
         };
 
         let leaks = Vec::from_iter((0..20).map(leak));
-        assert_eq!(leaks[0].bytes(), 24 << 20);
-        assert!(budget.used() < budget.limit());
-        assert!(budget.admits_stream(128 << 10));
+        assert_eq!(leaks[0].bytes(), 30 << 20);
+        assert!(budget.used() < 40 << 20);
+        assert!(budget.admits_stream(0, 64 << 10));
 
         let _rest = budget.charge_for(Purpose::Streams, budget.limit());
-        assert!(budget.admits_stream(CLIENT_STREAM_BYTES_MIN));
-        assert!(!budget.admits_stream(CLIENT_STREAM_BYTES_MIN + 1));
+        assert!(budget.admits_stream(0, CONNECTION_STREAM_BYTES_MIN));
+        assert!(!budget.admits_stream(CONNECTION_STREAM_BYTES_MIN, 1));
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod outbox;
 mod output;
 pub mod peer;
 
-pub use budget::{Budget, Charge, Purpose, Work};
+pub use budget::{Budget, Charge, Purpose, Shares, Work};
 pub use headers::{Header, Headers};
 pub use http::{BodyState, HttpRequest, HttpResponse};
 pub use outbox::{Batch, BatchEntry, Outbox, Payload, ResponsePart};
@@ -226,7 +226,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// The error for a new stream that is refused because open streams take too much memory ([`Budget::admits_stream`]).
+    /// The error for a new stream that is refused because open streams take too much memory ([`Shares::streams`]).
     /// The call has had no effect.
     pub fn too_many_streams() -> Status {
         let remedy = "close some, or raise the member's memory or --quorate-client-memory-bytes";

@@ -255,17 +255,18 @@ impl Consensus {
     /// as the leader of that term. Proposals are tagged, and so can be retried safely, only if the leader honors tags. This
     /// record may be outdated, so the transport must keep tagged proposals away from a process that ignores the tag.
     pub fn set_honors_tags(&mut self, peer: MemberId, honors: bool) {
-        if honors {
-            self.proposals.honoring.insert(peer);
-        } else {
-            self.proposals.honoring.remove(&peer);
-        }
+        self.proposals.honoring.insert(peer, honors);
     }
 
     /// True if the peer is known to honor term tags: given a forwarded proposal that is tagged with a term, it appends
     /// the proposal only as the leader of that term. Go etcd ignores the tags.
     pub fn honors_tags(&self, peer: MemberId) -> bool {
-        self.proposals.honoring.contains(&peer)
+        self.proposals.honoring.get(&peer) == Some(&true)
+    }
+
+    /// True if the peer is known to ignore term tags, and so to be Go etcd.
+    pub fn ignores_tags(&self, peer: MemberId) -> bool {
+        self.proposals.honoring.get(&peer) == Some(&false)
     }
 
     /// The number of proposals that were made again after a change of leader had lost them.

@@ -84,7 +84,7 @@ fn load() {
             "prefixes":[{"name":null, "calls":3, "bytes_in":4, "bytes_out":5, "refused":1}], "methods":[],
             "watchers":6, "watch_streams":7, "leases":8,
             "slowest":[{"method":"m", "client":{"user":null,"address":null}, "key":"k", "took_ms":9, "age_ms":10}],
-            "holders":[{"client":{"user":"a","address":null}, "watchers":1, "connections":2}],
+            "holders":[{"client":{"user":"a","address":null}, "watchers":1, "streams":3, "leases":4, "tokens":5, "connections":2}],
             "refused_compaction":{"client":{"user":"a","address":null}, "age_ms":3}}"#,
     );
     pin::<limits::Report>(

@@ -21,24 +21,39 @@ pub struct Report {
     pub leases: usize,
     /// The slowest requests of the last minute or two, slowest first.
     pub slowest: Vec<SlowEntry>,
-    /// The clients that have the most watchers and connections.
+    /// The clients that hold the most.
     pub holders: Vec<Holder>,
     /// The most recent compaction request that the member refused because the client lacked permission.
     pub refused_compaction: Option<RefusedCompaction>,
 }
 
-/// The watchers and connections that one client has open on a member. A connection counts for the user who made the most
-/// recent request on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
     pub client: ClientName,
+    #[serde(flatten)]
+    pub held: Held,
+}
+
+/// What one client makes a member keep.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Held {
     pub watchers: usize,
+    /// The calls that stay open: watch and keep-alive streams, and waits for a lock or an election.
+    pub streams: usize,
+    /// The leases without keys that the client has asked this member for.
+    pub leases: usize,
+    /// Every member has the same simple tokens.
+    pub tokens: usize,
+    /// A connection counts for the user who made the most recent request on it.
     pub connections: usize,
 }
 
-impl Holder {
-    /// A connection takes about as much memory as this many watchers.
-    pub const WATCHERS_PER_CONNECTION: usize = 20;
+impl Held {
+    /// The approximate memory, in units of a watcher's.
+    pub fn weight(&self) -> usize {
+        self.watchers + 2 * self.streams + (self.leases + self.tokens) / 2 + 20 * self.connections
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,8 +75,17 @@ pub struct Row<N> {
 pub struct ClientName {
     /// `None` for an anonymous client.
     pub user: Option<String>,
-    /// The client's IP address; `None` on a Unix socket.
+    /// The client's IP address; `None` on a Unix socket, and for a user that has only leases and tokens.
     pub address: Option<IpAddr>,
+}
+
+impl ClientName {
+    /// User names are truncated to this length, because a name may be 32 kB long.
+    const CHARACTERS_MAX: usize = 128;
+
+    pub fn new(user: Option<&str>, address: Option<IpAddr>) -> ClientName {
+        ClientName { user: user.map(|name| name.chars().take(ClientName::CHARACTERS_MAX).collect()), address }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

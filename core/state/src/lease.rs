@@ -12,7 +12,8 @@ use crate::{Error, Reject, rows};
 use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
 use proto::{Message, leasepb};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use shares::Hold;
+use std::collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry};
 
 /// Maximum TTL of a lease in seconds.
 pub const TTL_MAX_S: i64 = 9_000_000_000;
@@ -25,7 +26,7 @@ pub enum Event {
     Checkpointed { ids: Vec<i64> },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Lease {
     /// The lease ID. It is never 0, and may be negative.
     pub id: i64,
@@ -35,9 +36,21 @@ pub struct Lease {
     pub remaining_ttl: i64,
     /// Attached keys, ascending.
     pub keys: BTreeSet<Bytes>,
+    /// Counts the lease for its holder while it has no keys. Only the member that was asked for the lease knows the holder.
+    hold: Option<Hold>,
 }
 
 impl Lease {
+    fn new(id: i64, ttl: i64, remaining_ttl: i64) -> Lease {
+        Lease { id, ttl, remaining_ttl, keys: BTreeSet::new(), hold: None }
+    }
+
+    fn update_hold(&mut self) {
+        if let Some(hold) = &mut self.hold {
+            hold.set(self.keys.is_empty().into());
+        }
+    }
+
     /// The TTL in seconds with which a new leader restarts the lease.
     pub fn effective_ttl(&self) -> i64 {
         if self.remaining_ttl > 0 { self.remaining_ttl } else { self.ttl }
@@ -50,7 +63,7 @@ impl Lease {
 }
 
 /// All leases.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct Leases {
     by_id: BTreeMap<i64, Lease>,
     /// The lease ID of each attached key. Clients choose the keys, so the hasher is randomly keyed. Do not iterate over
@@ -58,6 +71,12 @@ pub struct Leases {
     by_key: HashMap<Bytes, i64>,
     /// Minimum TTL in seconds; shorter TTLs are raised to it.
     ttl_min_s: i64,
+    /// The number of leases that have keys.
+    keyed: usize,
+    /// The highest value of `keyed`, but at most the number of leases since then.
+    keyed_peak: usize,
+    /// The number of leases without keys that were loaded, but at most the lowest [`Leases::surplus`] since then.
+    inherited: usize,
 }
 
 impl Leases {
@@ -71,13 +90,13 @@ impl Leases {
         for (_, row) in rows::all(read_tx, Bucket::Lease)? {
             let leasepb::Lease { id, ttl, remaining_ttl } =
                 leasepb::Lease::decode(row).map_err(|e| Error::row(Bucket::Lease, e))?;
-            let lease = Lease { id, ttl: ttl.max(ttl_min_s), remaining_ttl, keys: BTreeSet::new() };
-            leases.by_id.insert(id, lease);
+            leases.by_id.insert(id, Lease::new(id, ttl.max(ttl_min_s), remaining_ttl));
         }
 
         for (key, id) in attachments {
             leases.attach(&key, id);
         }
+        leases.inherited = leases.len() - leases.keyed;
         Ok(leases)
     }
 
@@ -98,6 +117,29 @@ impl Leases {
         self.by_id.is_empty()
     }
 
+    /// The number of leases that count against the share of leases without keys. It counts at most `inherited_max` of those
+    /// that were loaded from the database.
+    ///
+    /// Leases whose keys are deleted together need no more memory than before, and must not stop everyone's grants. So only
+    /// the leases beyond the most that have had keys at one time count.
+    #[inline]
+    pub fn surplus(&self, inherited_max: usize) -> usize {
+        self.len() - self.keyed_peak - self.inherited.saturating_sub(inherited_max)
+    }
+
+    /// Gives a lease its holder, for whom it counts as 1 whenever it has no keys. This changes no replicated state.
+    pub(crate) fn set_hold(&mut self, id: i64, hold: Hold) {
+        if let Some(lease) = self.by_id.get_mut(&id) {
+            lease.hold = Some(hold);
+            lease.update_hold();
+        }
+    }
+
+    fn update_peak(&mut self) {
+        self.keyed_peak = self.keyed_peak.clamp(self.keyed, self.len());
+        self.inherited = self.inherited.min(self.len() - self.keyed_peak);
+    }
+
     /// All leases, in ascending order of ID.
     pub fn iter(&self) -> impl Iterator<Item = &Lease> {
         self.by_id.values()
@@ -111,15 +153,11 @@ impl Leases {
         if ttl > TTL_MAX_S {
             return Err(Reject::LeaseTtlTooLarge);
         }
-        if self.by_id.contains_key(&id) {
-            return Err(Reject::LeaseExists);
-        }
+        let Entry::Vacant(entry) = self.by_id.entry(id) else { return Err(Reject::LeaseExists) };
 
-        let lease = Lease { id, ttl: ttl.max(self.ttl_min_s), remaining_ttl: 0, keys: BTreeSet::new() };
+        let lease = entry.insert(Lease::new(id, ttl.max(self.ttl_min_s), 0));
         buffer.put(Bucket::Lease, rows::be64(id as u64), lease.row());
-        let ttl = lease.ttl;
-        self.by_id.insert(id, lease);
-        Ok(ttl)
+        Ok(lease.ttl)
     }
 
     /// Removes a lease and returns its keys, which the caller must delete in the same batch.
@@ -128,6 +166,8 @@ impl Leases {
         for key in &lease.keys {
             self.by_key.remove(key);
         }
+        self.keyed -= usize::from(!lease.keys.is_empty());
+        self.update_peak();
         buffer.delete(Bucket::Lease, rows::be64(id as u64));
         Ok(lease.keys)
     }
@@ -154,6 +194,11 @@ impl Leases {
         let key = Bytes::copy_from_slice(key);
         self.by_key.insert(key.clone(), lease.id);
         lease.keys.insert(key);
+        if lease.keys.len() == 1 {
+            lease.update_hold();
+            self.keyed += 1;
+            self.update_peak();
+        }
         true
     }
 
@@ -165,6 +210,32 @@ impl Leases {
         if let Some(id) = self.by_key.remove(key) {
             let lease = self.by_id.get_mut(&id).expect("a key is attached to a lease that exists");
             lease.keys.remove(key);
+            if lease.keys.is_empty() {
+                // An emptied set would keep its node, which is larger than the lease.
+                lease.keys = BTreeSet::new();
+                lease.update_hold();
+                self.keyed -= 1;
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn too_many_stored_leases_count_in_part_until_they_end() {
+        let by_id = (1..=100).map(|id| (id, Lease::new(id, 5, 0))).collect();
+        let mut leases = Leases { by_id, inherited: 100, ..Leases::default() };
+        assert_eq!([leases.surplus(200), leases.surplus(30)], [100, 30]);
+
+        leases.by_id.insert(101, Lease::new(101, 5, 0));
+        assert_eq!(leases.surplus(30), 31);
+
+        leases.by_id.retain(|id, _| *id <= 20);
+        leases.update_peak();
+        leases.by_id.extend((21..=100).map(|id| (id, Lease::new(id, 5, 0))));
+        assert_eq!(leases.surplus(30), 100, "new leases count in full");
     }
 }

@@ -13,7 +13,6 @@ use crate::{
     response,
     routes::{Route, Routes, routes},
     socket::{self, Received, Socket},
-    streams::Streams,
 };
 use bytes::Bytes;
 use call::{
@@ -141,7 +140,6 @@ pub struct Gateway {
     sockets: HashMap<CallId, Socket>,
     /// The calls that may have lines to print, and room for them.
     printable: VecDeque<CallId>,
-    streams: Streams,
     turn: Turn,
 }
 
@@ -160,7 +158,6 @@ impl Gateway {
             clients: HashMap::default(),
             sockets: HashMap::default(),
             printable: VecDeque::new(),
-            streams: Streams::default(),
             turn: Turn::default(),
         }
     }
@@ -331,9 +328,6 @@ impl Gateway {
             connection: self.worker << CallId::WORKER_SHIFT | self.calls_created,
             stream: CallId::JSON_STREAM,
         };
-        if route.server_stream && client.stream == 0 {
-            self.streams.open(id, &metadata, &self.limits.budget)?;
-        }
 
         let call = Call {
             client,
@@ -371,7 +365,6 @@ impl Gateway {
     /// Removes a call and counts it as finished with the status `code`.
     fn remove(&mut self, id: CallId, code: u8) -> Option<Call> {
         let call = self.calls.remove(&id)?;
-        self.streams.close(id);
         if call.admitted {
             self.admitted -= 1;
         } else {

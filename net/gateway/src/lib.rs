@@ -20,7 +20,6 @@ mod response;
 mod routes;
 mod schema;
 mod socket;
-mod streams;
 
 pub use calls::{Gateway, Limits, Turn};
 pub use routes::streaming_paths;

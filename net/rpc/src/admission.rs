@@ -62,16 +62,15 @@ impl Admission {
         };
         let handshakes = self.handshakes.as_ref().expect("prepared with the listener");
 
-        let Accepted { stream, peer, protocols, listener_tag } = accepted;
+        let Accepted { stream, peer, protocols, listener_tag, hold } = accepted;
         let secured = self.secured.clone();
         let service = self.service.clone();
         let eviction_requested = self.eviction_requested.clone();
         let done = move |result: Result<Stream, Failure>| {
             eviction_requested.store(false, Relaxed);
             match result {
-                Ok(stream) => {
-                    secured.put(|secured| secured.push(Accepted { stream, peer, protocols, listener_tag }))
-                }
+                Ok(stream) => secured
+                    .put(|secured| secured.push(Accepted { stream, peer, protocols, listener_tag, hold })),
                 Err(failure) => {
                     failure.log("rejected connection on client endpoint", peer);
                     service.closed();

@@ -65,6 +65,7 @@ pub(crate) struct Connection {
     peer: Option<SocketAddr>,
     protocols: Protocols,
     listener_tag: u8,
+    _hold: Option<shares::Hold>,
     /// Input that does not yet form a complete frame or request.
     tail: BytesMut,
     /// Start of the current timeout: when the connection was accepted, was last seen between two HTTP/1.1 requests,
@@ -98,7 +99,7 @@ pub(crate) struct Flags {
 
 impl Connection {
     pub(crate) fn new(id: u64, accepted: Accepted, budget: &Budget, now: Instant) -> Connection {
-        let Accepted { stream, peer, protocols, listener_tag } = accepted;
+        let Accepted { stream, peer, protocols, listener_tag, hold } = accepted;
         Connection {
             id,
             stream,
@@ -111,6 +112,7 @@ impl Connection {
             peer,
             protocols,
             listener_tag,
+            _hold: hold,
             tail: BytesMut::new(),
             since: now,
         }

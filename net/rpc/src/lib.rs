@@ -14,6 +14,7 @@ mod counts;
 pub mod fuzz;
 mod grpc;
 mod holdings;
+mod hosts;
 mod http1;
 mod http2;
 mod listener;

@@ -69,6 +69,8 @@ pub(crate) struct Accepted {
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) protocols: Protocols,
     pub(crate) listener_tag: u8,
+    /// Counts the connection's memory for its host, once it is admitted.
+    pub(crate) hold: Option<shares::Hold>,
 }
 
 #[derive(Debug)]
@@ -129,6 +131,7 @@ impl Listener {
                         peer,
                         protocols: self.protocols,
                         listener_tag: self.listener_tag,
+                        hold: None,
                     });
                 }
                 Err(error) => error,

@@ -6,6 +6,7 @@
 use crate::{
     Counts, Event, Limits, Method, MethodTotals,
     admission::Admission,
+    hosts::Hosts,
     listener::{ListenOptions, Listener},
     pool::WorkerPool,
     service::Service,
@@ -35,6 +36,7 @@ pub struct Server {
     /// The counters of the workers that [`Server::add_external_worker`] has registered.
     counts: Vec<Arc<Counts>>,
     admission: Admission,
+    hosts: Hosts,
     service: Arc<Service>,
     waker: Arc<Waker>,
     listeners: Vec<Listener>,
@@ -65,6 +67,7 @@ impl Server {
             pool,
             counts: Vec::new(),
             admission,
+            hosts: Hosts::new(service.limits.budget.shares().connections),
             service,
             waker,
             listeners: Vec::new(),
@@ -148,6 +151,11 @@ impl Server {
         self.service.evictions()
     }
 
+    /// The number of connections that were closed at once, because their hosts had too many.
+    pub fn refused_connections(&self) -> u64 {
+        self.hosts.refusals()
+    }
+
     /// Sums all workers' counters for the method with this index.
     pub fn totals(&self, method: usize) -> MethodTotals {
         let mut totals = MethodTotals::default();
@@ -218,7 +226,12 @@ impl Server {
                 if !listener.ready || !self.service.has_room(listener.reserved_connections) {
                     break;
                 }
-                let Some(accepted) = listener.accept(now) else { break };
+                let Some(mut accepted) = listener.accept(now) else { break };
+                accepted.hold = self.hosts.admit(accepted.peer, listener, now);
+                if accepted.hold.is_none() {
+                    continue;
+                }
+
                 self.service.opened();
                 if let Some(accepted) = self.admission.admit(accepted, &listener.security)
                     && let Some(accepted) = self.pool.assign(accepted)

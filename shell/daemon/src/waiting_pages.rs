@@ -6,7 +6,7 @@
 use crate::web;
 use auto::WaitKind;
 use call::{
-    Budget, Event, HttpRequest, HttpResponse, Outbox, ResponsePart,
+    Event, HttpRequest, HttpResponse, Outbox, ResponsePart,
     http::{declared_text, json_text, method_not_allowed, not_found, plain, text_error},
 };
 use config::Config;
@@ -26,7 +26,7 @@ pub struct WaitingPages {
 
 impl WaitingPages {
     pub fn open(config: &Config) -> Result<WaitingPages, startup::Error> {
-        let budget = Budget::new(startup::memory::Sizes::of(config).clients);
+        let budget = startup::memory::Sizes::of(config).budget();
         let limits = rpc::Limits {
             worker_threads: 0,
             streaming_paths: &[],

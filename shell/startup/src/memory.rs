@@ -1,8 +1,9 @@
 //! Finds the memory that the process may use, and derives the sizes of the member's caches and queues from it.
 //!
 //! The shares leave room for the key index, the connections and the allocator's free blocks, because the queues are rarely
-//! full together. From 8 GiB on, only the table of places still grows.
+//! full together. From 8 GiB on, only the table of places, and the room for connections, watchers and leases, still grow.
 
+use call::{Budget, Shares};
 use config::Config;
 use procfs::{Current, Meminfo, ProcessCGroup};
 use std::{
@@ -23,6 +24,7 @@ pub struct Sizes {
     pub total: usize,
     /// The memory budget for clients.
     pub clients: usize,
+    pub watchers: usize,
     /// See [`member::Settings::log_bytes_max`].
     pub log: usize,
     /// The entries that are queued for a member that is behind.
@@ -40,11 +42,17 @@ impl Sizes {
         Sizes::new(*AVAILABLE, usize::try_from(config.limits.client_memory_bytes).unwrap_or(usize::MAX))
     }
 
+    /// The memory budget for clients, with the shares of what they keep.
+    pub fn budget(&self) -> Budget {
+        Budget::with_shares(self.clients, Shares::new(self.total, self.clients, self.watchers))
+    }
+
     /// `given` is `--quorate-client-memory-bytes`.
     fn new(total: usize, given: usize) -> Sizes {
         let derived = Sizes {
             total,
             clients: (total / 4).min(512 * MIB),
+            watchers: total / 4,
             log: (total / 8).min(512 * MIB),
             catchup: (total / 4).min(2048 * MIB),
             cache: (total / 32).min(32 * MIB),
@@ -54,7 +62,13 @@ impl Sizes {
 
         match given {
             0 => derived,
-            _ => Sizes { clients: given, log: given, catchup: given.saturating_mul(4), ..derived },
+            _ => Sizes {
+                clients: given,
+                watchers: given,
+                log: given,
+                catchup: given.saturating_mul(4),
+                ..derived
+            },
         }
     }
 }
@@ -109,6 +123,15 @@ mod tests {
         assert_eq!(in_mib(128, 10), [10, 10, 40, 4, 1]);
         assert_eq!(in_mib(8 << 10, 0), [512, 512, 2048, 32, 16]);
         assert_eq!(in_mib(1 << 20, 0), in_mib(8 << 10, 0));
+
+        let shares = |total, given| {
+            let Shares { connections, streams, watchers, leases, tokens } =
+                *Sizes::new(total * MIB, given * MIB).budget().shares();
+            [connections, streams, watchers, leases, tokens].map(|bytes| bytes / MIB)
+        };
+        assert_eq!(shares(128, 0), [64, 32, 32, 8, 8]);
+        assert_eq!(shares(128, 1), [64, 8, 1, 8, 2]);
+        assert_eq!(shares(8 << 10, 0), [4096, 512, 2048, 512, 128]);
     }
 
     #[test]

@@ -58,7 +58,7 @@ const CHECKS: &[Check] = &[
     limits::rules,
     memory::waits,
     memory::evictions,
-    memory::refused_watchers,
+    memory::refusals,
     speed::syncs,
     speed::round_trips,
     speed::lag,

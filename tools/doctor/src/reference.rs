@@ -352,9 +352,29 @@ const SECTIONS: &[Section] = &[
                 "Find the clients' addresses in the member's log. Fix those clients, or give the member more memory.",
             ),
             finding(
+                "connections-refused",
+                "A member has closed new connections, because their host had too many for its memory.",
+                "Fix the client that the finding names, or give the member [more memory](../tuning.md#what-a-client-can-hold).",
+            ),
+            finding(
+                "streams-refused",
+                "A member has refused new streams, or waits for a lock, for lack of memory.",
+                "As for `connections-refused`.",
+            ),
+            finding(
                 "watchers-refused",
                 "A member has refused new watchers for lack of memory.",
-                "Look for a client that leaks watchers with `quorate top`, or give the member [more memory](../tuning.md#memory).",
+                "As for `connections-refused`.",
+            ),
+            finding(
+                "leases-refused",
+                "A member has refused new leases, because there were too many without keys.",
+                "Fix the client that the finding names. Its leases go when they expire.",
+            ),
+            finding(
+                "tokens-ended",
+                "A member has ended tokens early, because their user had too many for its memory.",
+                "Make that user's clients keep their tokens, instead of logging in for each request.",
             ),
         ],
     },

@@ -1,16 +1,18 @@
 //! The facts that the members have reported, without any judgement.
 
 mod reading;
+mod refusals;
 mod sides;
 
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use client::metrics::{Metrics, Sample};
-use messages::{refusal::ClientRefusal, settings::Settings, top::ClientName};
+use messages::{refusal::ClientRefusal, settings::Settings, top};
 use notation::hex;
 use proto::{authpb::Permission, etcdserverpb as pb};
 
 use crate::{arguments::Arguments, comparison::KeyComparison};
+pub(crate) use refusals::{REFUSALS, Refusal};
 pub(crate) use sides::Evidence;
 
 #[derive(Clone, Debug, Default)]
@@ -76,8 +78,8 @@ pub struct Member {
     pub handshakes: Vec<Handshake>,
     /// Only Quorate tells them, and with authentication only to root.
     pub settings: Option<Settings>,
-    /// The client whose compaction the member has last refused. It is told under the same conditions as `settings`.
-    pub refused_compactor: Option<ClientName>,
+    /// The member's clients, if it has refused one. They are told under the same conditions as `settings`.
+    pub clients: Option<top::Report>,
     /// Whether one of `peer_urls` accepts a connection from this host. It is tried only if a check needs it.
     pub accepts_peers: Option<bool>,
     /// The ID of another cluster that answers at the member's client URL.

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
 };
 
-use messages::top::{ClientName, Counts, Report, Row};
+use messages::top::{ClientName, Counts, Held, Report, Row};
 use serde::Serialize;
 use session::reports::Unseen;
 use terminal::Raw;
@@ -24,7 +24,7 @@ pub struct Load {
     pub total: Rates,
     /// Heaviest first. A last row without a name sums all others.
     pub clients: Vec<Named<ClientName>>,
-    /// The clients with the most refused requests, watchers and connections first. A last row without a name sums all others.
+    /// The clients that hold the most, or whose requests are refused, first. A last row without a name sums all others.
     pub holders: Vec<Holder>,
     pub prefixes: Vec<Named<Raw>>,
     pub methods: Vec<Named<String>>,
@@ -59,8 +59,8 @@ pub enum Order {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Holder {
     pub name: Option<ClientName>,
-    pub watchers: usize,
-    pub connections: usize,
+    #[serde(flatten)]
+    pub held: Held,
     pub refused_per_second: f64,
 }
 
@@ -95,9 +95,17 @@ fn per_second(count: u64, report: &Report) -> f64 {
 
 impl Holder {
     fn add(&mut self, other: &Holder) {
-        self.watchers += other.watchers;
-        self.connections += other.connections;
+        self.add_held(other.held);
+        self.held.tokens += other.held.tokens;
         self.refused_per_second += other.refused_per_second;
+    }
+
+    /// Adds all but the tokens, which are the same on every member.
+    fn add_held(&mut self, Held { watchers, streams, leases, connections, tokens: _ }: Held) {
+        self.held.watchers += watchers;
+        self.held.streams += streams;
+        self.held.leases += leases;
+        self.held.connections += connections;
     }
 
     /// One refused request a second ranks like this many watchers.
@@ -105,16 +113,16 @@ impl Holder {
 
     fn weight(&self) -> usize {
         let refusals = (self.refused_per_second * Holder::WATCHERS_PER_REFUSAL) as usize;
-        self.watchers + self.connections * messages::top::Holder::WATCHERS_PER_CONNECTION + refusals
+        self.held.weight() + refusals
     }
 
     fn sum<'a>(reports: impl Iterator<Item = &'a Report>) -> Vec<Holder> {
         let mut sums = BTreeMap::<Option<ClientName>, Holder>::new();
         for report in reports {
-            for held in &report.holders {
-                let sum = sums.entry(Some(held.client.clone())).or_default();
-                sum.watchers += held.watchers;
-                sum.connections += held.connections;
+            for holder in &report.holders {
+                let sum = sums.entry(Some(holder.client.clone())).or_default();
+                sum.add_held(holder.held);
+                sum.held.tokens = sum.held.tokens.max(holder.held.tokens);
             }
             for row in report.clients.iter().filter(|row| row.counts.refused > 0) {
                 sums.entry(row.name.clone()).or_default().refused_per_second +=
@@ -308,7 +316,11 @@ mod tests {
             seconds: 1.5,
             total: rates(),
             clients: vec![],
-            holders: vec![Holder { name: None, watchers: 1, connections: 2, refused_per_second: 3.0 }],
+            holders: vec![Holder {
+                name: None,
+                held: Held { watchers: 1, streams: 4, leases: 5, tokens: 6, connections: 2 },
+                refused_per_second: 3.0,
+            }],
             prefixes: vec![],
             methods: vec![Named { name: Some("Put".into()), rates: rates() }],
             watchers: 1,
@@ -327,7 +339,8 @@ mod tests {
         let json = serde_json::json!({
             "members": ["a"], "unseen": [{"member": "b", "reason": "r"}], "seconds": 1.5,
             "total": {"calls_per_second": 1.0, "bytes_in_per_second": 2.0, "bytes_out_per_second": 3.0},
-            "holders": [{"name": null, "watchers": 1, "connections": 2, "refused_per_second": 3.0}],
+            "holders": [{"name": null, "watchers": 1, "streams": 4, "leases": 5, "tokens": 6, "connections": 2,
+            "refused_per_second": 3.0}],
             "clients": [], "prefixes": [], "methods": [{"name": "Put", "calls_per_second": 1.0,
             "bytes_in_per_second": 2.0, "bytes_out_per_second": 3.0}], "watchers": 1, "watch_streams": 2,
             "leases": 3, "slowest": [{"took_ms": 4, "age_ms": 5, "member": "a", "method": "Put",

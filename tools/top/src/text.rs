@@ -1,6 +1,6 @@
 //! Draws a [`Load`] as text. The screen uses the same tables.
 
-use messages::top::ClientName;
+use messages::top::{ClientName, Held};
 use notation::si_size;
 use terminal::{
     Align::{Left, Right},
@@ -66,12 +66,16 @@ fn ranking<N>(heading: &'static str, rows: &[Named<N>], show: impl Fn(&N) -> Str
     Columns { headings, rows: rows.iter().map(row).collect() }
 }
 
-pub fn holders(load: &Load) -> Columns<4> {
+pub fn holders(load: &Load) -> Columns<7> {
     let row = |row: &Holder| {
         let client = row.name.as_ref().map_or("(all others)".into(), client);
-        [grouped(row.watchers as u64), grouped(row.connections as u64), rate(row.refused_per_second), client]
+        let Held { watchers, streams, leases, tokens, connections } = row.held;
+        let [watchers, streams, leases, tokens, connections] =
+            [watchers, streams, leases, tokens, connections].map(|count| grouped(count as u64));
+        [watchers, streams, leases, tokens, connections, rate(row.refused_per_second), client]
     };
-    let headings = [("WATCHERS", Right), ("CONNECTIONS", Right), ("REFUSED/S", Right), ("CLIENT", Left)];
+    let headings = ["WATCHERS", "STREAMS", "EMPTY LEASES", "TOKENS", "CONNECTIONS", "REFUSED/S", "CLIENT"]
+        .map(|heading| (heading, if heading == "CLIENT" { Left } else { Right }));
     Columns { headings, rows: load.holders.iter().map(row).collect() }
 }
 
@@ -102,12 +106,12 @@ pub fn cells(rates: Rates) -> [String; 3] {
 /// Names a client, escaped.
 #[must_use]
 pub fn client(client: &ClientName) -> String {
-    let address = client.address.map_or("(socket)".into(), |address| address.to_string());
-    client
-        .user
-        .as_ref()
-        .filter(|user| !user.is_empty())
-        .map_or(address.clone(), |user| format!("{} at {address}", name(user)))
+    match (client.user.as_ref().filter(|user| !user.is_empty()), client.address) {
+        (Some(user), Some(address)) => format!("{} at {address}", name(user)),
+        (Some(user), None) => name(user),
+        (None, Some(address)) => address.to_string(),
+        (None, None) => "(socket)".into(),
+    }
 }
 
 fn slow(call: &SlowCall) -> [String; 6] {

@@ -60,6 +60,15 @@ impl Credentials {
         matches!(self.proof.as_deref(), Some(Proof::Session(_) | Proof::UnknownToken(_)))
     }
 
+    /// The user that these credentials name, even if their token has expired. It grants no permission.
+    pub fn user(&self, tokens: &mut Tokens) -> Option<Arc<str>> {
+        match self.proof.as_deref()? {
+            Proof::Certificate(name) => Some(name.clone()),
+            Proof::Session(session) => session.user(),
+            Proof::UnknownToken(token) => tokens.find(token_text(token))?.user(),
+        }
+    }
+
     /// The only permission check that applies while authentication is off.
     #[inline]
     pub fn check_without_authentication(&self) -> Result<(), Refusal> {

@@ -3,10 +3,14 @@
 //! Every member that has applied a login knows the resulting simple token. Each member expires the token on its own, once no
 //! call to that member has used the token for one TTL. A signed token (JWT) contains its user, auth revision and expiry
 //! time. Such tokens are signed and verified outside this crate.
+//!
+//! A login is applied on every member, so it cannot be refused for lack of memory. Where the rule in [`shares`] would refuse
+//! a token, that user's least recently used ones end instead.
 
 use super::signed::{Claims, SignedTokens, Verify};
 use call::Budget;
 use rustc_hash::FxHashMap;
+use shares::{Hold, Share};
 use state::{
     Version,
     auth::{Caller, Event},
@@ -15,6 +19,7 @@ use state::{
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BinaryHeap, binary_heap::PeekMut},
+    mem,
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -24,8 +29,10 @@ use units::{Index, Time};
 
 /// Maximum number of simple tokens that one tick examines for expiry, about a millisecond of work.
 const EXAMINED_PER_TICK: usize = 2048;
-/// Each login checks this many simple tokens for expiry, so that logins cannot add tokens faster than they are removed.
-const EXAMINED_PER_LOGIN: usize = 2;
+/// A login ends at most this many tokens of its user. It is more than one, so that a heavy user gives way to others.
+const ENDED_PER_LOGIN_MAX: usize = 2;
+/// The memory of a simple token, with the slack of its tables.
+const TOKEN_BYTES: usize = 256;
 
 /// The kind of token that `--auth-token` selects.
 #[derive(Clone, Debug)]
@@ -41,19 +48,54 @@ pub enum Kind {
 /// The state of one simple token, which the calls that carry the token share.
 #[derive(Debug)]
 pub struct Login {
-    /// The token's user, as a weak reference into [`Tokens::users`]. Removing the user from that map thus invalidates all
+    /// The token's user, as a weak reference to [`User::logged_in`]. Replacing that thus invalidates all
     /// its tokens without visiting them.
     user: Weak<LoggedIn>,
     /// When the token expires. Each use of the token postpones this.
     until: AtomicU64,
 }
 
-/// A user that has logged in. Only [`Tokens::users`] may keep a strong reference, because dropping this value is what
+/// A user that has logged in. Only [`User`] may keep a strong reference, because dropping this value is what
 /// invalidates the user's tokens.
 #[derive(Debug)]
 struct LoggedIn {
     name: Arc<str>,
 }
+
+/// The simple tokens of one user, valid or not.
+#[derive(Debug)]
+struct User {
+    logged_in: Arc<LoggedIn>,
+    /// A min-heap with one item per token. An item's time may be earlier than the token's real expiry, because using a
+    /// token does not update the heap.
+    expiries: BinaryHeap<Reverse<(Time, Arc<str>)>>,
+    hold: Hold,
+}
+
+impl User {
+    fn log_out(&mut self) {
+        self.logged_in = Arc::new(LoggedIn { name: self.logged_in.name.clone() });
+    }
+
+    /// Examines the first token of the heap. Removes it if it is really the least recently used one, and expires before
+    /// `before`. Returns whether it was removed, or `None` if no token expires before that time.
+    fn examine(&mut self, logins: &mut Logins, before: Time) -> Option<bool> {
+        let mut first = self.expiries.peek_mut().filter(|first| first.0.0 < before)?;
+        let Reverse((at, token)) = &*first;
+        if let Some(until) = logins.get(token).map(|login| login.until()).filter(|until| until > at) {
+            first.0.0 = until;
+            return Some(false);
+        }
+
+        logins.remove(token);
+        PeekMut::pop(first);
+        self.hold.set(self.expiries.len());
+        Some(true)
+    }
+}
+
+/// The simple tokens. An unkeyed hash is safe here: members draw the tokens at random, so clients cannot cause collisions.
+type Logins = FxHashMap<Arc<str>, Arc<Login>>;
 
 impl Login {
     fn until(&self) -> Time {
@@ -70,19 +112,28 @@ pub enum Session {
     Signed(Arc<Claims>),
 }
 
+impl Session {
+    /// The token's user, even if the token has expired.
+    pub fn user(&self) -> Option<Arc<str>> {
+        match self {
+            Session::Simple(login) => Some(login.user.upgrade()?.name.clone()),
+            Session::Signed(claims) => Some(claims.caller.name.as_str().into()),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub struct Tokens {
     kind: Kind,
     /// The Unix time, in milliseconds, at which the member's monotonic clock was 0.
     unix_origin_ms: u64,
-    /// The simple tokens. An unkeyed hash is safe here: members draw the tokens at random, so clients cannot cause
-    /// collisions.
-    logins: FxHashMap<Arc<str>, Arc<Login>>,
-    /// A min-heap with one item per simple token, used to find expired tokens. An item's time may be earlier than the
-    /// token's real expiry, because using a token does not update the heap.
-    expiries: BinaryHeap<Reverse<(Time, Arc<str>)>>,
-    /// The users that have logged in. A user is removed when its tokens are invalidated, for example by a password change.
-    users: BTreeMap<Arc<str>, Arc<LoggedIn>>,
+    logins: Logins,
+    /// The users that have simple tokens.
+    users: BTreeMap<String, User>,
+    /// The user with whom the next search for expired tokens begins.
+    next_user: String,
+    /// In tokens.
+    share: Share<String>,
     /// The cache of verified JWTs; `None` with any other kind of token.
     pub(crate) signed: Option<SignedTokens>,
 }
@@ -97,8 +148,9 @@ impl Tokens {
             kind,
             unix_origin_ms,
             logins: FxHashMap::default(),
-            expiries: BinaryHeap::new(),
             users: BTreeMap::new(),
+            next_user: String::new(),
+            share: Share::new(budget.shares().tokens / TOKEN_BYTES),
             signed,
         }
     }
@@ -115,22 +167,43 @@ impl Tokens {
     pub fn observe(&mut self, event: Event, now: Time) {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
-                let token = Arc::<str>::from(token);
-                let until = now + *ttl_ms;
-                let user = self
-                    .users
-                    .entry(user.into())
-                    .or_insert_with_key(|name| Arc::new(LoggedIn { name: name.clone() }));
-                let login = Login { user: Arc::downgrade(user), until: until.0.into() };
-
-                self.logins.insert(token.clone(), Arc::new(login));
-                self.expiries.push(Reverse((until, token)));
-                self.remove_expired(EXAMINED_PER_LOGIN, now);
+                self.add(user, token.into(), now + *ttl_ms)
             }
             (Event::LoggedIn { .. }, _) => {}
-            (Event::LoggedOut { user }, _) => drop(self.users.remove(user.as_str())),
-            (Event::AllLoggedOut, _) => self.users.clear(),
+            (Event::LoggedOut { user }, _) => self.users.get_mut(&user).into_iter().for_each(User::log_out),
+            (Event::AllLoggedOut, _) => self.users.values_mut().for_each(User::log_out),
         }
+    }
+
+    fn add(&mut self, user: String, token: Arc<str>, until: Time) {
+        let user = self.users.entry(user).or_insert_with_key(|name| User {
+            logged_in: Arc::new(LoggedIn { name: name.as_str().into() }),
+            expiries: BinaryHeap::new(),
+            hold: self.share.open(name.as_str()),
+        });
+
+        // Each user may have one token in any case. Only root can add users.
+        for _ in 0..ENDED_PER_LOGIN_MAX {
+            if user.expiries.is_empty() || self.share.admits(&user.hold, 1, self.share.used()) {
+                break;
+            }
+            while user.examine(&mut self.logins, Time::MAX) == Some(false) {}
+        }
+
+        let login = Login { user: Arc::downgrade(&user.logged_in), until: until.0.into() };
+        self.logins.insert(token.clone(), Arc::new(login));
+        user.expiries.push(Reverse((until, token)));
+        user.hold.set(user.expiries.len());
+    }
+
+    /// The number of tokens that have ended for lack of memory.
+    pub fn ended_count(&self) -> u64 {
+        self.share.refusals()
+    }
+
+    /// Yields the users that have simple tokens, each with its number of them.
+    pub fn holders(&self) -> impl Iterator<Item = (&Arc<str>, usize)> {
+        self.users.values().map(|user| (&user.logged_in.name, user.expiries.len()))
     }
 
     /// Returns the log index up to which this member must apply before it may refuse `token` as unknown. Until then, the
@@ -167,18 +240,20 @@ impl Tokens {
 
     /// Returns the user of a token that this member knows, even if it has expired.
     pub fn user_name(&self, token: &str) -> Option<Arc<str>> {
-        match &self.signed {
-            Some(signed) => signed.cached(token).map(|claims| claims.caller.name.as_str().into()),
-            None => Some(self.login(token)?.user.upgrade()?.name.clone()),
+        self.session(token)?.user()
+    }
+
+    /// Like [`Tokens::session`], but verifies a signed token that is not cached.
+    pub fn find(&mut self, token: &str) -> Option<Session> {
+        match &mut self.signed {
+            Some(signed) => signed.verify_now(token).map(Session::Signed),
+            None => self.session(token),
         }
     }
 
     /// Returns the user of a valid token. `revision` is the current auth revision.
     pub fn owner(&mut self, token: &str, revision: u64, now: Time) -> Option<Caller> {
-        let session = match &mut self.signed {
-            Some(signed) => Session::Signed(signed.verify_now(token)?),
-            None => self.session(token)?,
-        };
+        let session = self.find(token)?;
         self.holder(&session, revision, now)
     }
 
@@ -199,31 +274,35 @@ impl Tokens {
     }
 
     pub fn tick(&mut self, now: Time) {
-        self.remove_expired(EXAMINED_PER_TICK, now);
+        self.remove_expired(now);
         if let Some(signed) = &mut self.signed {
             signed.tick();
         }
     }
 
-    fn remove_expired(&mut self, examined_max: usize, now: Time) {
-        for _ in 0..examined_max {
-            let Some(mut first) = self.expiries.peek_mut() else { return };
-            let Reverse((at, token)) = &*first;
-            if *at >= now {
-                return;
+    fn remove_expired(&mut self, now: Time) {
+        let mut left = EXAMINED_PER_TICK;
+        let mut emptied = Vec::new();
+        for (name, user) in self.users.range_mut(mem::take(&mut self.next_user)..) {
+            if left == 0 {
+                self.next_user.clone_from(name);
+                break;
             }
 
-            match self.logins.get(token).filter(|login| now <= login.until()) {
-                // A use of the token has postponed its expiry, without updating the heap.
-                Some(login) => {
-                    let Reverse((at, _)) = &mut *first;
-                    *at = login.until();
-                }
-                None => {
-                    self.logins.remove(token);
-                    PeekMut::pop(first);
-                }
+            left -= 1;
+            while user.examine(&mut self.logins, now).is_some() && left > 0 {
+                left -= 1;
             }
+            match user.expiries.len() {
+                0 => emptied.push(name.clone()),
+                // Otherwise each user in turn could keep the memory of a flood.
+                len if len < user.expiries.capacity() / 4 => user.expiries.shrink_to(2 * len),
+                _ => {}
+            }
+        }
+
+        for name in emptied {
+            self.users.remove(&name);
         }
     }
 }
@@ -295,8 +374,34 @@ mod tests {
         assert!(name(&mut tokens, "a.0", Time(50)).is_some());
         for (now, left) in [(100, 2 * EXAMINED_PER_TICK), (101, EXAMINED_PER_TICK + 1), (150, 1), (151, 0)] {
             tokens.tick(Time(now));
-            assert_eq!((tokens.logins.len(), tokens.expiries.len()), (left, left), "{now}");
+            assert_eq!((tokens.logins.len(), tokens.share.used()), (left, left), "{now}");
         }
+        assert!(tokens.users.is_empty());
+    }
+
+    #[test]
+    fn a_flood_of_logins_ends_only_the_least_recently_used_tokens_of_its_user() {
+        let mut tokens = tokens(Kind::Simple { ttl_ms: 300_000 });
+        log_in(&mut tokens, "bob", "idle.1", Time::ZERO);
+        log_in(&mut tokens, "alice", "used.1", Time::ZERO);
+        for n in 1..=20_000 {
+            log_in(&mut tokens, "alice", &format!("a{n}.1"), Time(n));
+            assert!(n % 1000 != 0 || name(&mut tokens, "used.1", Time(n)).is_some(), "{n}");
+        }
+
+        let held = Vec::from_iter(tokens.holders().map(|(user, count)| (&**user, count)));
+        assert_eq!(held, [("alice", 6143), ("bob", 1)], "3/4 of the share");
+        assert_eq!((tokens.logins.len(), tokens.ended_count()), (6144, 20_002 - 6144));
+        let known =
+            ["idle.1", "a13858.1", "a13859.1"].map(|token| name(&mut tokens, token, Time(20_000)).is_some());
+        assert_eq!(known, [true, false, true]);
+
+        // The heavier user gives way to a second one.
+        for n in 0..10_000 {
+            log_in(&mut tokens, "bob", &format!("b{n}.1"), Time(20_000));
+            log_in(&mut tokens, "alice", &format!("c{n}.1"), Time(20_000));
+        }
+        assert!(tokens.holders().all(|(_, count)| (3300..3320).contains(&count)));
     }
 
     #[test]

@@ -124,6 +124,7 @@ impl Services {
             Continuation::Maintenance(step) => self.maintenance.resume(requester.client(), &step, env),
             Continuation::Probe => self.health.finish_probe(requester.client(), Ok(())),
             Continuation::Respond
+            | Continuation::Granted(_)
             | Continuation::Held
             | Continuation::Fetch { .. }
             | Continuation::Watch { .. }
@@ -148,6 +149,10 @@ impl Services {
 
         match (next, result) {
             (Continuation::Respond, Ok(reply)) => self.respond(requester.client(), reply, env),
+            (Continuation::Granted(granting), Ok(Reply::LeaseGrant(response))) => {
+                env.member.state_mut().set_lease_hold(response.id, granting.hold);
+                self.respond(requester.client(), Reply::LeaseGrant(response), env);
+            }
             // A lease renewal has waited for a proposal that clears the lease's checkpoint. Retry the renewal, even if
             // that proposal was rejected.
             (Continuation::Lease(step), _) => self.leases.resume(requester, step, reason, env),

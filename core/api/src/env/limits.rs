@@ -99,7 +99,7 @@ impl Env<'_> {
 
     /// Delays a write until the size limit of `prefix` may admit it. Fails the call instead if too many writes already wait.
     pub(super) fn hold(&mut self, id: CallId, prefix: PrefixId, write: Box<Postponed>) {
-        if !self.room.may_hold(prefix, self.budget) {
+        if !self.room.may_hold(prefix, write.charge.bytes(), self.budget) {
             self.fail(id, &status::too_many_requests());
             return;
         }

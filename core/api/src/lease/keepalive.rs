@@ -9,6 +9,7 @@ use crate::{
     continuation::LeaseStep,
     env::Env,
     headers,
+    holders::Lasting,
     peer::leases::{FURTHER_MAX, Renewals, Renewed},
     status,
     waits::WaitFor,
@@ -53,6 +54,7 @@ pub struct Stream {
     oldest: Progress,
     /// Maximum number of queued requests that are forwarded to the leader along with the oldest one.
     further_max: usize,
+    _lasting: Lasting,
 }
 
 /// The state of the oldest unanswered request on a keep-alive stream.
@@ -98,7 +100,7 @@ pub enum StreamState {
 }
 
 impl Stream {
-    pub fn new(id: CallId, credentials: Credentials, requires_leader: bool) -> Stream {
+    pub fn new(id: CallId, credentials: Credentials, requires_leader: bool, lasting: Lasting) -> Stream {
         Stream {
             id,
             credentials,
@@ -108,6 +110,7 @@ impl Stream {
             charge: None,
             oldest: Progress::default(),
             further_max: FURTHER_MAX,
+            _lasting: lasting,
         }
     }
 

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::raft::{Node, Output, Refused, Role};
 use proto::raftpb;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use units::MemberId;
 
 /// Maximum bytes of proposals in one message to the leader, because a large message delays the messages behind it. A
@@ -20,9 +20,9 @@ pub(super) const FORWARD_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Proposals {
     pub queue: Queue,
     pub in_flight: InFlight,
-    /// The peers that honor the term tag of a forwarded proposal: they append it only as the leader of that term. The
-    /// set is as last reported by the transport.
-    pub honoring: BTreeSet<MemberId>,
+    /// Whether each peer honors the term tag of a forwarded proposal: it appends it only as the leader of that term. This
+    /// is as last reported by the transport.
+    pub honoring: BTreeMap<MemberId, bool>,
     /// The number of proposals that were passed to raft again after a leader change had lost them.
     pub repeated: u64,
 }
@@ -32,7 +32,7 @@ impl Proposals {
     /// A proposal made now then cannot be appended in a later term.
     pub fn can_tag(&self, node: &Node) -> bool {
         let status = node.status();
-        status.role == Role::Leader || self.honoring.contains(&status.leader)
+        status.role == Role::Leader || self.honoring.get(&status.leader) == Some(&true)
     }
 
     /// Passes the whole queue to raft.

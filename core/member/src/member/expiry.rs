@@ -1,6 +1,7 @@
 //! The leader's lease duties: renewals, revocation of expired leases, and checkpoints of remaining TTLs.
 //!
-//! Revocations go through the raft log, a limited number at a time. Deadlines are times of the [`LeaseClock`].
+//! Revocations go through the raft log, a limited number at a time. Beside Go members, they also keep Go's rate, since Go
+//! applies each of them much more slowly. Deadlines are times of the [`LeaseClock`].
 
 use super::{Member, confirmation::Confirmations, internal::InternalProposal, lease_clock::LeaseClock};
 use crate::{
@@ -14,14 +15,17 @@ use state::{
     auth::Caller,
     lease::{Renewal, Timing},
 };
-use std::collections::VecDeque;
 use units::{MemberId, Time};
 
 /// The leader looks for expired leases this often.
 const INTERVAL_MS: u64 = 500;
 
-/// Maximum revocations of expired leases in flight.
-const IN_FLIGHT_MAX: usize = 16;
+/// This many revocations of expired leases may be in flight, however many keys they have.
+const IN_FLIGHT_MIN: usize = 16;
+/// Among Quorate members, more may be in flight until they delete this many rows, of leases and of keys.
+const ROWS_IN_FLIGHT_MAX: usize = 2048;
+/// Beside Go members, at most this many leases are revoked in each [`INTERVAL_MS`].
+const REVOKED_BESIDE_GO_MAX: usize = 500;
 
 #[derive(Debug)]
 pub(super) struct Expiry {
@@ -29,9 +33,12 @@ pub(super) struct Expiry {
     pub clock: LeaseClock,
     pub confirmations: Confirmations,
     next_at: Time,
-    /// The expired leases whose revocation is not proposed yet. Newly expired leases are added only when this queue is empty.
-    to_revoke: VecDeque<i64>,
+    /// True until the current search for expired leases has found them all.
+    is_searching: bool,
+    /// Beside Go members, how many more leases may be revoked before `next_at`.
+    allowance: Option<usize>,
     in_flight: usize,
+    rows_in_flight: usize,
 }
 
 impl Expiry {
@@ -41,31 +48,46 @@ impl Expiry {
             clock: LeaseClock::new(election_ms),
             confirmations: Confirmations::default(),
             next_at: Time::ZERO,
-            to_revoke: VecDeque::new(),
+            is_searching: false,
+            allowance: None,
             in_flight: 0,
+            rows_in_flight: 0,
         }
     }
 
     /// Records that a revocation was applied or dropped.
-    pub fn revoked(&mut self) {
+    pub fn revoked(&mut self, rows: usize) {
         self.in_flight -= 1;
+        self.rows_in_flight -= rows;
     }
 
     /// Forgets deadlines and revocations after a loss of leadership.
     pub fn demote(&mut self) {
         self.deadlines.demote();
-        self.to_revoke.clear();
+        self.is_searching = false;
         self.in_flight = 0;
+        self.rows_in_flight = 0;
     }
 
-    /// True if another revocation can be proposed now.
+    /// True if the next turn has expired leases to find or to revoke.
+    #[inline]
     pub fn has_more(&self) -> bool {
-        !self.to_revoke.is_empty() && self.in_flight < IN_FLIGHT_MAX
+        self.is_searching || self.may_revoke()
+    }
+
+    #[inline]
+    fn may_revoke(&self) -> bool {
+        self.deadlines.has_expired()
+            && match self.allowance {
+                Some(left) => left > 0 && self.in_flight < IN_FLIGHT_MIN,
+                None => self.in_flight < IN_FLIGHT_MIN || self.rows_in_flight < ROWS_IN_FLIGHT_MAX,
+            }
     }
 
     /// Returns when the next lease expiry or checkpoint is due, but no earlier than the next periodic scan for expired leases.
     pub fn wake_at(&self) -> Option<Time> {
-        self.deadlines.next_at().map(|at| self.clock.member_time(at).max(self.next_at))
+        let waiting = self.deadlines.has_expired().then_some(Time::ZERO);
+        waiting.or(self.deadlines.next_at()).map(|at| self.clock.member_time(at).max(self.next_at))
     }
 }
 
@@ -88,8 +110,17 @@ impl Member {
     /// two election timeouts if a voter may be Go etcd, and otherwise by one.
     pub(super) fn take_over_leases(&mut self) {
         let timeouts = if self.may_have_go_voter() { 2 } else { 1 };
+        let is_beside_go = self.is_beside_go();
         let Expiry { deadlines, clock, .. } = &mut self.expiry;
         deadlines.promote(self.state.leases(), clock.now(), timeouts * self.settings.election_ms);
+        if is_beside_go {
+            deadlines.spread(self.state.leases());
+        }
+    }
+
+    /// True if a member has shown that it is Go etcd. One that is down does not count, as it catches up at its own pace.
+    fn is_beside_go(&self) -> bool {
+        self.state.members().iter().any(|member| self.consensus.ignores_tags(member.id))
     }
 
     pub fn may_have_go_voter(&self) -> bool {
@@ -135,28 +166,42 @@ impl Member {
     pub(super) fn expire_leases(&mut self, out: &mut Outputs) {
         if self.now >= self.expiry.next_at {
             self.expiry.next_at = self.now + INTERVAL_MS;
-            self.check_deadlines(out);
+            self.expiry.is_searching = true;
+            self.expiry.allowance = self.is_beside_go().then_some(REVOKED_BESIDE_GO_MAX);
+            self.propose_checkpoints();
         }
-
-        while self.expiry.has_more()
-            && let Some(id) = self.expiry.to_revoke.pop_front()
-        {
-            let request = pb::LeaseRevokeRequest { id };
-            if self.propose_internal(InternalProposal::Revoke, Payload::LeaseRevoke(&request)) {
-                self.expiry.in_flight += 1;
-            }
+        if self.expiry.has_more() {
+            self.revoke_expired(out);
         }
     }
 
-    fn check_deadlines(&mut self, out: &mut Outputs) {
-        let Expiry { deadlines, clock, to_revoke, .. } = &mut self.expiry;
-        if to_revoke.is_empty() {
-            to_revoke.extend(deadlines.expired(clock.now()));
-            if !to_revoke.is_empty() {
-                out.notices.push(Notice::LeasesExpired { count: to_revoke.len() });
-            }
+    fn revoke_expired(&mut self, out: &mut Outputs) {
+        let now = self.expiry.clock.now();
+        if self.expiry.is_searching {
+            self.expiry.is_searching = !self.expiry.deadlines.find_expired(self.state.leases(), now);
         }
 
+        let mut count = 0;
+        while self.expiry.may_revoke()
+            && let Some(id) = self.expiry.deadlines.take_expired(now)
+        {
+            count += 1;
+            self.expiry.allowance = self.expiry.allowance.map(|left| left - 1);
+            let rows = 1 + self.state.leases().get(id).map_or(0, |lease| lease.keys.len());
+            let request = pb::LeaseRevokeRequest { id };
+            if !self.propose_internal(InternalProposal::Revoke { rows }, Payload::LeaseRevoke(&request)) {
+                break;
+            }
+            self.expiry.in_flight += 1;
+            self.expiry.rows_in_flight += rows;
+        }
+        if count > 0 {
+            out.notices.push(Notice::LeasesExpired { count });
+        }
+    }
+
+    fn propose_checkpoints(&mut self) {
+        let Expiry { deadlines, clock, .. } = &mut self.expiry;
         let due = deadlines.checkpoints_due(self.state.leases(), clock.now());
         if !due.is_empty() {
             let checkpoints = due

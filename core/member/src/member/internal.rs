@@ -21,7 +21,10 @@ pub(super) enum InternalProposal {
     Publish,
     ClusterVersion,
     DowngradeEnd,
-    Revoke,
+    /// The revocation of an expired lease, which deletes about this many rows.
+    Revoke {
+        rows: usize,
+    },
     Checkpoint,
     Alarm,
     CorruptAlarm,
@@ -40,7 +43,7 @@ impl InternalProposal {
         match self {
             Self::ClusterVersion
             | Self::DowngradeEnd
-            | Self::Revoke
+            | Self::Revoke { .. }
             | Self::Checkpoint
             | Self::LeaderDecision
             | Self::AutoCompaction { .. } => true,
@@ -142,7 +145,7 @@ impl Member {
             InternalProposal::Publish if matches!(result, Some(Ok(_))) => self.versions.published(out),
             InternalProposal::Publish => self.versions.publish_again(),
             InternalProposal::ClusterVersion | InternalProposal::DowngradeEnd => self.versions.check_now(),
-            InternalProposal::Revoke => self.expiry.revoked(),
+            InternalProposal::Revoke { rows } => self.expiry.revoked(rows),
             InternalProposal::Checkpoint
             | InternalProposal::CorruptAlarm
             | InternalProposal::Disarm

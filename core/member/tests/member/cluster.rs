@@ -515,6 +515,26 @@ fn a_stalled_leader_loses_no_forwarded_proposal() {
 }
 
 #[test]
+fn leases_expire_at_the_rate_of_go_only_beside_a_go_member() {
+    for (honors_tags, at_once) in [(true, 1200), (false, 500)] {
+        let mut cluster = Cluster::start(|_, _| {});
+        let leader = cluster.leader();
+        let peer = cluster.worlds[(leader + 1) % NAMES.len()].member.settings().member_id;
+        cluster.worlds[leader].member.set_honors_tags(peer, honors_tags);
+        for id in 1..=1200 {
+            let grant = pb::LeaseGrantRequest { id, ttl: 600 };
+            cluster.worlds[leader].member.propose(Payload::LeaseGrant(&grant)).unwrap();
+        }
+        cluster.put(leader, "after the grants");
+        cluster.worlds[leader].idle(700_000);
+        cluster.worlds[leader].turn();
+        while cluster.deliver_messages().unwrap() {}
+        assert_eq!(1200 - cluster.worlds[leader].member.state().leases().len(), at_once);
+        cluster.until(|c| c.worlds[leader].member.state().leases().is_empty());
+    }
+}
+
+#[test]
 fn a_replaced_leader_does_not_forward_its_expiries() {
     let mut cluster = Cluster::start(|_, _| {});
     let old = cluster.leader();

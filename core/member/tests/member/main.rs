@@ -338,20 +338,20 @@ fn a_watcher_from_the_past_sees_the_last_revision_and_then_what_comes() {
 
 /// Expired leases are revoked by proposals, a bounded number at a time, each once.
 #[test]
-fn expired_leases_all_go_a_few_at_a_time() {
-    const LEASES: i64 = 100;
+fn expired_leases_all_go_in_batches() {
+    const LEASES: i64 = 1500;
     let mut world = World::start(Arc::new(SimDisk::new()), Time::ZERO);
     for id in 1..=LEASES {
-        world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id, ttl: 30 })).unwrap();
-        world.put(&format!("k{id:03}"), id);
+        world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id, ttl: 600 })).unwrap();
+        world.put(&format!("k{id:04}"), id);
     }
     let before = world.member.state().revision();
     world.entries_per_turn_max = 0;
     // Expire all leases at once.
-    world.idle(60_000);
+    world.idle(700_000);
     world.until(|w| w.member.state().leases().is_empty());
     assert_eq!(world.member.state().revision(), before + LEASES, "every revoke deleted its key, once");
-    assert!(world.entries_per_turn_max <= 16, "{} revokes at once", world.entries_per_turn_max);
+    assert!(world.entries_per_turn_max <= 1024, "{} revokes at once", world.entries_per_turn_max);
 }
 
 /// Applying pauses while a reader thread loads an entry's rows, then resumes in order.

@@ -296,6 +296,11 @@ impl Hub {
         self.streams.get(&stream).map_or(0, |stream| stream.watchers.len())
     }
 
+    /// Approximate bytes of memory of a stream's watchers.
+    pub fn bytes_of(&self, stream: StreamId) -> usize {
+        self.streams.get(&stream).map_or(0, |stream| stream.bytes)
+    }
+
     pub fn stream_count(&self) -> usize {
         self.streams.len()
     }
@@ -350,6 +355,7 @@ impl Hub {
         }
 
         self.bytes += request.bytes();
+        stream.bytes += request.bytes();
         let mut watcher = Watcher {
             stream: stream_id,
             watch_id,
@@ -410,6 +416,7 @@ impl Hub {
 
         // The stream may be gone: closing a stream removes it at once, and frees its watchers later.
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
+        stream.bytes -= bytes(&watcher.selection.range);
         stream.future_starts.remove(&Position { revision: watcher.start, key });
         match watcher.state {
             WatcherState::Synced => stream.synced_count -= 1,

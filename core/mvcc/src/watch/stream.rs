@@ -43,6 +43,8 @@ pub(super) struct Stream {
     id: StreamId,
     /// Maps each watch ID that the client sees to the watcher's key in `Hub::watchers`.
     pub watchers: BTreeMap<i64, usize>,
+    /// Approximate bytes of memory of the watchers.
+    pub bytes: usize,
     /// The number of watchers that get changes as they are applied.
     pub synced_count: usize,
     /// The requested start revisions that lay in the future when their watchers were created.

@@ -248,13 +248,16 @@ fn top_names_who_holds_watchers_and_whose_compaction_is_refused() {
     let compactor = txn(vec![Request::RequestPut(put("compact_rev_key", 1))], Vec::new());
     assert_eq!(call(&mut cluster, "alice", "Txn", &compactor).unwrap_err(), DENIED);
     let report = top(&mut cluster);
-    let held: Vec<_> =
-        report.holders.iter().map(|it| (it.client.user.as_deref(), it.watchers, it.connections)).collect();
+    let held: Vec<_> = report
+        .holders
+        .iter()
+        .map(|it| (it.client.user.as_deref(), it.held.watchers, it.held.connections))
+        .collect();
     assert_eq!(held, [(Some("alice"), 1, 1), (None, 0, 1)]);
     assert_eq!(report.refused_compaction.unwrap().client.user.as_deref(), Some("alice"));
     assert_eq!(report.clients.iter().map(|row| row.counts.refused).sum::<u64>(), 1);
 
     cluster.processes[LEADER].driver.client_events.push(Event::Disconnected { connection: 2 });
     cluster.run();
-    assert_eq!(top(&mut cluster).holders.len(), 1);
+    assert_eq!(top(&mut cluster).holders.iter().map(|it| it.held.connections).sum::<usize>(), 1);
 }

@@ -123,14 +123,27 @@ impl Links {
         self.links.len() as u64 - 1
     }
 
+    pub fn now(&self) -> Time {
+        self.driver.now
+    }
+
     pub fn set_speed(&mut self, connection: u64, bytes_per_ms: usize) {
         self.links[connection as usize].bytes_per_ms = bytes_per_ms;
     }
 
     pub fn call(&mut self, connection: u64, rpc: Rpc, request: &impl Message) -> CallId {
+        self.call_with(Metadata::default(), connection, rpc, request)
+    }
+
+    pub fn call_with(
+        &mut self,
+        metadata: Metadata,
+        connection: u64,
+        rpc: Rpc,
+        request: &impl Message,
+    ) -> CallId {
         let id = CallId { connection, stream: self.outputs.len() as u32 };
         let method = rpc as usize;
-        let metadata = Metadata::default();
         let body = request.encode_to_vec().into();
         self.driver.client_events.extend(match rpc {
             Rpc::Watch | Rpc::LeaseKeepAlive => {

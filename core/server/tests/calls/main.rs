@@ -7,6 +7,7 @@ mod bystander;
 mod clones;
 mod cluster;
 mod hashes;
+mod holders;
 mod hosts;
 mod leases;
 mod lifecycle;

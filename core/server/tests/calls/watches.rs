@@ -111,17 +111,3 @@ fn a_stream_outlasts_a_compaction_of_its_events_for_a_bounded_time() {
 
     assert!(links.finish::<()>(stopped, 300_000).unwrap_err().contains("not read in time"));
 }
-
-#[test]
-fn watchers_are_refused_only_beyond_the_unused_budget() {
-    let mut links = start(256 << 10);
-    let stream = watch(&mut links, FAST, &create(0, false));
-    (0..1100).for_each(|_| links.send(stream, &create(0, false)));
-    links.run(10);
-
-    let responses = links.messages::<pb::WatchResponse>(stream);
-    let refused =
-        responses.iter().filter(|response| response.cancel_reason == "etcdserver: too many requests").count();
-    assert!((1..100).contains(&refused), "{refused}");
-    assert_eq!(links.server.api().refused_watchers(), refused as u64);
-}

@@ -3,19 +3,18 @@
 //! Callers pass the time in milliseconds of any monotonic clock. A TTL may have begun at the very end of a millisecond, so a
 //! lease expires only once the clock has passed its deadline.
 //!
-//! Invariants: on the leader every lease has a deadline; `by_time` has exactly one item per deadline.
+//! Invariants: on the leader every lease has a deadline; `by_time` has exactly one item per deadline, except for those
+//! that wait in `expired`.
 
 use super::{Event, Lease, Leases};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use units::Time;
 
-/// Maximum number of leases that one call of [`Deadlines::expired`] returns.
-pub const EXPIRED_MAX: usize = 500;
-/// Maximum number of leases that one call of [`Deadlines::expired`] examines, a few milliseconds of work.
-const EXAMINED_MAX: usize = 10_000;
+/// Maximum number of leases that one call of [`Deadlines::find_expired`] examines, a millisecond or two of work.
+const EXAMINED_MAX: usize = 2000;
 /// Maximum number of leases in one checkpoint entry.
 pub const CHECKPOINTS_PER_ENTRY_MAX: usize = 1000;
-/// With at least this many leases, a new leader staggers their deadlines, so that they do not all expire at once.
+/// [`Deadlines::spread`] staggers the deadlines of at least this many leases.
 const SPREAD_FROM_LEASES: usize = 1000;
 /// Target number of lease expiries per second when a new leader staggers the deadlines.
 const SPREAD_PER_S: u64 = 750;
@@ -62,8 +61,9 @@ struct Deadline {
     /// The last millisecond in which the lease is valid.
     at: Time,
     /// When the lease is next checked for expiry; this is its key in `Deadlines::by_time`. After a renewal, it can be
-    /// earlier than the real expiry, `at`. Once the lease has expired, it is the time of the next retry of the revocation.
-    wake_at: Time,
+    /// earlier than the real expiry, `at`. Once its revocation is proposed, it is the time of the next retry. It is `None` while
+    /// the lease waits in `Deadlines::expired`.
+    wake_at: Option<Time>,
     /// When the lease's next checkpoint is due; `None` if none is scheduled.
     checkpoint_at: Option<Time>,
 }
@@ -78,6 +78,9 @@ pub struct Deadlines {
     by_id: HashMap<i64, Deadline>,
     /// For each lease, the time at which it is next checked for expiry, and its ID. The earliest is first.
     by_time: BTreeSet<(Time, i64)>,
+    /// The expired leases whose revocation is yet to be proposed: those that have keys, and then the others. A lease that
+    /// its client has revoked meanwhile is skipped.
+    expired: [VecDeque<i64>; 2],
     /// For each lease with a scheduled checkpoint, the time at which that is due, and the lease's ID. The earliest is first.
     checkpoints: BTreeSet<(Time, i64)>,
 }
@@ -92,16 +95,13 @@ impl Deadlines {
     }
 
     /// Called on becoming leader. Every lease expires after its full or checkpointed TTL plus `extend_ms` (the election
-    /// timeout), or later if too many would expire together.
+    /// timeout).
     pub fn promote(&mut self, leases: &Leases, now: Time, extend_ms: u64) {
         self.demote();
         self.primary = true;
 
         for lease in leases.iter() {
             self.set(lease, now, end_of(lease, now.saturating_add(extend_ms)));
-        }
-        if leases.len() >= SPREAD_FROM_LEASES {
-            self.spread(leases, now, extend_ms);
         }
     }
 
@@ -110,6 +110,7 @@ impl Deadlines {
         self.primary = false;
         self.by_id.clear();
         self.by_time.clear();
+        self.expired = Default::default();
         self.checkpoints.clear();
     }
 
@@ -157,9 +158,9 @@ impl Deadlines {
         deadline.at = at;
 
         // Moving the lease in the expiry queue `by_time` is the main cost of a renewal. Skip that if its queued time is at
-        // most half a TTL before the new expiry. When that time comes, `expired` sees that the lease is still alive and
+        // most half a TTL before the new expiry. When that time comes, `find_expired` sees that the lease is still alive and
         // requeues it.
-        if !(at - ms(ttl) / 2..=at).contains(&deadline.wake_at) {
+        if deadline.wake_at.is_none_or(|wake_at| !(at - ms(ttl) / 2..=at).contains(&wake_at)) {
             self.move_end(id, at);
         }
         Renewal::Renewed { ttl }
@@ -169,7 +170,7 @@ impl Deadlines {
     /// may be in the log already.
     pub fn extend(&mut self, id: i64, now: Time) {
         if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at >= now) {
-            // The lease keeps its old time in the expiry queue `by_time`. When that time comes, `expired` sees that the
+            // The lease keeps its old time in the expiry queue `by_time`. When that time comes, `find_expired` sees that the
             // lease is still alive and requeues it.
             deadline.at = deadline.at.max(now.saturating_add(ms(deadline.ttl)));
         }
@@ -187,28 +188,43 @@ impl Deadlines {
         ids
     }
 
-    /// Returns up to [`EXPIRED_MAX`] expired leases for the caller to revoke. A lease that still exists after
-    /// [`Timing::retry_ms`] is returned again.
-    pub fn expired(&mut self, now: Time) -> Vec<i64> {
-        let mut ids = Vec::new();
+    /// Queues the leases that have expired for [`Deadlines::take_expired`]. Returns false if it must be called again,
+    /// because there are too many for one call.
+    pub fn find_expired(&mut self, leases: &Leases, now: Time) -> bool {
         for _ in 0..EXAMINED_MAX {
-            let Some(&(wake_at, id)) = self.by_time.first() else { break };
-            if wake_at >= now || ids.len() == EXPIRED_MAX {
-                break;
-            }
-
+            let Some(&(wake_at, id)) = self.by_time.first().filter(|(at, _)| *at < now) else { return true };
             self.by_time.pop_first();
+
             let deadline = self.by_id.get_mut(&id).expect("only known leases are waited for");
             if wake_at < deadline.at {
                 // The lease was renewed without updating `by_time`, and may not have expired. Requeue it at its actual expiry.
-                deadline.wake_at = deadline.at;
+                deadline.wake_at = Some(deadline.at);
+                self.by_time.insert((deadline.at, id));
             } else {
-                deadline.wake_at = now.saturating_add(self.timing.retry_ms);
-                ids.push(id);
+                deadline.wake_at = None;
+                let is_empty = leases.get(id).is_none_or(|lease| lease.keys.is_empty());
+                self.expired[usize::from(is_empty)].push_back(id);
             }
-            self.by_time.insert((deadline.wake_at, id));
         }
-        ids
+        false
+    }
+
+    pub fn has_expired(&self) -> bool {
+        self.expired.iter().any(|queue| !queue.is_empty())
+    }
+
+    /// Returns an expired lease for the caller to revoke. Those with keys come first, since only they have clients that wait.
+    /// A lease that still exists after [`Timing::retry_ms`] is found again.
+    pub fn take_expired(&mut self, now: Time) -> Option<i64> {
+        loop {
+            let id = self.expired.iter_mut().find_map(VecDeque::pop_front)?;
+            if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.wake_at.is_none()) {
+                let retry_at = now.saturating_add(self.timing.retry_ms);
+                deadline.wake_at = Some(retry_at);
+                self.by_time.insert((retry_at, id));
+                return Some(id);
+            }
+        }
     }
 
     /// Takes up to [`CHECKPOINTS_PER_ENTRY_MAX`] checkpoints that are due. A lease's next checkpoint is scheduled when
@@ -235,7 +251,7 @@ impl Deadlines {
         plan
     }
 
-    /// The next time at which [`Deadlines::expired`] or [`Deadlines::checkpoints_due`] has work, if any.
+    /// The next time at which [`Deadlines::find_expired`] or [`Deadlines::checkpoints_due`] has work, if any.
     pub fn next_at(&self) -> Option<Time> {
         let expiry = self.by_time.first().map(|(at, _)| at.saturating_add(1));
         let checkpoint = self.checkpoints.first().map(|(at, _)| *at);
@@ -243,23 +259,26 @@ impl Deadlines {
     }
 
     fn set(&mut self, lease: &Lease, now: Time, at: Time) {
-        self.remove(lease.id);
-        self.by_id.insert(lease.id, Deadline { ttl: lease.ttl, at, wake_at: at, checkpoint_at: None });
+        let deadline = Deadline { ttl: lease.ttl, at, wake_at: Some(at), checkpoint_at: None };
+        assert!(self.by_id.insert(lease.id, deadline).is_none(), "a lease gets its deadline once");
         self.by_time.insert((at, lease.id));
         self.plan_checkpoint(lease, now);
     }
 
     fn move_end(&mut self, id: i64, at: Time) {
         let deadline = self.by_id.get_mut(&id).expect("only known leases are moved");
-        self.by_time.remove(&(deadline.wake_at, id));
+        if let Some(wake_at) = deadline.wake_at.replace(at) {
+            self.by_time.remove(&(wake_at, id));
+        }
         deadline.at = at;
-        deadline.wake_at = at;
         self.by_time.insert((at, id));
     }
 
     fn remove(&mut self, id: i64) {
         let Some(deadline) = self.by_id.remove(&id) else { return };
-        assert!(self.by_time.remove(&(deadline.wake_at, id)), "a known lease was not waited for");
+        if let Some(wake_at) = deadline.wake_at {
+            assert!(self.by_time.remove(&(wake_at, id)), "a known lease was not waited for");
+        }
         if let Some(due) = deadline.checkpoint_at {
             self.checkpoints.remove(&(due, id));
         }
@@ -281,13 +300,20 @@ impl Deadlines {
         }
     }
 
-    /// Delays deadlines so that at most about [`SPREAD_PER_S`] leases expire per second.
-    ///
+    /// Delays the deadlines from [`Deadlines::promote`] as Go etcd does, so that at most about [`SPREAD_PER_S`] leases expire
+    /// per second. Leases without keys delay only each other.
+    pub fn spread(&mut self, leases: &Leases) {
+        let has_keys = |(_, id): &(Time, i64)| leases.get(*id).is_some_and(|lease| !lease.keys.is_empty());
+        let groups: [Vec<_>; 2] = self.by_time.iter().copied().partition::<Vec<_>, _>(has_keys).into();
+        for order in groups.into_iter().filter(|order| order.len() >= SPREAD_FROM_LEASES) {
+            self.stagger(order);
+        }
+    }
+
     /// Deadlines are grouped into windows, each initially one second long. The first [`SPREAD_PER_S`] leases of a
     /// window keep their deadlines. After those, the n-th lease expires no earlier than n / [`SPREAD_PER_S`] seconds
     /// after the window's start.
-    fn spread(&mut self, leases: &Leases, now: Time, extend_ms: u64) {
-        let order: Vec<(Time, i64)> = self.by_time.iter().copied().collect();
+    fn stagger(&mut self, order: Vec<(Time, i64)>) {
         let mut window_start = order.first().map_or(Time::ZERO, |(at, _)| *at);
         let mut window_end = window_start + 1000;
         let mut ends = 0;
@@ -307,8 +333,7 @@ impl Deadlines {
 
             let delay_ms = (1000 * ends / SPREAD_PER_S).saturating_sub(at - window_start);
             window_end = window_start + delay_ms;
-            let lease = leases.get(id).expect("deadlines are of these leases");
-            self.move_end(id, end_of(lease, now.saturating_add(extend_ms)).saturating_add(delay_ms));
+            self.move_end(id, at.saturating_add(delay_ms));
         }
     }
 }

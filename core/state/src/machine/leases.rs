@@ -5,6 +5,11 @@ use mvcc::{KeyRange, RangeEnd};
 use proto::etcdserverpb as pb;
 
 impl State {
+    /// Gives a lease its holder; see [`shares`]. The lease counts for the holder whenever it has no keys.
+    pub fn set_lease_hold(&mut self, id: i64, hold: shares::Hold) {
+        self.store.leases.set_hold(id, hold);
+    }
+
     pub(super) fn lease_grant(&mut self, request: pb::LeaseGrantRequest) -> Result<(Reply, Event), Reject> {
         let id = request.id;
         let ttl = self.store.leases.grant(&mut self.store.buffer, id, request.ttl)?;

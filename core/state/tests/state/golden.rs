@@ -122,7 +122,11 @@ fn a_database_of_3_4_is_opened() {
     apply(&mut replayed, &entries);
     assert_eq!(world.state.members(), replayed.state.members());
     assert_eq!(hash(&mut world), (3368564079, 5));
-    let leases = |world: &World| world.state.leases().iter().cloned().collect::<Vec<_>>();
+    let leases = |world: &World| {
+        Vec::from_iter(
+            world.state.leases().iter().map(|it| (it.id, it.ttl, it.remaining_ttl, it.keys.clone())),
+        )
+    };
     assert_eq!(leases(&world), leases(&replayed));
     assert_eq!(world.state.leases().iter().next().unwrap().keys.len(), 7);
 }

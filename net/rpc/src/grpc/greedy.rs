@@ -199,9 +199,9 @@ const GRPC: &[u8] = b"\x0f\x10\x10application/grpc";
 fn a_client_that_leaks_streams_is_refused_alone() {
     let long_header = [GRPC, b"\0\x01a\x7f\x81\x3f", &[b'v'; 8192][..]].concat();
     for (fields, admitted, refusal) in [
-        (GRPC, 4000..6200, "too many open streams"),
-        (&long_header, 600..700, "too many open streams"),
-        (b"", 1500..2100, "429"),
+        (GRPC, 5000..7700, "too many open streams"),
+        (&long_header, 750..900, "too many open streams"),
+        (b"", 1900..2600, "429"),
     ] {
         let budget = Budget::new(8 << 20);
         let mut leaker = Leaker::new(&budget);

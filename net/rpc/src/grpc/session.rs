@@ -222,7 +222,7 @@ impl Session {
         };
 
         let bytes = head.stream_bytes();
-        if !cx.limits.budget.admits_stream(self.http2.stream_bytes() + bytes) {
+        if !cx.limits.budget.admits_stream(self.http2.stream_bytes(), bytes) {
             return self.http2.refuse(stream, &head::too_many_streams(head), !end, out);
         }
 

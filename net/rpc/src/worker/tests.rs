@@ -50,7 +50,8 @@ impl Harness {
         let slot = self.worker.connections.vacant_key();
         self.worker.service.opened();
         self.worker.service.assign();
-        self.worker.add(Accepted { stream: server.into(), peer: None, protocols, listener_tag: 0 }, now);
+        self.worker
+            .add(Accepted { stream: server.into(), peer: None, protocols, listener_tag: 0, hold: None }, now);
         assert!(matches!(self.worker.events.pop(), Some(Event::Connected { .. })));
         self.worker.read(slot, now);
     }

@@ -74,3 +74,16 @@ fn connections_above_the_limit_wait() {
     drop(first);
     assert!(second.frame().unwrap().starts_with("SETTINGS"));
 }
+
+#[test]
+fn a_host_with_too_many_connections_loses_only_its_new_ones() {
+    let shares = call::Shares { connections: 32 << 10, ..*limits().budget.shares() };
+    let budget = call::Budget::with_shares(usize::MAX, shares);
+    let echo = Echo::with(Limits { budget, ..limits() }, |_| {});
+    let mut open = Vec::from_iter((0..6).map(|_| Wire::handshake(echo.address, &[])));
+    assert_eq!(std::io::Read::read(&mut Wire::connect(echo.address).stream, &mut [0]).unwrap(), 0);
+
+    open.pop();
+    echo.wait("a closed connection", |seen| seen.connections == 5);
+    Wire::handshake(echo.address, &[]);
+}

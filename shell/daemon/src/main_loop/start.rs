@@ -25,7 +25,6 @@ use crate::{
     },
 };
 use ::rpc::{Limits, ListenOptions};
-use call::Budget;
 use config::Config;
 use data_dir::DataDir;
 use member::log_writer::LogWriter;
@@ -60,7 +59,7 @@ pub(super) fn start(mut config: Config, connections_max: usize) -> Result<(Serve
     let mut start = startup::begin(&config, dir.clone(), clock.unix_ms());
     auto::newcomer::wait_for_cluster(&mut start, &config, &mut peer_sockets, &members.dialer)?;
 
-    let budget = Budget::new(Sizes::of(&config).clients);
+    let budget = Sizes::of(&config).budget();
     let audit = config.audit.as_ref().map(|settings| Audit::start(settings, &budget)).transpose()?;
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);

@@ -123,7 +123,12 @@ pub fn memory(metrics: &Metrics, api: &Api, server: &Server, config: &Config) {
     }
 
     raise(&metrics.client_memory_evictions.with([]), server.evictions() as u64);
-    raise(&metrics.client_memory_refused_watchers.with([]), api.refused_watchers());
+    let api::Refusals { streams, watchers, leases, tokens } = api.refusals();
+    raise(&metrics.client_memory_refused_connections.with([]), server.refused_connections());
+    raise(&metrics.client_memory_refused_streams.with([]), streams);
+    raise(&metrics.client_memory_refused_watchers.with([]), watchers);
+    raise(&metrics.client_memory_refused_leases.with([]), leases);
+    raise(&metrics.client_memory_ended_tokens.with([]), tokens);
 }
 
 pub fn handovers(metrics: &Metrics, upkeep: &upkeep::Upkeep) {

@@ -65,6 +65,10 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "quorate_client_memory_waiting_seconds",
             "quorate_client_memory_evictions_total",
             "quorate_client_memory_refused_watchers_total",
+            "quorate_client_memory_refused_connections_total",
+            "quorate_client_memory_refused_streams_total",
+            "quorate_client_memory_refused_leases_total",
+            "quorate_client_memory_ended_tokens_total",
         ],
     ),
     (

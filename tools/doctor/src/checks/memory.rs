@@ -3,13 +3,13 @@
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::Shell,
-    survey::Survey,
+    survey::{REFUSALS, Refusal, Survey},
 };
-use terminal::span;
+use messages::top::ClientName;
+use terminal::{grouped, name, span};
 
 const WAITING: &str = "quorate_client_memory_waiting_seconds";
 const EVICTIONS: &str = "quorate_client_memory_evictions_total";
-const REFUSED_WATCHERS: &str = "quorate_client_memory_refused_watchers_total";
 /// A shorter wait is the queue of a burst. This one is as long as the default timeout of `etcdctl`.
 const WAITING_SECONDS_MIN: f64 = 5.0;
 
@@ -52,21 +52,33 @@ pub fn evictions(survey: &Survey, _: &Shell, report: &mut Report) {
     }
 }
 
-pub fn refused_watchers(survey: &Survey, _: &Shell, report: &mut Report) {
-    for (member, answer) in survey.answering() {
-        let Some(count) = answer.last.metric(REFUSED_WATCHERS).filter(|count| *count > 0.0) else { continue };
-        let message = format!(
-            "{} has refused watchers for lack of memory ({count} since its start); the memory limit for \
-             watchers depends on --quorate-client-memory-bytes",
-            member.label()
-        );
-        let advice = Step::note(
-            "Use `quorate top` to look for a client that leaks watchers. If the watchers are needed, give \
-             the member more memory or raise --quorate-client-memory-bytes (docs/tuning.md#memory).",
-        );
+pub fn describe(client: &ClientName) -> String {
+    let who = client.user.as_ref().map_or("a client".into(), |user| format!("the user {}", name(user)));
+    who + &client.address.map(|address| format!(" at {address}")).unwrap_or_default()
+}
 
-        let goes_on = answer.growth(REFUSED_WATCHERS, |_| true) > Some(0.0);
-        let finding = Finding::new("watchers-refused", Severity::Warning, message);
-        report.add_if(goes_on, finding.about([member]).figure(count, "watchers").fix([advice]));
+pub fn refusals(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        for Refusal { metric, finding, verb, things, held, remedy } in REFUSALS {
+            let Some(count) = answer.last.metric(metric).filter(|count| *count > 0.0) else { continue };
+            let holders = member.clients.iter().flat_map(|clients| &clients.holders);
+            let heaviest = holders.max_by_key(|it| held(&it.held)).filter(|it| held(&it.held) > 0);
+            let holder = heaviest.map(|it| {
+                format!("; {} has the most now, {}", describe(&it.client), grouped(held(&it.held) as u64))
+            });
+            let message = format!(
+                "{} has {verb} {things} for lack of memory ({count} since its start){}",
+                member.label(),
+                holder.unwrap_or_default()
+            );
+            let advice = Step::note(format!(
+                "Use `quorate top` to look for a client that leaks {things}. If they are needed, {remedy} \
+                 (docs/tuning.md#what-a-client-can-hold)."
+            ));
+
+            let goes_on = answer.growth(metric, |_| true) > Some(0.0);
+            let finding = Finding::new(finding, Severity::Warning, message);
+            report.add_if(goes_on, finding.about([member]).figure(count, things).fix([advice]));
+        }
     }
 }

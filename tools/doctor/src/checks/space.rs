@@ -1,7 +1,7 @@
 //! Checks the room for data: the disks, the quota and the compaction.
 
 use notation::si_size;
-use terminal::{argument, grouped, name};
+use terminal::{argument, grouped};
 
 use crate::{
     report::{Finding, Report, Severity, Step},
@@ -278,14 +278,13 @@ pub fn refused_compactions(survey: &Survey, shell: &Shell, report: &mut Report) 
     });
     let Some((member, age)) = ages.min_by(|(_, a), (_, b)| a.total_cmp(b)) else { return };
 
-    let client = member.refused_compactor.as_ref();
+    let client =
+        member.clients.as_ref().and_then(|clients| Some(&clients.refused_compaction.as_ref()?.client));
     let user = client.and_then(|client| client.user.as_ref());
-    let who = user.map_or("a client".into(), |user| format!("the user {}", name(user)));
-    let place =
-        client.and_then(|client| client.address).map(|address| format!(" at {address}")).unwrap_or_default();
     let message = format!(
-        "{} has refused a compaction of {who}{place} {} ago, because only the role root may compact",
+        "{} has refused a compaction of {} {} ago, because only the role root may compact",
         member.label(),
+        client.map_or("a client".into(), super::memory::describe),
         span(age)
     );
 

@@ -153,16 +153,13 @@ impl Observer {
             if !is_thorough && self.earlier(member).is_some() {
                 let known = self.last.members.iter().find(|known| known.id == member.id);
                 member.settings = known.and_then(|known| known.settings.clone());
-                member.refused_compactor = known.and_then(|known| known.refused_compactor.clone());
+                member.clients = known.and_then(|known| known.clients.clone());
             } else if let Some((probe, _)) =
                 answered.iter().find(|(probe, _)| probe.member == Some(member.id))
             {
                 member.settings = probe.settings(call).await;
-                if member
-                    .reading()
-                    .is_some_and(|it| it.metric("quorate_compaction_refused_age_seconds").is_some())
-                {
-                    member.refused_compactor = probe.refused_compactor(call).await;
+                if member.reading().is_some_and(|it| it.has_refused_a_client()) {
+                    member.clients = probe.clients(call).await;
                 }
             }
         };

@@ -19,7 +19,6 @@ use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
     settings::Settings,
-    top::ClientName,
 };
 use proto::{authpb::Permission, etcdserverpb as pb};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -382,10 +381,9 @@ impl Probe {
         self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()
     }
 
-    pub async fn refused_compactor(&self, call: CallOptions) -> Option<ClientName> {
+    pub async fn clients(&self, call: CallOptions) -> Option<messages::top::Report> {
         let ask = || self.json::<messages::top::Report>(messages::top::PATH, call);
-        let report = self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()?;
-        Some(report.refused_compaction?.client)
+        self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()
     }
 
     pub async fn notes(&self, call: CallOptions) -> Option<Vec<MemberNote>> {

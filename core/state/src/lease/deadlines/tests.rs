@@ -8,9 +8,16 @@ const CHECKPOINTS: Timing = Timing { retry_ms: 7000, checkpoint_ms: Some(300_000
 fn leases(ttls: &[(i64, i64)]) -> Leases {
     let mut leases = Leases::default();
     for &(id, ttl) in ttls {
-        leases.by_id.insert(id, Lease { id, ttl, remaining_ttl: 0, keys: BTreeSet::new() });
+        leases.by_id.insert(id, Lease::new(id, ttl, 0));
     }
     leases
+}
+
+impl Deadlines {
+    fn expired(&mut self, now: Time) -> Vec<i64> {
+        while !self.find_expired(&Leases::default(), now) {}
+        std::iter::from_fn(|| self.take_expired(now)).collect()
+    }
 }
 
 fn granted(id: i64) -> Event {
@@ -92,22 +99,29 @@ fn a_lease_is_alive_in_the_millisecond_in_which_its_ttl_ends() {
 }
 
 #[test]
-fn at_most_500_leases_expire_per_call() {
-    let all: Vec<(i64, i64)> = (1..=900).map(|id| (id, 2)).collect();
-    let leases = leases(&all);
+fn leases_with_keys_overtake_those_without() {
+    let mut leases = leases(&Vec::from_iter((1..=5000).map(|id| (id, 2))));
+    leases.attach(b"lock", 5000);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, Time::ZERO, 0);
-    assert_eq!(deadlines.expired(Time(2001)).len(), EXPIRED_MAX);
-    assert_eq!(deadlines.expired(Time(2001)).len(), 400);
-    assert_eq!(deadlines.expired(Time(2001)).len(), 0);
+    assert_eq!([(); 3].map(|()| deadlines.find_expired(&leases, Time(2001))), [false, false, true]);
+    assert_eq!([(); 2].map(|()| deadlines.take_expired(Time(2001))), [Some(5000), Some(1)]);
+
+    // A lease that waits is not queued again, and one that is granted again with the same ID is not revoked.
+    deadlines.observe(&Event::Revoked { id: 2 }, &leases, Time(60_000));
+    deadlines.observe(&granted(2), &leases, Time(60_000));
+    assert_eq!(deadlines.expired(Time(60_000)), Vec::from_iter((3..5000).chain([1, 5000])));
 }
 
 #[test]
-fn a_new_leader_spreads_many_deadlines() {
+fn many_deadlines_are_spread_but_delay_no_lease_with_keys() {
     let all: Vec<(i64, i64)> = (1..=3000).map(|id| (id, 10)).collect();
-    let leases = leases(&all);
+    let mut leases = leases(&all);
+    leases.attach(b"lock", 3000);
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, Time::ZERO, 1000);
+    deadlines.spread(&leases);
+    assert_eq!(deadlines.remaining(3000, Time::ZERO), Some(11));
     let per_second = |second: u64| {
         deadlines
             .by_time
@@ -121,6 +135,7 @@ fn a_new_leader_spreads_many_deadlines() {
     let few = all[..999].to_vec();
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&super::tests::leases(&few), Time::ZERO, 0);
+    deadlines.spread(&super::tests::leases(&few));
     assert_eq!(deadlines.by_time.last().unwrap().0, Time(10_000));
 }
 

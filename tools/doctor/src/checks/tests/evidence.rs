@@ -197,6 +197,23 @@ fn refused_watchers_name_the_flag() {
 }
 
 #[test]
+fn refused_leases_name_their_heaviest_holder() {
+    use messages::top::{ClientName, Held, Holder};
+
+    let mut survey = cluster(1);
+    set_metrics(&mut survey, &[1], "quorate_client_memory_refused_leases_total 3");
+    let holders = [("blog", 9000, 2), ("shop", 0, 19_000)].map(|(user, watchers, leases)| Holder {
+        client: ClientName::new(Some(user), None),
+        held: Held { watchers, leases, ..Held::default() },
+    });
+    survey.members[0].clients = Some(messages::top::Report { holders: holders.into(), ..Default::default() });
+    has(
+        &expect(&survey, &[]),
+        "without keys for lack of memory (3 since its start); the user shop has the most now, 19,000",
+    );
+}
+
+#[test]
 fn a_port_in_a_variable_is_found_or_named_as_unchecked() {
     let mut survey = cluster(1);
     has(&expect(&survey, &[]), "not checked: ports (m1)");
