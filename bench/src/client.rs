@@ -2,6 +2,7 @@
 
 use crate::{
     driver::{self, Driver, Request, STALL_TIMEOUT},
+    process::Target,
     request::{self, path},
     subject::Subject,
 };
@@ -18,7 +19,11 @@ pub struct Client(Driver);
 
 impl Client {
     pub fn connect(subject: &Subject) -> io::Result<Client> {
-        Driver::connect(&subject.target(), 1).map(Client)
+        Client::connect_to(&subject.target())
+    }
+
+    pub fn connect_to(target: &Target) -> io::Result<Client> {
+        Driver::connect(target, 1).map(Client)
     }
 
     /// Makes calls that must all succeed.

@@ -71,6 +71,14 @@ impl Driver {
         })
     }
 
+    /// Polls one more connection, and returns its index.
+    pub fn add(&mut self, mut connection: Connection) -> io::Result<usize> {
+        let index = self.connections.len();
+        connection.register(self.poll.registry(), Token(index))?;
+        self.connections.push(connection);
+        Ok(index)
+    }
+
     /// Closes the connection at `index`, without reporting its calls, and polls `connection` in its place.
     pub fn replace(&mut self, index: usize, mut connection: Connection) -> io::Result<()> {
         connection.register(self.poll.registry(), Token(index))?;

@@ -69,7 +69,7 @@ fn user(number: u32) -> String {
 }
 
 /// Builds a user's login request. Each user's password equals the user name.
-fn login(name: &str) -> pb::AuthenticateRequest {
+pub fn login(name: &str) -> pb::AuthenticateRequest {
     pb::AuthenticateRequest { name: name.into(), password: name.into() }
 }
 

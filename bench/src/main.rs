@@ -48,7 +48,7 @@ bench kubernetes ...                    either form, with the load of Kubernetes
 bench capacity ...                      either form: finds the highest rates of that load that three members hold
 bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
 bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
-bench tenants ...                       either form: 200 tenants with limits share three members, and three run away
+bench tenants ...                       either form: 200 tenants with limits share three members, and some run away
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
@@ -106,9 +106,12 @@ bench proxy runs --pairs (3) of --seconds (20), without TLS. The member is alway
   --slow N          how many of them read only 10 kB a second (a fiftieth)
   --rate N          puts per second (200)
 
-bench tenants runs --pairs (1) of two phases of --seconds (30) and a rolling restart. It fails if an ordinary tenant has a
-failed call or over twice its p99, or if a runaway stops outside 0.8 to 1.25 times its limit. It takes:
-  --tenants N       tenants, including the runaways (200)
+bench tenants runs --pairs (1) of each kind of runaway, and fails if an ordinary tenant has a failed call. With keys, it has
+two phases of --seconds (30) and a rolling restart. It fails if an ordinary tenant has over twice its p99, or if a runaway
+stops outside 0.8 to 1.25 times its limit. The other kinds flood members of 128 MiB, and need root. They fail if a lease
+expires late, a member exceeds its memory, or a flood reaches no bound within six times --seconds. It takes:
+  --runaways A,B,... of keys, long-leases, short-leases, logins, watchers, streams, waiters and together (each of them)
+  --tenants N       tenants, including the three that run away with keys (200)
   --limit-mib N     the limit of each tenant; the quota is twelve times that (8)
 
 bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
@@ -175,6 +178,7 @@ impl Arguments {
             port: self.port,
             members: self.members,
             flags: self.flags.clone(),
+            memory_bytes: None,
             secure: self.secure.clone(),
         }
     }

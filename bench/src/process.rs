@@ -24,6 +24,8 @@ pub struct Setup {
     pub members: u16,
     /// Extra server flags, passed after those that [`crate::subject::Subject::new`] always sets.
     pub flags: Vec<String>,
+    /// The memory that each member is told it has; `None` for the machine's.
+    pub memory_bytes: Option<u64>,
     /// Set if clients connect over TLS.
     pub secure: Option<TlsSetup>,
 }

@@ -27,6 +27,9 @@ pub const PATHS: &[&str] = &[
     "/etcdserverpb.Lease/LeaseTimeToLive",
     "/etcdserverpb.Lease/LeaseRevoke",
     "/etcdserverpb.Maintenance/Status",
+    "/etcdserverpb.Auth/RoleGrantPermission",
+    "/v3lockpb.Lock/Lock",
+    "/v3lockpb.Lock/Unlock",
 ];
 
 pub mod path {
@@ -49,6 +52,9 @@ pub mod path {
     pub const LEASE_TIME_TO_LIVE: usize = 16;
     pub const LEASE_REVOKE: usize = 17;
     pub const STATUS: usize = 18;
+    pub const ROLE_GRANT_PERMISSION: usize = 19;
+    pub const LOCK: usize = 20;
+    pub const UNLOCK: usize = 21;
 }
 
 pub const VALUE_BYTES: usize = 256;

@@ -39,6 +39,9 @@ impl Subject {
         let mut targets = Vec::new();
         for (n, member) in (0..).zip(&mut cluster.members) {
             member.layout = kit::Layout::OfMachine;
+            if let Some(bytes) = setup.memory_bytes {
+                member.wrapper = kit::memory::wrapper(&directory.join("meminfo"), bytes)?;
+            }
             let address = SocketAddr::from(([127, 0, 0, 1], setup.port + 2 * n));
             let connector = setup.secure.as_ref().map(|secure| secure.connector.clone());
             if connector.is_some() {

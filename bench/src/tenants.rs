@@ -1,143 +1,41 @@
-//! `bench tenants`: many tenants share three members, and three of them run away.
+//! `bench tenants`: many tenants share three members, and some of them run away.
 //!
-//! The run has three phases of equal rates for the ordinary tenants: alone, beside the runaways, and beside them during
-//! a rolling restart. In the last one, each runaway also begins on a second prefix, so that it reaches a limit while the
-//! members restart. Go etcd stores the rule as a plain key, so only its quota stops the runaways.
+//! The runaways of [`keys`] write without end, and meet the limits of their prefixes. Those of [`floods`] make the members
+//! hold leases, tokens, watchers, streams and lock waiters.
 
-use crate::{
-    client::Client,
-    driver::{self, Driver, STALL_TIMEOUT},
-    histogram::Histogram,
-    options,
-    process::{Setup, Target},
-    report::{Better, Figure, Figures},
-    request::path,
-    subject::Subject,
-};
+mod flood;
+mod floods;
+mod keys;
+mod neighbours;
+mod ordinary;
+mod users;
+
+use crate::{options, process::Setup, report::Figures};
 use arguments::Arguments;
-use messages::limits::{REVISION_BYTES, RULES};
-use prost::Message;
-use proto::etcdserverpb::{self as pb, request_op};
-use slab::Slab;
-use std::{
-    fmt, io, thread,
-    time::{Duration, Instant},
-};
+use flood::Kind;
+use std::{fmt, io, time::Duration};
 
-pub const OPTIONS: [&str; 3] = ["tenants", "limit-mib", "pairs"];
+pub const OPTIONS: [&str; 4] = ["tenants", "limit-mib", "runaways", "pairs"];
 
-/// The calls per second of each ordinary tenant. Half are puts to ten keys, and half are linearizable gets.
-const TENANT_RATE: u64 = 10;
-const TENANT_VALUE_BYTES: usize = 256;
-/// The quota is this many limits: enough for what the limits allow, and soon too little without them.
-const QUOTA_IN_LIMITS: u64 = 12;
-/// The load goes on for this long after a restarted member serves, before the next member stops.
-const AFTER_RESTART: Duration = Duration::from_secs(2);
+/// The name in `--runaways` for the tenants that write keys.
+const KEYS: &str = "keys";
+/// The name in `--runaways` for all floods at the same time.
+const TOGETHER: &str = "together";
 
-/// A tenant that writes about 3 MB a second without end.
-struct Runaway {
-    calls_per_second: u64,
-    puts_per_call: u64,
-    value_bytes: usize,
-    overwrites: bool,
-    /// The names of its figures: the share of its limit that it has stored, in the second phase and in the third.
-    figures: [&'static str; 2],
-}
-
-const RUNAWAYS: [Runaway; 3] = [
-    Runaway {
-        calls_per_second: 1500,
-        puts_per_call: 1,
-        value_bytes: 2000,
-        overwrites: false,
-        figures: ["new keys, times the limit", "new keys, begun during restarts"],
-    },
-    Runaway {
-        calls_per_second: 300,
-        puts_per_call: 1,
-        value_bytes: 10_000,
-        overwrites: true,
-        figures: ["one key, times the limit", "one key, begun during restarts"],
-    },
-    Runaway {
-        calls_per_second: 6,
-        puts_per_call: 100,
-        value_bytes: 5000,
-        overwrites: false,
-        figures: ["transactions, times the limit", "transactions, begun during restarts"],
-    },
-];
-
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Plan {
-    /// Including the runaways.
-    tenants: u64,
-    limit_bytes: u64,
-    /// The length of each of the first two phases.
-    length: Duration,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Quiet,
-    Runaways,
-    Restarts,
-}
-
-enum Sent {
-    Ordinary { due: Instant },
-    Runaway { index: usize, prefix: usize, bytes: u64 },
-}
-
-#[derive(Default)]
-struct Tally {
-    /// The latencies and the failed calls of the ordinary tenants, in each [`Phase`].
-    latencies: [Histogram; 3],
-    failures: [u64; 3],
-    /// The acknowledged bytes under each runaway's two prefixes, counted as a limit counts them.
-    stored: [[u64; 2]; RUNAWAYS.len()],
-    /// The number of the last call of any runaway, which makes its keys unique.
-    runaway_calls: u64,
+    load: ordinary::Load,
+    runaways: Vec<String>,
 }
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} tenants with {} MiB each, of which 3 run away", self.tenants, self.limit_bytes >> 20)
-    }
-}
-
-fn put(key: String, value_bytes: usize) -> pb::PutRequest {
-    pb::PutRequest { key: key.into(), value: vec![b'v'; value_bytes].into(), ..Default::default() }
-}
-
-/// Returns the method and the request of an ordinary tenant's call with this number.
-fn ordinary_call(tenant: u64, number: u64) -> (usize, Vec<u8>) {
-    let key = format!("/tenants/{tenant}/{}", number / 2 % 10);
-    if (tenant + number).is_multiple_of(2) {
-        (path::PUT, put(key, TENANT_VALUE_BYTES).encode_to_vec())
-    } else {
-        (path::RANGE, pb::RangeRequest { key: key.into(), ..Default::default() }.encode_to_vec())
-    }
-}
-
-impl Runaway {
-    /// Returns the method and the request of a call, and the bytes that it stores.
-    fn call(&self, folder: &str, number: u64) -> (usize, Vec<u8>, u64) {
-        let number = if self.overwrites { 0 } else { number };
-        let puts =
-            (0..self.puts_per_call).map(|n| put(format!("/tenants/{folder}/{number}-{n}"), self.value_bytes));
-        let puts: Vec<pb::PutRequest> = puts.collect();
-        let bytes = puts.iter().map(|put| REVISION_BYTES + (put.key.len() + put.value.len()) as u64).sum();
-        if let [put] = &puts[..] {
-            return (path::PUT, put.encode_to_vec(), bytes);
-        }
-
-        let success =
-            puts.into_iter().map(|put| pb::RequestOp { request: Some(request_op::Request::RequestPut(put)) });
-        (
-            path::TXN,
-            pb::TxnRequest { success: success.collect(), ..Default::default() }.encode_to_vec(),
-            bytes,
+        let ordinary::Load { tenants, limit_bytes, .. } = self.load;
+        write!(
+            f,
+            "{tenants} tenants with {} MiB each; runaways: {}",
+            limit_bytes >> 20,
+            self.runaways.join(", ")
         )
     }
 }
@@ -145,128 +43,27 @@ impl Runaway {
 impl Plan {
     pub fn parse(given: &Arguments, length: Duration) -> Result<Plan, String> {
         let tenants = options::number(given, "tenants", 200, 4..=5000)?;
-        Ok(Plan { tenants, limit_bytes: options::number(given, "limit-mib", 8, 4..=1024)? << 20, length })
+        let limit_bytes = options::number(given, "limit-mib", 8, 4..=1024)? << 20;
+        let known = [&[KEYS][..], &Kind::ALL.map(Kind::name), &[TOGETHER]].concat();
+        let runaways = options::select(given, "runaways", known)?.into_iter().map(str::to_owned).collect();
+        Ok(Plan { load: ordinary::Load { tenants, limit_bytes, length }, runaways })
     }
 
-    /// Returns the figures, and whether the limits have held and spared the ordinary tenants.
+    /// Returns the figures, and whether the bounds have held and spared the ordinary tenants.
     pub fn run(&self, setup: &Setup) -> io::Result<(Figures, bool)> {
-        let quota = format!("--quota-backend-bytes={}", QUOTA_IN_LIMITS * self.limit_bytes);
-        let setup = Setup { flags: [&[quota], &setup.flags[..]].concat(), ..setup.clone() };
-        let mut subject =
-            Subject::new(&setup, |member, target| driver::wait_for_read(member, target, STALL_TIMEOUT))?;
-        let rule = pb::PutRequest {
-            key: [RULES, b"/tenants/*/"].concat().into(),
-            value: self.limit_bytes.to_string().into(),
-            ..Default::default()
-        };
-        Client::connect(&subject)?.ask(path::PUT, &rule.encode_to_vec())?;
-
-        let targets = subject.targets().to_vec();
-        let mut tally = Tally::default();
-        for phase in [Phase::Quiet, Phase::Runaways] {
-            self.load(&targets, phase, &mut tally, |elapsed| elapsed >= self.length)?;
+        let (mut figures, mut holds) = (Vec::new(), true);
+        for name in &self.runaways {
+            let kinds = Vec::from_iter(
+                Kind::ALL.into_iter().filter(|kind| [TOGETHER, kind.name()].contains(&&**name)),
+            );
+            let (more, has_held) = if name == KEYS {
+                keys::run(self.load, setup)?
+            } else {
+                floods::run(self.load, setup, name, &kinds)?
+            };
+            figures.extend(more);
+            holds &= has_held;
         }
-
-        for (index, member) in subject.cluster.members.iter_mut().enumerate() {
-            let mut others = targets.clone();
-            let own = others.remove(index);
-            thread::scope(|scope| {
-                let restart = scope.spawn(|| {
-                    // The clients connect to the other members first.
-                    thread::sleep(driver::WARM_UP);
-                    member.stop()?;
-                    member.start()?;
-                    driver::wait_for_read(member, &own, STALL_TIMEOUT)
-                });
-                self.load(&others, Phase::Restarts, &mut tally, |_| restart.is_finished())?;
-                restart.join().map_err(|_| io::Error::other("a restart has panicked"))?
-            })?;
-            self.load(&targets, Phase::Restarts, &mut tally, |elapsed| elapsed >= AFTER_RESTART)?;
-        }
-        Ok(self.judge(&tally))
-    }
-
-    /// Makes calls on a fixed schedule until `is_over`, and waits for their responses. Each ordinary tenant has one
-    /// connection. Each runaway has one to every member, which is the hardest case for a limit.
-    fn load(
-        &self,
-        targets: &[Target],
-        phase: Phase,
-        tally: &mut Tally,
-        is_over: impl Fn(Duration) -> bool,
-    ) -> io::Result<()> {
-        let ordinary = self.tenants - RUNAWAYS.len() as u64;
-        let mut driver = Driver::connect_each(
-            targets.iter().cycle().take(ordinary as usize + RUNAWAYS.len() * targets.len()),
-        )?;
-        let mut in_flight = Slab::new();
-        let (mut made, mut runaway_made) = (0, [0; RUNAWAYS.len()]);
-        let start = driver.start_ticks()?;
-        let mut is_sending = true;
-
-        while is_sending || !in_flight.is_empty() {
-            let elapsed = start.elapsed();
-            is_sending &= !is_over(elapsed);
-            let due_calls = |rate: u64| if is_sending { rate * elapsed.as_millis() as u64 / 1000 } else { 0 };
-
-            while made < due_calls(ordinary * TENANT_RATE) {
-                let (path, request) = ordinary_call(made % ordinary, made / ordinary);
-                let due = start + Duration::from_millis((made + 1) * 1000 / (ordinary * TENANT_RATE));
-                driver.connections[(made % ordinary) as usize].call(
-                    path,
-                    &request,
-                    in_flight.insert(Sent::Ordinary { due }) as u32,
-                );
-                made += 1;
-            }
-            for (index, runaway) in RUNAWAYS.iter().enumerate().filter(|_| phase != Phase::Quiet) {
-                let prefixes = if phase == Phase::Restarts { 2 } else { 1 };
-                while runaway_made[index] < due_calls(runaway.calls_per_second * prefixes) {
-                    let prefix = (runaway_made[index] % prefixes) as usize;
-                    let member = (runaway_made[index] / prefixes) as usize % targets.len();
-                    tally.runaway_calls += 1;
-                    let (path, request, bytes) =
-                        runaway.call(&format!("runaway-{index}-{prefix}"), tally.runaway_calls);
-                    let tag = in_flight.insert(Sent::Runaway { index, prefix, bytes }) as u32;
-                    driver.connections[ordinary as usize + index * targets.len() + member]
-                        .call(path, &request, tag);
-                    runaway_made[index] += 1;
-                }
-            }
-
-            let now = driver.turn(STALL_TIMEOUT, &mut |_, _| {})?;
-            for (_, done) in &driver.done {
-                match in_flight.remove(done.tag as usize) {
-                    Sent::Ordinary { due } if done.ok => tally.latencies[phase as usize].record(now - due, 1),
-                    Sent::Ordinary { .. } => tally.failures[phase as usize] += 1,
-                    Sent::Runaway { index, prefix, bytes } => {
-                        tally.stored[index][prefix] += u64::from(done.ok) * bytes
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn judge(&self, tally: &Tally) -> (Figures, bool) {
-        let p99_ms = tally.latencies.each_ref().map(|latencies| latencies.quantile_us(0.99) / 1e3);
-        let failures: u64 = tally.failures.iter().sum();
-        let mut figures = vec![
-            Figure::new("p99 of the others alone, ms", p99_ms[0], Better::Lower),
-            Figure::new("p99 beside the runaways, ms", p99_ms[1], Better::Lower),
-            Figure::new("p99 during restarts, ms", p99_ms[2], Better::Lower),
-            Figure::new("failed calls beside the runaways", tally.failures[1] as f64, Better::Neither),
-            Figure::new("failed calls during restarts", tally.failures[2] as f64, Better::Neither),
-        ];
-
-        let mut holds = failures == 0 && p99_ms[1] <= 2.0 * p99_ms[0];
-        for (runaway, stored) in RUNAWAYS.iter().zip(tally.stored) {
-            for (name, bytes) in runaway.figures.into_iter().zip(stored) {
-                let share = bytes as f64 / self.limit_bytes as f64;
-                holds &= (0.8..=1.25).contains(&share);
-                figures.push(Figure::new(name, share, Better::Neither));
-            }
-        }
-        (figures, holds)
+        Ok((figures, holds))
     }
 }

@@ -26,6 +26,7 @@ mod layout;
 pub mod ledger;
 mod link;
 mod member;
+pub mod memory;
 mod metrics;
 pub mod network;
 pub mod ports;
